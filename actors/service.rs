@@ -441,7 +441,8 @@ impl AnyService {
 
     /// A message that starts an instance in this scope.
     pub(crate) fn prepare(self, scope: Scope) -> Install {
-        let (name, methods) = (self.name().to_owned(), self.methods().into_iter().map(Text::from).collect());
+        let name = self.name().to_owned();
+        let methods = self.methods().into_iter().map(Text::from).collect();
         Install { name, methods, start: Box::new(move || self.0.start(scope)) }
     }
 }
@@ -464,7 +465,8 @@ impl<S: 'static> Definition for Service<S> {
     fn start(&self, scope: Scope) -> (Rc<dyn Invoke>, Box<dyn Fn()>) {
         let actor = Supervised::new(format!("{}.{}", scope.gid, self.name));
         let instance = Rc::new(Instance { definition: self.clone(), scope, state: RefCell::default(), actor });
-        let (made, closed) = (instance.clone(), instance.clone());
+        let made = instance.clone();
+        let closed = instance.clone();
         instance.actor.start(move || {
             let state = guest::run(|| (made.definition.make)(&made.scope));
             made.state.replace(Some(Box::new(state)));
@@ -519,7 +521,8 @@ impl<S: 'static> Instance<S> {
         let Some(mut state) = taken else { return Response::Now(Err(self.crashed(&request.call.method))) };
         let response = match self.definition.methods.get(request.call.method.as_str()) {
             Some(method) => {
-                let (scope, span) = (self.scope.answering(&request), Span::of(&request.call));
+                let scope = self.scope.answering(&request);
+                let span = Span::of(&request.call);
                 span.around(|| guest::run(|| method(&mut state, scope, request.call.arguments, &request.call.method)))
             }
             None => Response::Now(Err(unknown_method(&request.call.service, &request.call.method))),

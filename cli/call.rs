@@ -53,7 +53,8 @@ pub(super) struct CallArgs {
 /// Prints the answer as JSON on stdout, and failures on stderr.
 pub(super) async fn run(args: CallArgs) -> Result<(), Failure> {
     let CallArgs { gid, service, method, args, with, reduce, connect } = args;
-    let (arguments, with) = (arguments(&args)?, with.concat());
+    let arguments = arguments(&args)?;
+    let with = with.concat();
     typed::check_group_options(&service, &method, &arguments).map_err(Failure::Misuse)?;
     let json = connect.json;
     let client = Client::new(connect)?;
@@ -164,7 +165,8 @@ pub(crate) async fn print_each(
     json: bool,
 ) -> Result<Option<Result<(), Failure>>, Failure> {
     let mut answers = std::pin::pin!(answers);
-    let (mut done, mut failed) = (0, Vec::<(String, CallError)>::new());
+    let mut done = 0;
+    let mut failed = Vec::<(String, CallError)>::new();
     // later, the last line on the terminal is the unfinished one of an answer
     let mut next = patiently(|| "waiting for the first answer".to_owned(), answers.next()).await;
     while let Some((target, answer)) = next {

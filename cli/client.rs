@@ -160,13 +160,17 @@ impl Client {
         let (transport, ring) = args.access.open()?;
         // this program is a tool, even if it signs with the nodes' secret
         let rights = Rights::TOOL;
-        let (node, timeout) = (args.connect, args.timeout.min(MAX_DEADLINE));
+        let node = args.connect;
+        let timeout = args.timeout.min(MAX_DEADLINE);
         Ok(Client { transport, ring, rights, node, timeout, says_that_it_waits: true })
     }
 
     /// The same program as a client of another node.
     pub(crate) fn of(&self, node: NodeAddr) -> Client {
-        let (transport, ring, rights, timeout) = (self.transport.clone(), self.ring.clone(), self.rights, self.timeout);
+        let transport = self.transport.clone();
+        let ring = self.ring.clone();
+        let rights = self.rights;
+        let timeout = self.timeout;
         Client { transport, ring, rights, node, timeout, says_that_it_waits: self.says_that_it_waits }
     }
 

@@ -170,7 +170,8 @@ pub(crate) fn ask_each_through<'a>(
             if !answer.as_ref().is_err_and(|why| !why.is_answer()) {
                 break;
             }
-            let (send, remote) = (Remote::new("comm", "send"), remote.clone().on(target.node.clone()));
+            let send = Remote::new("comm", "send");
+            let remote = remote.clone().on(target.node.clone());
             let relayed = client.ask_member(relay, &send, vec![arguments.to_vec().into(), remote.to_value()]).await;
             // the first error says why the node itself does not reach the member
             if relayed.is_ok() {

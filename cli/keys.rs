@@ -192,7 +192,8 @@ fn report(reply: &GroupReply) {
 
 /// Prints how many members have changed their keys. Returns whether all have that were asked.
 fn changed(reply: &GroupReply, what: &str, Cluster { json, down, .. }: &Cluster) -> Result<bool, Failure> {
-    let (done, all) = (reply.values.len(), reply.values.len() + reply.errors.len() + down.len());
+    let done = reply.values.len();
+    let all = reply.values.len() + reply.errors.len() + down.len();
     let unsaved = reply.values.values().filter(|answer| answer.get("saved") != Some(&Value::Boolean(true))).count();
     report(reply);
     if !down.is_empty() {

@@ -100,7 +100,8 @@ fn memory(text: &str) -> Result<usize, String> {
 impl LimitArgs {
     /// Puts the limits that are set into the configuration of a node.
     pub(crate) fn apply(self, config: &mut Config) {
-        let (limits, settings) = (&mut config.limits, &mut config.settings);
+        let limits = &mut config.limits;
+        let settings = &mut config.settings;
         set(&mut settings.calls_in_flight, self.max_calls);
         set(&mut settings.relayed_calls_in_flight, self.max_relayed_calls);
         set(&mut settings.messages_in_flight, self.max_gossip);

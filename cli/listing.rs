@@ -134,7 +134,8 @@ pub(crate) fn toned(tone: Tone, text: &str) -> String {
 /// Breaks a text into lines that fit the terminal. All but the first begin with `indent` spaces.
 pub(crate) fn wrapped(text: &str, indent: usize, width: Option<u16>) -> String {
     let width = width.map_or(usize::MAX, usize::from);
-    let (mut lines, mut column) = (String::new(), indent);
+    let mut lines = String::new();
+    let mut column = indent;
     for word in text.split(' ') {
         let length = word.chars().count();
         if column > indent && column.saturating_add(1 + length) > width {

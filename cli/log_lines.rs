@@ -190,8 +190,10 @@ impl Lines {
         let fields = fields(record);
         let mut state = self.state();
         state.number += 1;
-        let (number, time) = (state.number, SystemTime::now());
-        let (level, subsystem) = (record.level(), subsystem.to_owned());
+        let number = state.number;
+        let time = SystemTime::now();
+        let level = record.level();
+        let subsystem = subsystem.to_owned();
         let line = Line { number, time, level, subsystem, message, fields };
         if is_written {
             state.written.add(line)

@@ -187,8 +187,10 @@ fn writing(out: Output, filter: &str, format: LogFormat) -> env_logger::Logger {
                     writeln!(out, "{now} {} [{subsystem}] {}", record.level(), OneLine(record.args()))
                 }
                 (LogFormat::Json, _) => {
-                    let (time, message) = (now.to_string(), record.args().to_string());
-                    let (virtual_ms, node) = (moment.map(|now| now.at.as_millis()), moment.and_then(|now| now.node));
+                    let time = now.to_string();
+                    let message = record.args().to_string();
+                    let virtual_ms = moment.map(|now| now.at.as_millis());
+                    let node = moment.and_then(|now| now.node);
                     let line = Line {
                         time,
                         virtual_ms,

@@ -98,7 +98,8 @@ mod glibc {
     pub(super) fn resident() -> Option<u64> {
         let figures = std::fs::read_to_string("/proc/self/statm").ok()?;
         let mut figures = figures.split(' ').skip(1).map_while(|pages| pages.parse::<u64>().ok());
-        let (all, of_files) = (figures.next()?, figures.next()?);
+        let all = figures.next()?;
+        let of_files = figures.next()?;
         Some(all.saturating_sub(of_files) * page())
     }
 
@@ -131,7 +132,8 @@ mod tests {
 
     /// Makes a look with these figures. Returns whether it asked the allocator, and whether it trimmed down to `after`.
     fn look(watch: &mut Watch, resident: u64, used: u64, after: u64) -> (bool, bool) {
-        let (mut asked, mut trimmed) = (false, false);
+        let mut asked = false;
+        let mut trimmed = false;
         let used = || {
             asked = true;
             used

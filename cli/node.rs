@@ -64,7 +64,8 @@ pub(super) async fn run(
     let reloads = is_managed() || (args.has_files() && is_detached());
     let (mut ending, hangups) = if reloads { Ending::of_service() } else { (Ending::listen(), Hangups::default()) };
     let given = Settings::new(settings, &args, outputs.log.args());
-    let (json, detach) = (args.json, args.detach);
+    let json = args.json;
+    let detach = args.detach;
     if let Err(why) = read_config(&mut args, end_with_stdin) {
         return fail(&why).into();
     }
@@ -79,8 +80,10 @@ pub(super) async fn run(
     let printer = Printer::new(outputs);
     config.settings.scripts.console = printer.console();
     let on_start = config.on_start.clone();
-    let (scripts, asked) = (config.settings.scripts.clone(), asked_address(&config));
-    let (secrets, tls) = (config.secrets.clone(), config.tls.clone());
+    let scripts = config.settings.scripts.clone();
+    let asked = asked_address(&config);
+    let secrets = config.secrets.clone();
+    let tls = config.tls.clone();
     let mut builder = offers.into_iter().fold(builder(config, outputs), chinwag::Builder::offer);
     if detach {
         builder = builder.children_outlive_it();
@@ -156,7 +159,9 @@ impl Printer {
     }
 
     fn console(&self) -> Console {
-        let (out, err, prefix) = (self.out.clone(), self.err.clone(), self.prefix.clone());
+        let out = self.out.clone();
+        let err = self.err.clone();
+        let prefix = self.prefix.clone();
         Arc::new(move |level, text: &str| {
             let output = if level >= ConsoleLevel::Warn { &err } else { &out };
             // other nodes can ship a function before the node knows that it has started
@@ -222,10 +227,13 @@ pub(super) fn configuration(mut args: NodeArgs) -> Result<Config, StartError> {
             advertised.address(config.port.unwrap_or(Config::DEFAULT_PORT)).map_err(chinwag::ConfigError::NoAddress)?,
         );
     }
-    (config.allowed_hosts, config.health_port) = (args.allow_host.concat(), args.health_port.map(u16::from));
-    (config.allowed_origins, config.store) = (args.allow_origin.concat(), args.store);
+    config.allowed_hosts = args.allow_host.concat();
+    config.health_port = args.health_port.map(u16::from);
+    config.allowed_origins = args.allow_origin.concat();
+    config.store = args.store;
     args.access.secret.apply(&mut config.secrets);
-    (config.secrets.tools, config.secrets.readers) = (args.tool_secret_file, args.reader_secret_file);
+    config.secrets.tools = args.tool_secret_file;
+    config.secrets.readers = args.reader_secret_file;
     config.admit = args.admit.concat();
     config.tls = args.access.tls.files();
     config.dashboard = match (args.no_dashboard, args.control) {
@@ -235,7 +243,8 @@ pub(super) fn configuration(mut args: NodeArgs) -> Result<Config, StartError> {
     };
     config.data_dir = args.data_dir;
     config.insecure |= args.insecure;
-    (config.remote_spawn, config.remote_stop) = (args.remote_spawn, args.remote_stop);
+    config.remote_spawn = args.remote_spawn;
+    config.remote_stop = args.remote_stop;
     config.chaos = args.chaos;
     config.kept_links = args.kept_links;
     config.remote_code = args.scripts == Shippers::Cluster;
@@ -283,9 +292,12 @@ pub(super) fn configuration(mut args: NodeArgs) -> Result<Config, StartError> {
 
 /// Prints the line that says the node is up.
 fn announce(node: &Node, json: bool, outputs: &Outputs) {
-    let (sid, address) = (node.sid(), node.addr());
+    let sid = node.sid();
+    let address = node.addr();
     let line = if json {
-        let (ip, port, nid) = (address.ip(), address.port(), node.nid().to_string());
+        let ip = address.ip();
+        let port = address.port();
+        let nid = node.nid().to_string();
         let pid = std::process::id();
         json_text([
             ("sid", sid.as_str().into()),

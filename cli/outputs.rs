@@ -28,8 +28,10 @@ pub(crate) struct Outputs {
 impl Outputs {
     pub(crate) fn open(log: LogArgs) -> Outputs {
         let screen = Screen::default();
-        let (out, err) = (io::stdout(), io::stderr());
-        let (out_is_terminal, err_is_terminal) = (out.is_terminal(), err.is_terminal());
+        let out = io::stdout();
+        let err = io::stderr();
+        let out_is_terminal = out.is_terminal();
+        let err_is_terminal = err.is_terminal();
         let err = Output::new(screen.writer(err, err_is_terminal));
         let log = Log::new(err.clone(), log);
         Outputs { out: Output::new(screen.writer(out, out_is_terminal)), err, screen, log }

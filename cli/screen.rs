@@ -46,7 +46,8 @@ impl Screen {
 
     /// Notes the line that is being typed, and the place of the cursor in it, in bytes.
     pub(crate) fn types(&self, prompt: &str, line: &str, cursor: usize) {
-        let (shown, before_cursor) = (format!("{prompt}{line}"), prompt.len() + cursor);
+        let shown = format!("{prompt}{line}");
+        let before_cursor = prompt.len() + cursor;
         *self.lock() = Some(Typing { shown, before_cursor, prompt: prompt.len() });
     }
 

@@ -124,7 +124,8 @@ impl Given {
         let config = typed.values(&["config"]).and_then(|texts| texts.first().cloned());
         let is_fed = config.as_ref().is_some_and(|text| text == "-");
         let config = config.map(|text| configuration(&text.to_string_lossy()));
-        let (mut added, mut settings) = (Vec::new(), Vec::new());
+        let mut added = Vec::new();
+        let mut settings = Vec::new();
         if let Some(file) = variables.get("CONFIG_FILE").filter(|_| is_node && typed.values(&["config-file"]).is_none())
         {
             added.push([OsStr::new("--config-file"), file].join(OsStr::new("=")));
@@ -182,9 +183,11 @@ impl Given {
 
 /// The command that the arguments name, and the place of its own arguments.
 fn called<'a>(declaration: &'a Command, arguments: &[OsString]) -> (&'a Command, usize) {
-    let (mut command, mut place) = (declaration, 1);
+    let mut command = declaration;
+    let mut place = 1;
     while let Some(next) = arguments.get(place).and_then(|name| command.find_subcommand(name)) {
-        (command, place) = (next, place + 1);
+        command = next;
+        place = place + 1;
     }
     (command, place.min(arguments.len()))
 }
@@ -280,7 +283,8 @@ fn read(file: &Path, command: &Command) -> Result<File, String> {
         .collect();
     let mut said = File::new();
     for (key, value) in parsed.as_table().into_iter().flatten() {
-        let (name, line) = (key.name.replace('_', "-"), place(key.span.start));
+        let name = key.name.replace('_', "-");
+        let line = place(key.span.start);
         let Some(option) = command
             .get_arguments()
             .find(|option| option.get_long() == Some(&name))
@@ -493,7 +497,10 @@ mod tests {
 
     /// Returns the configuration of a node whose options have these values in these sources.
     fn configured_by(options: &[(Source, &str, &str)]) -> String {
-        let (mut typed, mut variables, mut toml, mut json) = (String::new(), Vec::new(), String::new(), Vec::new());
+        let mut typed = String::new();
+        let mut variables = Vec::new();
+        let mut toml = String::new();
+        let mut json = Vec::new();
         for (source, name, value) in options {
             let key = IN_CONFIG.iter().find(|(option, _)| option == name).map_or("", |(_, key)| key);
             match (source, value.split_once('=')) {
@@ -504,7 +511,8 @@ mod tests {
                 (_, None) => json.push(format!("{key}:'{value}'")),
             }
         }
-        let (json, has) = (format!("{{{}}}", json.join(",")), |source| options.iter().any(|option| option.0 == source));
+        let json = format!("{{{}}}", json.join(","));
+        let has = |source| options.iter().any(|option| option.0 == source);
         typed += &format!(" --config-file {}", file("pairs", &toml));
         typed += &format!(" --config {}", if has(Source::FedConfig) { "-" } else { &json });
         let variables = Vec::from_iter(variables.iter().map(|(name, value)| (name.as_str(), *value)));

@@ -128,7 +128,9 @@ pub(super) async fn run(mut args: UpArgs, outputs: &Outputs) -> Ended {
     // once this program stops the nodes, their ends are not reported
     let stopping = Arc::new(AtomicBool::new(false));
     let (ended, ends) = watch::channel(0_usize);
-    let (expected, report, json) = (stopping.clone(), out.clone(), args.json);
+    let expected = stopping.clone();
+    let report = out.clone();
+    let json = args.json;
     let mut config = Config::default();
     if let Err(why) = args.access.secret.read_line() {
         return fail(&why).into();
@@ -226,7 +228,8 @@ async fn run_group(
     };
     let began = Instant::now();
     let patient = asking.with_deadline(args.timeout);
-    let (nodes, gid) = (args.nodes, args.group.as_str());
+    let nodes = args.nodes;
+    let gid = args.group.as_str();
     let shown = progress(nodes.into(), "nodes are up");
     let spawning = numbered(args)?.into_iter().map(|node| patient.spawn(node).inspect(|_| shown.inc(1)));
     let spawned = join_all(spawning).await;
@@ -260,7 +263,8 @@ async fn run_group(
         let _ = timeout(RUMOR, counted.wait_for(|heard| *heard >= everyone)).await;
         Ok(began.elapsed().as_millis())
     };
-    let (group, send) = (patient.group(gid), Remote::new("comm", "send"));
+    let group = patient.group(gid);
+    let send = Remote::new("comm", "send");
     let sending = async {
         match spawned.first().filter(|_| args.zones.is_some()) {
             // this node is no member, and knows no zones
@@ -273,7 +277,8 @@ async fn run_group(
     };
     let ((), rumor) = tokio::try_join!(sending, counting)?;
     let heard = *counted.borrow();
-    let (fanout, peers) = (args.fanout, args.fanout.count(nodes.into()).max(1));
+    let fanout = args.fanout;
+    let peers = args.fanout.count(nodes.into()).max(1);
     say(&format_args!("{heard} of {everyone} have heard the rumor ({rumor} ms)"));
     if let Some(caveat) = profile::CAVEAT {
         say(&caveat);

@@ -72,7 +72,8 @@ mod tests {
             })
         };
         assert_eq!(limit(&[]), Some(4 << 20));
-        let (own, above) = (("/sys/fs/cgroup/a/b/memory.max", "max\n"), ("/sys/fs/cgroup/a/memory.max", "512\n"));
+        let own = ("/sys/fs/cgroup/a/b/memory.max", "max\n");
+        let above = ("/sys/fs/cgroup/a/memory.max", "512\n");
         assert_eq!(limit(&[("/proc/self/cgroup", "0::/a/b\n"), own, above]), Some(512));
         let first_version = ("/sys/fs/cgroup/memory/memory.limit_in_bytes", "256\n");
         assert_eq!(limit(&[("/proc/self/cgroup", "5:cpu:/\n4:memory:/docker/1\n"), first_version]), Some(256));

@@ -64,7 +64,8 @@ impl Time {
 
     /// Says how a time without a unit was read, if that is in doubt.
     fn doubt(self, text: &str, time: Duration) -> Option<String> {
-        let (text, shown) = (text.trim(), humantime::format_duration(time));
+        let text = text.trim();
+        let shown = humantime::format_duration(time);
         (time > self.obvious && text.parse::<f64>().is_ok())
             .then(|| format!("{text} has no unit, and is read as seconds ({shown}); write {text}s or {text}ms"))
     }
@@ -145,7 +146,9 @@ pub(crate) fn expanded(path: PathBuf) -> PathBuf {
 
 /// Splits a text at its commas, except for those in double quotes or brackets. The parts are trimmed, and none is empty.
 pub(crate) fn parts(text: &str) -> Vec<&str> {
-    let (mut depth, mut is_quoted, mut is_escaped) = (0_usize, false, false);
+    let mut depth = 0_usize;
+    let mut is_quoted = false;
+    let mut is_escaped = false;
     let parts = text.split(|letter| {
         match letter {
             _ if std::mem::take(&mut is_escaped) => {}

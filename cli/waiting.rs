@@ -65,7 +65,8 @@ impl Steps {
         self.bar.inc(steps);
         if self.bar.is_hidden() && self.noted.elapsed() >= NOTES {
             self.noted = Instant::now();
-            let (done, count) = (self.bar.position(), self.bar.length().unwrap_or_default());
+            let done = self.bar.position();
+            let count = self.bar.length().unwrap_or_default();
             note(&format!("{done} of {count} {}", self.bar.message()));
         }
     }

@@ -124,7 +124,9 @@ impl<E: Entity> EntityRef<E> {
         &self,
         call: Result<Envelope, CallError>,
     ) -> impl Future<Output = Result<R, CallError>> + Send + use<E, R> {
-        let (sender, deadline, trace) = (self.sender.clone(), self.deadline, self.trace.clone());
+        let sender = self.sender.clone();
+        let deadline = self.deadline;
+        let trace = self.trace.clone();
         async move { answer::read(&sender?.call(Envelope { trace, ..call? }, deadline).await?) }
     }
 }
@@ -185,14 +187,17 @@ impl<E: Entity> Keys<E> {
     /// # Errors
     /// `Unsupported` if the backend cannot list, `BadArgument` for a prefix that no key can have, and those of [`EntityRef::send`].
     pub async fn next_page(&mut self) -> Result<Option<Vec<String>>, CallError> {
-        let (mut keys, mut has_ended) = (Vec::new(), self.has_ended);
+        let mut keys = Vec::new();
+        let mut has_ended = self.has_ended;
         let mut query =
             ListKeys { prefix: self.prefix.clone(), after: self.after.clone(), most: Some(self.size.min(MOST_LISTED)) };
         while !has_ended && keys.len() < self.size {
             let page: Page = self.hosts.call(Envelope::new(KEYS, KEYS, &query)).await?;
             keys.extend(page.keys);
             // large steps get past the rows of deleted entities sooner
-            (has_ended, query.after, query.most) = (page.next.is_none(), page.next, None);
+            has_ended = page.next.is_none();
+            query.after = page.next;
+            query.most = None;
         }
         self.has_ended = has_ended && keys.len() <= self.size;
         keys.truncate(self.size);

@@ -181,7 +181,8 @@ impl Effects {
                 .delayed
                 .as_ref()
                 .ok_or_else(|| bad_argument("a cached read or a watch cannot cancel a message"))?;
-            let (name, now) = (name_in_id(name), self.store.clock().now().max(wanted.released));
+            let name = name_in_id(name);
+            let now = self.store.clock().now().max(wanted.released);
             has_cancelled = wanted.letters.extract_if(.., |letter| letter.is_named(&name)).count() > 0;
             let named = delayed.iter().filter(|letter| letter.delayed_until > Some(now) && letter.is_named(&name));
             named.filter_map(|letter| letter.id.clone()).for_each(|id| has_cancelled |= wanted.cancelled.insert(id));

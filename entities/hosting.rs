@@ -141,17 +141,16 @@ impl<E: Entity> Entities<E> {
                 return Err(bad_argument(format!("{} takes two messages with the name {name}", E::KIND)));
             }
         }
-        let (kind, version) = (E::KIND, E::STATE_VERSION);
+        let kind = E::KIND;
+        let version = E::STATE_VERSION;
         let names = self.methods.iter().map(|(name, _)| *name).collect();
         let Entities { store, internal, resources, quota, idle, memory, wakes_per_second, own_thread, .. } = self;
         Ok(Box::new(move |node| {
             let sender = Sender::of(node, &gid, kind);
             let status = Status::new(kind, memory.or(node.memory().map(|bytes| bytes / 16)).unwrap_or(1 << 30));
-            let (plain, in_use, stated) = (
-                plain::offer(sender.clone(), names, internal.clone()),
-                Some((store.begin_use(), node.keep_topics_open())).into(),
-                None.into(),
-            );
+            let plain = plain::offer(sender.clone(), names, internal.clone());
+            let in_use = Some((store.begin_use(), node.keep_topics_open())).into();
+            let stated = None.into();
             plain::Watches(sender.clone()).serve(node, gid, kind);
             let setup = Arc::new(Setup {
                 sender,
@@ -187,7 +186,8 @@ pub trait BuilderExt: Sized {
 
 impl BuilderExt for Builder {
     fn host<E: Entity>(self, gid: &str, entities: Entities<E>) -> Result<Builder, CallError> {
-        let (name, read) = (part_name(gid, E::KIND), Gid::new(gid)?);
+        let name = part_name(gid, E::KIND);
+        let read = Gid::new(gid)?;
         let builder = if read.is_all() { self } else { self.group(gid) };
         let make = entities.prepare(read)?;
         Ok(builder.part(&name, |node| Built { node, make: Cell::new(Some(make)), host: OnceCell::new() }))
@@ -289,7 +289,8 @@ impl HostPart {
 
     /// Offers the actor as soon as the host can serve.
     async fn offer(&self, plain: Option<AnyOffer>) -> Result<(), CallError> {
-        let (setup, Sender { node, gid, kind, .. }) = (self.setup.clone(), &*self.setup.sender);
+        let setup = self.setup.clone();
+        let Sender { node, gid, kind, .. } = &*self.setup.sender;
         let store = loop {
             match self.check().await {
                 Ok(store) => break store,
@@ -354,7 +355,8 @@ impl Part for HostPart {
             // A task of its own goes on if an operator declares the node ready. An error means that the node has ended.
             let _ = self.setup.sender.node.spawn_own_task(self.clone().run());
         }
-        let (mut offered, mut obstacle) = (self.offered.subscribe(), self.obstacle.subscribe());
+        let mut offered = self.offered.subscribe();
+        let mut obstacle = self.obstacle.subscribe();
         loop {
             progress.waits_for(obstacle.borrow_and_update().clone().unwrap_or_default());
             tokio::select! {

@@ -56,7 +56,8 @@ pub(crate) struct Peer {
 impl Hosts {
     /// Returns the hosts now, with what the sender has learned of those that it knew.
     pub(crate) fn after(&self, group: &Group, kind: &str, providers: Vec<Provider>) -> Hosts {
-        let (calls, pings) = (group.actor_for(host_name(kind)), group.actor_for(host_name(kind)));
+        let calls = group.actor_for(host_name(kind));
+        let pings = group.actor_for(host_name(kind));
         let first = providers.iter().find(|provider| stated(&provider.methods, PLACE).is_some()).or(providers.first());
         let mismatch = first.and_then(|first| mismatch(&providers, &first.node.to_string(), &first.methods, kind));
         let with_peer = |provider: Provider| {

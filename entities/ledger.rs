@@ -172,7 +172,8 @@ impl Ledger {
         known
             .answers
             .insert(known.answers.partition_point(|(other, _)| *other < number), (number, Some(answer.into())));
-        (known.floor, known.at) = (known.floor.max(floor.min(number)), now);
+        known.floor = known.floor.max(floor.min(number));
+        known.at = now;
         while let Some((first, _)) = known.answers.front()
             && (*first < known.floor || known.answers.len() > Numbers::WINDOW as usize)
         {
@@ -181,7 +182,9 @@ impl Ledger {
         }
         self.senders.push(known);
         if let Some(id) = &call.id {
-            let (id, method, deadline) = (id.clone(), call.method.clone(), now.saturating_add_unsigned(call.left));
+            let id = id.clone();
+            let method = call.method.clone();
+            let deadline = now.saturating_add_unsigned(call.left);
             self.ids.push_back(OfId {
                 id,
                 method,
@@ -201,7 +204,8 @@ impl Ledger {
             self.stale.extend(known.kept.place);
         }
         self.trim_ids(now);
-        let (mut of_senders, mut of_ids) = (0, 0);
+        let mut of_senders = 0;
+        let mut of_ids = 0;
         for known in self.senders.iter_mut().rev() {
             for (_, answer) in known.answers.iter_mut().rev() {
                 known.kept.is_changed |= make_room(answer, &mut of_senders);
@@ -233,7 +237,8 @@ impl Ledger {
             if kept.place.is_some() || !leaves_row {
                 return kept.place.filter(|_| is_changed);
             }
-            (kept.place, next) = (Some(next), next.saturating_add(1));
+            kept.place = Some(next);
+            next = next.saturating_add(1);
             kept.place
         };
         // These types have no maps, so they can be written. A sender is read from an array as from an object.
@@ -322,7 +327,8 @@ mod tests {
 
     #[test]
     fn large_answers_make_room_and_their_calls_stay_known() {
-        let (mut ledger, large) = (Ledger::default(), "x".repeat(MAX_BYTES));
+        let mut ledger = Ledger::default();
+        let large = "x".repeat(MAX_BYTES);
         (1..=2).for_each(|number| ledger.add(&call(1, number, 1), &large, 0));
         ledger.trim(0);
         let found = [1, 2].map(|number| ledger.find(&call(1, number, 1), 0));

@@ -289,10 +289,12 @@ impl Outbox {
             Outcome::Failed(failed, why) => {
                 let Some(letter) = self.queued.iter_mut().find(|letter| letter.is(failed)) else { return false };
                 let letter = Rc::make_mut(letter);
-                (letter.due, letter.is_paused) = (now + pause_after(letter.failures), true);
+                letter.due = now + pause_after(letter.failures);
+                letter.is_paused = true;
                 let since = letter.failing.as_ref().map_or(now, |failing| failing.since);
                 letter.failing = Some(Box::new(Failing { since, error: why.clone() }));
-                (letter.failures, letter.renewals) = (letter.failures.saturating_add(1), 0);
+                letter.failures = letter.failures.saturating_add(1);
+                letter.renewals = 0;
                 true
             }
             Outcome::TooOld { letter: first, horizon, epoch } => {

@@ -40,7 +40,8 @@ struct PlainCall {
 pub(crate) fn offer(sender: Arc<Sender>, mut methods: Vec<&'static str>, internal: BTreeSet<&'static str>) -> AnyOffer {
     let deletes = !methods.contains(&"delete");
     methods.extend(deletes.then_some("delete").into_iter().chain([KEYS, INSPECT, DROP, DELETE]));
-    let (gid, kind) = (sender.gid.clone(), sender.kind.clone());
+    let gid = sender.gid.clone();
+    let kind = sender.kind.clone();
     AnyOffer::from_fn(kind, methods, move |incoming| {
         let sender = sender.clone();
         let checked = check_public(&internal, &incoming.method);

@@ -125,7 +125,8 @@ impl Quota {
 
     /// Whether an outbox could refuse accepted work. Its messages then have the highest priority.
     pub(crate) fn is_jammed(self, held: Contents) -> bool {
-        let (full, half) = (held.all() + self.0, self.0.times(HALF_BOUND));
+        let full = held.all() + self.0;
+        let half = self.0.times(HALF_BOUND);
         full.count > half.count || full.bytes > half.bytes
     }
 

@@ -58,11 +58,13 @@ impl Sender {
     /// Returns the sender of a node, which begins to follow the hosts when it is first needed.
     pub(crate) fn of(node: &NodeHandle, gid: &Gid, kind: &str) -> Arc<Sender> {
         let senders = node.extension(|node| Senders(node, Mutex::default()));
-        let (node, mut groups) = (&senders.0, senders.1.lock().unwrap_or_else(PoisonError::into_inner));
+        let node = &senders.0;
+        let mut groups = senders.1.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(sender) = groups.get(gid).and_then(|kinds| kinds.get(kind)) {
             return sender.clone();
         }
-        let (hosts, numbers) = (watch::Sender::default(), numbers(node));
+        let hosts = watch::Sender::default();
+        let numbers = numbers(node);
         let sender = Arc::new(Sender { node: node.clone(), gid: gid.clone(), kind: kind.to_owned(), hosts, numbers });
         // an error means that the node has ended, which each call then finds
         let _ = node.spawn_own_task(sender.clone().follow_hosts());
@@ -100,7 +102,8 @@ impl Sender {
             return self.finish(call, time, None).await;
         }
         // a thread without a runtime has no timers
-        let (node, (answer, answered)) = (self.node.clone(), oneshot::channel());
+        let node = self.node.clone();
+        let (answer, answered) = oneshot::channel();
         node.spawn_own_task(async move { drop(answer.send(self.finish(call, time, None).await)) })?;
         answered.await.unwrap_or_else(|_| Err(CallError::new(ErrorKind::Interrupted, "this node has ended")))
     }
@@ -137,7 +140,8 @@ impl Sender {
         call.check()?;
         let end = Instant::now() + time;
         let mut open = if given.is_none() { Some(self.open(&call.key, 0, end).await?) } else { None };
-        let (mut may_have_run, mut stated) = (given.is_some_and(|given| given.is_repeat), None);
+        let mut may_have_run = given.is_some_and(|given| given.is_repeat);
+        let mut stated = None;
         let mut pauses = Backoff::new(PAUSES[0], PAUSES[1]);
         let mut version = 0;
         let why = loop {
@@ -193,11 +197,13 @@ impl Sender {
                         Ok(Reply::Away { needs_version: Some(needed), may_have_run: has_begun, .. })
                             if needed > version =>
                         {
-                            (may_have_run, version) = (may_have_run || has_begun, needed);
+                            may_have_run = may_have_run || has_begun;
+                            version = needed;
                             continue;
                         }
                         Ok(Reply::Away { why, may_have_run: has_begun, .. }) => {
-                            (may_have_run, stated) = (may_have_run || has_begun, Some(why.clone()));
+                            may_have_run = may_have_run || has_begun;
+                            stated = Some(why.clone());
                             CallError::new(ErrorKind::Unreachable, why)
                         }
                         Err(why) if is_final(&why) => break why,

@@ -9,7 +9,8 @@ const TURN: Duration = Duration::from_millis(100);
 
 /// Begins a call once it has one of the turns. A slow call gives its turn back, and goes on.
 pub(crate) async fn in_turn<T>(turns: &Semaphore, call: impl Future<Output = T>) -> T {
-    let (turn, mut call) = (turns.acquire().await, pin!(call));
+    let turn = turns.acquire().await;
+    let mut call = pin!(call);
     if let Ok(answer) = timeout(TURN, &mut call).await {
         return answer;
     }

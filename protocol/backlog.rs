@@ -118,7 +118,8 @@ impl Backlog {
             .filter(|(_, held)| held.moved + STALLED <= now)
             .map(|(entry, held)| (held.moved, *entry))
             .collect();
-        let (mut gone, mut freed) = (Vec::new(), 0);
+        let mut gone = Vec::new();
+        let mut freed = 0;
         while freed < wanted {
             let next = match stalled.pop_first() {
                 Some((_, stalled)) => stalled,

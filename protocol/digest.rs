@@ -40,11 +40,13 @@ pub(crate) struct Digest {
 impl Digest {
     /// Divides the members, each with the hash of its entry.
     pub(crate) fn new<P: PeerId>(entries: impl Iterator<Item = (P, u64)>, parts: usize) -> Digest {
-        let (mut hashes, mut sizes) = (vec![0; parts], vec![0; parts]);
+        let mut hashes = vec![0; parts];
+        let mut sizes = vec![0; parts];
         for (peer, entry) in entries {
             let part = part_of(&peer, parts);
             if let Some((hash, size)) = hashes.get_mut(part).zip(sizes.get_mut(part)) {
-                (*hash, *size) = (*hash ^ entry, *size + 1);
+                *hash = *hash ^ entry;
+                *size = *size + 1;
             }
         }
         Digest { hashes, sizes }
@@ -53,7 +55,8 @@ impl Digest {
     /// Returns the parts from `first` on that differ, as many as have `page` entries and at least one, and the part at which the next
     /// page begins.
     pub(crate) fn differing(&self, theirs: &[u64], first: usize, page: usize) -> (Vec<usize>, Option<usize>) {
-        let (mut differing, mut count) = (Vec::new(), 0);
+        let mut differing = Vec::new();
+        let mut count = 0;
         let parts = self.hashes.iter().zip(theirs).zip(&self.sizes).enumerate().skip(first);
         for (part, (_, size)) in parts.filter(|(_, ((mine, theirs), _))| mine != theirs) {
             if count > 0 && count + size > page {

@@ -196,7 +196,9 @@ impl Lives {
     }
 
     fn begin_again(&mut self, now: Duration, start: i64) -> u64 {
-        (self.born, self.began, self.raises) = (clock_at(start, now).max(1), start, 0);
+        self.born = clock_at(start, now).max(1);
+        self.began = start;
+        self.raises = 0;
         self.find_median();
         self.born
     }
@@ -270,7 +272,8 @@ mod tests {
         // the clocks of the others differ by up to a quarter of an hour
         for skew in [0, 5 * MINUTE, 15 * MINUTE] {
             let mut lives = Lives::new(BORN);
-            let (mut own, mut taken) = (BORN, 0);
+            let mut own = BORN;
+            let mut taken = 0;
             for second in 0..1_200 {
                 let now = Duration::from_secs(second);
                 let fast = Lives::new(BORN + skew).limits(now);
@@ -294,7 +297,8 @@ mod tests {
 
     #[test]
     fn a_node_with_a_wrong_clock_has_the_limits_of_its_peers() {
-        let (day, now) = (24 * 60 * MINUTE, Duration::from_secs(5));
+        let day = 24 * 60 * MINUTE;
+        let now = Duration::from_secs(5);
         let right = Lives::new(BORN);
         for born in [1, BORN - 41 * day, BORN - 119 * MINUTE, BORN - 59 * MINUTE, BORN + 59 * MINUTE] {
             // the peers may have run for long, or a liar may have forced them into lives that are ahead of their clocks
@@ -318,7 +322,8 @@ mod tests {
 
     #[test]
     fn limits_follow_the_clock_when_it_is_corrected_and_the_peers_when_it_jumps_back() {
-        let (day, now) = (24 * 60 * MINUTE, Duration::from_secs(5));
+        let day = 24 * 60 * MINUTE;
+        let now = Duration::from_secs(5);
         let right = Lives::new(BORN);
         let mut alone = Lives::new(BORN - day);
         alone.set_clock(now, right.own_clock(now));
@@ -332,7 +337,8 @@ mod tests {
 
     #[test]
     fn a_life_is_abandoned_only_when_every_clock_says_that_it_is_too_late() {
-        let (fast, now) = (BORN + 180 * MINUTE, Duration::ZERO);
+        let fast = BORN + 180 * MINUTE;
+        let now = Duration::ZERO;
         let abandoned = |own: u64, peers: &[(u64, u64)]| {
             let mut lives = Lives::new(fast);
             lives.set_clock(now, own);
@@ -357,7 +363,8 @@ mod tests {
 
     #[test]
     fn a_minority_of_peers_does_not_move_the_clock() {
-        let (day, now) = (24 * 60 * MINUTE, Duration::ZERO);
+        let day = 24 * 60 * MINUTE;
+        let now = Duration::ZERO;
         let moved = |answers: &[(u64, u64)]| {
             let mut own = Lives::new(BORN);
             answers.iter().for_each(|(peer, clock)| own.compare_clocks(now, *peer, BORN, Some(*clock)));

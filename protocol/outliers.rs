@@ -275,7 +275,8 @@ mod tests {
     /// Makes calls, each on the near member unless the outliers say otherwise. `near` returns its milliseconds, or `None` for a failure. A
     /// far call takes 20 ms, of which the way is 10. Returns the numbers of the calls that the near member got.
     fn near_calls(calls: u64, near: impl Fn(u64) -> Option<u64>) -> Vec<u64> {
-        let (ms, mut outliers) = (Duration::from_millis, Outliers::default());
+        let ms = Duration::from_millis;
+        let mut outliers = Outliers::default();
         let [here, there] = [1, 2].map(|byte| Nid::from_bytes([byte; 32]));
         let mut stays = |number: u64| {
             let is_near = outliers.eligible(ms(0), 2, |index| [here, there][index]).members.contains(&0)

@@ -176,7 +176,8 @@ fn torus(nodes: u32) -> Result<Vec<Vec<u32>>, OverlayError> {
     let width = width.map(|short| nodes / short).ok_or(OverlayError::Torus(nodes))?;
     let height = nodes / width;
     let around = |node: u32| {
-        let (row, column) = (node / width, node % width);
+        let row = node / width;
+        let column = node % width;
         vec![
             row * width + (column + 1) % width,
             row * width + (column + width - 1) % width,
@@ -247,7 +248,8 @@ fn swapped(nodes: u32, degree: u32, chance: &mut Chance) -> Vec<BTreeSet<u32>> {
         return lists;
     }
     for _ in 0..edges.len() * SWAPS_PER_EDGE {
-        let (first, second) = (chance.random_range(0..edges.len()), chance.random_range(0..edges.len()));
+        let first = chance.random_range(0..edges.len());
+        let second = chance.random_range(0..edges.len());
         let (a, b) = edges[first];
         let (c, d) = if chance.random() { edges[second] } else { (edges[second].1, edges[second].0) };
         // a-b and c-d become a-d and c-b

@@ -163,7 +163,8 @@ impl Pool {
         }
         if self.vacant.len() == self.places.len() && self.places.len() > 64 {
             // a burst leaves no memory behind
-            (self.places, self.vacant) = (Vec::new(), Vec::new());
+            self.places = Vec::new();
+            self.vacant = Vec::new();
         }
     }
 

@@ -126,7 +126,8 @@ mod tests {
 
     #[test]
     fn equal_records_are_one_and_unused_ones_are_dropped() {
-        let (records, key) = (Records::default(), |number: u32| Nid::of_json(&number.to_string()));
+        let records = Records::default();
+        let key = |number: u32| Nid::of_json(&number.to_string());
         let first = records.share((key(0), 1));
         assert!(records.clone().share((key(0), 1)).is(&first));
         let later = records.share((key(0), 2));

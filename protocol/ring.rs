@@ -241,9 +241,13 @@ impl<P: PeerId> Ring<P> {
 
     fn links_around(&self, me: P, fanout: usize, linked: &Ring<P>, chance: &mut Chance) -> Vec<P> {
         let Some(own) = self.place_of(me.bits()) else { return Vec::new() };
-        let (own, nearest) = (own + self.len(), fanout.clamp(1, MOST_NEAREST));
-        let (after, before) = (self.len() / 2, (self.len() - 1) / 2);
-        let (mut links, mut near, mut step) = (Vec::new(), 1, 1);
+        let own = own + self.len();
+        let nearest = fanout.clamp(1, MOST_NEAREST);
+        let after = self.len() / 2;
+        let before = (self.len() - 1) / 2;
+        let mut links = Vec::new();
+        let mut near = 1;
+        let mut step = 1;
         while near <= after {
             if near > nearest {
                 step = (nearest << ((near - 1) / nearest).ilog2()).div_ceil(PER_DOUBLING);
@@ -281,7 +285,8 @@ mod tests {
     #[test]
     fn a_node_keeps_a_few_links_into_each_other_zone_or_into_some() {
         for (zones, far) in [(3, 6), (50, 36)] {
-            let (ring, mut chance) = (Ring::from_iter(0..200).dealt_to(zones), Chance::new(1));
+            let ring = Ring::from_iter(0..200).dealt_to(zones);
+            let mut chance = Chance::new(1);
             let links = ring.links_for(7, 5, &Ring::from_iter([]), &mut chance);
             assert_eq!(links.iter().filter(|peer| *peer % zones != 7 % zones).count(), far);
             let again = ring.links_for(7, 5, &Ring::from_iter(links.clone()), &mut chance);
@@ -291,10 +296,12 @@ mod tests {
 
     #[test]
     fn a_node_needs_links_to_its_neighbours_and_logarithmically_many_others() {
-        let (none, mut chance) = (Ring::from_iter([]), Chance::new(1));
+        let none = Ring::from_iter([]);
+        let mut chance = Chance::new(1);
         for (members, fanout, expected) in [(1, 1, 0), (2, 1, 1), (5, 2, 4), (100, 5, 30), (10_000, 10, 74)] {
             let ring = Ring::from_iter(0..members);
-            let (me, links) = (ring.at(0), ring.links_for(ring.at(0), fanout, &none, &mut chance));
+            let me = ring.at(0);
+            let links = ring.links_for(ring.at(0), fanout, &none, &mut chance);
             assert_eq!((links.len(), BTreeSet::from_iter(&links).len()), (expected, expected), "{members}");
             assert!(!links.contains(&me));
             let mut nearest = (1..=fanout).flat_map(|step| [ring.at(step), ring.at(ring.len() * fanout - step)]);

@@ -101,7 +101,8 @@ pub fn of_key<'a>(hash: u64, members: impl IntoIterator<Item = &'a Nid>) -> Opti
     for (index, member) in members {
         let score = score(member);
         if score > highest.0 || (score == highest.0 && member < highest.1) {
-            (owner, highest) = (index, (score, member));
+            owner = index;
+            highest = (score, member);
         }
     }
     Some(owner)

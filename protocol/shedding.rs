@@ -57,7 +57,8 @@ impl Shedding {
 
     /// Notes that the first call of a pass has been answered.
     pub fn begin_pass(&mut self, now: Duration) {
-        (self.began, self.has_refused) = (now, false);
+        self.began = now;
+        self.has_refused = false;
         if now >= self.until {
             self.weight = 1;
         }

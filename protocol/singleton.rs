@@ -80,7 +80,8 @@ impl<P: PeerId> Singleton<P> {
 
     /// Notes that the instance has ended, or did not start.
     pub fn stopped(&mut self) {
-        (self.claim, self.is_running) = (None, false);
+        self.claim = None;
+        self.is_running = false;
     }
 
     /// Decides at `now` what to do. `others` are the other candidates that are alive, with the terms that they state, and
@@ -103,7 +104,8 @@ impl<P: PeerId> Singleton<P> {
             None if is_chosen => {
                 let number = self.highest.map_or(1, |highest| highest.number.saturating_add(1)).max(life);
                 let term = Term { number, by: self.me };
-                (self.claim, self.highest) = (Some((term, now)), Some(term));
+                self.claim = Some((term, now));
+                self.highest = Some(term);
                 Step::Wait(now + STEADY)
             }
             None => {
@@ -216,7 +218,8 @@ mod tests {
 
         /// Lets a node decide, and checks the term that it starts an instance in.
         fn step(&mut self, node: u32) {
-            let (others, life) = (self.others(node), self.nodes[node as usize].1);
+            let others = self.others(node);
+            let life = self.nodes[node as usize].1;
             let heard = others.values().copied().flatten().chain(self.nodes[node as usize].0.highest()).max();
             let candidate = &mut self.nodes[node as usize].0;
             let step = candidate.step(self.now, life, &others);
@@ -281,7 +284,8 @@ mod tests {
 
     #[test]
     fn a_node_starts_only_after_its_claim_has_stood_for_a_while() {
-        let (second, mut node) = (Duration::from_secs(1), Singleton::new(5_u32));
+        let second = Duration::from_secs(1);
+        let mut node = Singleton::new(5_u32);
         let lower: BTreeMap<u32, Option<Term<u32>>> = [(3, Some(Term { number: 9, by: 3 })), (8, None)].into();
         let term = |number| Term { number, by: 5 };
         assert_eq!(node.step(second, 1, &lower), Step::Stay);

@@ -125,7 +125,8 @@ impl Silence {
     pub fn end(&mut self, now: Duration, took: Duration, is_answered: bool) {
         self.under_way = self.under_way.saturating_sub(1);
         if is_answered {
-            (self.since, self.shunned_until) = (now, Duration::ZERO);
+            self.since = now;
+            self.shunned_until = Duration::ZERO;
         } else {
             self.shunned_until = self.shunned_until.max(now + took);
         }

@@ -210,7 +210,8 @@ pub(crate) fn string<S: Sink>(text: &str, out: &mut S) -> Result<(), S::Full> {
     const HEX: &[u8; 16] = b"0123456789abcdef";
     out.put(b"\"")?;
     let bytes = text.as_bytes();
-    let (mut at, mut written) = (0, 0);
+    let mut at = 0;
+    let mut written = 0;
     loop {
         at += verbatim(&bytes[at..]);
         let Some(&byte) = bytes.get(at) else { break };

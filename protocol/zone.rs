@@ -197,7 +197,8 @@ mod tests {
 
     #[test]
     fn newcomers_that_follow_each_other_each_have_their_time_to_state_a_zone() {
-        let (key, mut zoning) = (|port| NodeAddr::new("127.0.0.1", port).key(), Zoning::default());
+        let key = |port| NodeAddr::new("127.0.0.1", port).key();
+        let mut zoning = Zoning::default();
         for last in 2..20 {
             let zones = Arc::new(Zones::from_iter((1..last).map(|port| (key(port), "a".parse().ok()))));
             assert!(zoning.ring(STATING_TIME / 2 * last.into(), &zones, &(1..=last).map(key).collect()).is_some());
@@ -208,7 +209,8 @@ mod tests {
     fn a_group_ignores_zones_while_it_has_a_member_that_has_stated_nothing_for_long() {
         let [one, two, three] = [1, 2, 3].map(|port| NodeAddr::new("127.0.0.1", port).key());
         let zones = Arc::new(Zones::from_iter([(one, "a".parse().ok()), (two, None)]));
-        let (mut zoning, all) = (Zoning::default(), Ring::from_iter([one, two, three]));
+        let mut zoning = Zoning::default();
+        let all = Ring::from_iter([one, two, three]);
         assert!(zoning.ring(Duration::ZERO, &zones, &all).is_some_and(|ring| ring.digest() != all.digest()));
         assert_eq!((zoning.ring(STATING_TIME, &zones, &all), zoning.obstacle(STATING_TIME)), (None, Some(three)));
         assert!(zoning.ring(STATING_TIME, &zones, &Ring::from_iter([one, two])).is_some());

@@ -56,7 +56,8 @@ impl Quota {
 
     fn check_share(&self, account: Account) -> Result<(), String> {
         let Quota { what, most, .. } = *self;
-        let (of_shipper, of_service) = ((most / 4).max(1), (most / 8).max(1));
+        let of_shipper = (most / 4).max(1);
+        let of_service = (most / 8).max(1);
         let (by_shipper, by_service) = self.held(account);
         if account.shipper != 0 && by_shipper >= of_shipper {
             return Err(format!("the functions of one caller may hold {of_shipper} {what}"));

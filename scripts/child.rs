@@ -59,7 +59,8 @@ pub fn run_engine(
     let Some(start) = frames::next::<Start>(&mut input, &mut buffer)? else { return Ok(()) };
     let output = Arc::new(Mutex::new(Buffered { output, buffer: Vec::new() }));
     let turn = Arc::new(Turn::default());
-    let (for_console, printing) = (output.clone(), turn.clone());
+    let for_console = output.clone();
+    let printing = turn.clone();
     let mut settings = start.settings.clone();
     settings.console = Arc::new(move |level, line| {
         let began = Instant::now();
@@ -148,9 +149,13 @@ fn emit<W: Write>(output: &Mutex<Buffered<W>>, message: &Output) {
 /// Ends the process when code uses more processor time than it may and does not return.
 fn watch<W: Write>(turn: &Turn, settings: &ScriptSettings, output: &Mutex<Buffered<W>>, started: fn()) {
     let mut started = Some(started);
-    let (grace, short) = (nanoseconds(settings.grace), nanoseconds(settings.turn));
+    let grace = nanoseconds(settings.grace);
+    let short = nanoseconds(settings.turn);
     let overrun = grace / 20;
-    let (mut seen, mut began, mut blocked, mut idle) = (0, 0, 0, 0);
+    let mut seen = 0;
+    let mut began = 0;
+    let mut blocked = 0;
+    let mut idle = 0;
     // how long others had waited when the turn was interrupted
     let mut interrupted_at = None;
     loop {

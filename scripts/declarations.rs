@@ -161,7 +161,8 @@ mod tests {
             let names = |names: Vec<&str>, form: fn(&str) -> String| {
                 names.into_iter().map(form).collect::<Vec<String>>().join(", ")
             };
-            let (lexical, functions) = (names(lexical, accessor), names(functions, |f| format!("[{f:?}, () => {f}]")));
+            let lexical = names(lexical, accessor);
+            let functions = names(functions, |f| format!("[{f:?}, () => {f}]"));
             let text = format!("{{__declare([{lexical}], [{functions}]);\n\n{typed}\n}}");
             assert_eq!(made(typed), Line { text, first: BEFORE_LINE, declares: true });
         }

@@ -103,7 +103,8 @@ impl Engine {
             Input::Run(invocation) => self.run(invocation),
             Input::Reply { number, reply, .. } => self.deliver(number, reply),
         };
-        let (memory, keeps_state) = (self.state.meter.memory.used(), self.state.keeps_state.take());
+        let memory = self.state.meter.memory.used();
+        let keeps_state = self.state.keeps_state.take();
         (self.state.emit)(Output::TurnEnded { used, pending: self.state.pending() as u64, memory, keeps_state });
     }
 
@@ -118,7 +119,8 @@ impl Engine {
                 self.state.repeat_timer(number, Timer { due, period: Some(period), task: task.clone(), realm });
             }
             let used = self.enter(&task, realm, |prelude| prelude.function("fire")?.call((number as f64,)));
-            let (pending, keeps_state) = (self.state.pending() as u64, self.state.keeps_state.take());
+            let pending = self.state.pending() as u64;
+            let keeps_state = self.state.keeps_state.take();
             let memory = self.state.meter.memory.used();
             (self.state.emit)(Output::TimersFired { account: task.account, used, pending, memory, keeps_state });
         }
@@ -185,7 +187,8 @@ impl Engine {
     /// Calls the callback of a call that code made. Returns what the callback used.
     fn deliver(&mut self, number: u64, reply: Pair) -> u64 {
         let Some((task, realm, callback)) = self.state.finish_call(number) else { return 0 };
-        let (error, value) = (reply.error.0, reply.value.0);
+        let error = reply.error.0;
+        let value = reply.value.0;
         if callback == 0 {
             if !error.is_nullish() {
                 log::debug!(target: "chinwag::scripts", "a call without a callback failed: {error:?}");
@@ -309,7 +312,9 @@ impl Engine {
         for task in self.state.unanswered() {
             self.state.answer(&task, Err(engine_restarted()));
         }
-        let (config, emit, numbers) = (self.state.config.clone(), self.state.emit.clone(), self.state.numbers.clone());
+        let config = self.state.config.clone();
+        let emit = self.state.emit.clone();
+        let numbers = self.state.numbers.clone();
         // the old runtime goes first, so that the two never hold memory at the same time
         self.close();
         emit(Output::Replaced);

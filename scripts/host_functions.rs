@@ -77,7 +77,8 @@ const HOST_FUNCTIONS: [(&str, HostFunction); 20] = [
     }),
     ("stub", |state, ctx, arguments| {
         let gid = Gid::new(argument_text(ctx, arguments, 0)?).unwrap_or_else(|_| Gid::local());
-        let (service, method) = (argument_text(ctx, arguments, 1)?, argument_text(ctx, arguments, 2)?);
+        let service = argument_text(ctx, arguments, 1)?;
+        let method = argument_text(ctx, arguments, 2)?;
         text_into_js(ctx, stub::function_of(&state.config.me, &gid, &service, &method).source())
     }),
     ("register", register),
@@ -193,7 +194,9 @@ fn define_lost(state: &Rc<EngineState>, ctx: &Ctx<'_>, name: String) -> Result<(
     fn setter<F: for<'js> Fn(Ctx<'js>, Js<'js>) -> Result<()> + 'static>(f: F) -> F {
         f
     }
-    let (state, read, assigned) = (state.clone(), name.clone(), name.clone());
+    let state = state.clone();
+    let read = name.clone();
+    let assigned = name.clone();
     let get = getter(move |ctx| match state.tell_lost(&read) {
         true => Err(throw(&state, &ctx, engine_restarted())),
         false => Ok(()),

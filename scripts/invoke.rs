@@ -126,7 +126,8 @@ fn run_source(state: &Rc<EngineState>, prelude: &Prelude<'_>, task: Rc<Task>, sc
     let line: Js = prelude.function("beginLine")?.call((declares,))?;
     let result = evaluate(ctx, &text, name, first);
     prelude.function("lineBegan")?.call::<_, ()>(())?;
-    let (answer, fail) = (callback(state, ctx, task.clone(), Rc::default())?, failure(state, ctx, task)?);
+    let answer = callback(state, ctx, task.clone(), Rc::default())?;
+    let fail = failure(state, ctx, task)?;
     prelude.function("showLine")?.call((result?, answer, fail, line))
 }
 

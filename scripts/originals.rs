@@ -65,7 +65,8 @@ impl Originals {
     pub(super) fn find<'js>(&self, ctx: &Ctx<'js>, realm: RealmName, number: u64) -> Result<Option<Found<'js>>> {
         let kept = self.kept.borrow();
         let Some(kept) = kept.get(&number).filter(|kept| kept.realm == realm) else { return Ok(None) };
-        let (function, home) = (kept.function.clone(), kept.home.clone());
+        let function = kept.function.clone();
+        let home = kept.home.clone();
         Ok(Some(Found { function: function.restore(ctx)?, home: home.map(|home| home.restore(ctx)).transpose()? }))
     }
 

@@ -50,7 +50,9 @@ pub(super) fn own<'js>(object: &JsObject<'js>, key: Key<'_, 'js>) -> Result<Prop
             1 => {
                 let found = found.assume_init();
                 let part = |raw| Js::from_raw(Ctx::clone(ctx), raw);
-                let (value, getter, _setter) = (part(found.value), part(found.getter), part(found.setter));
+                let value = part(found.value);
+                let getter = part(found.getter);
+                let _setter = part(found.setter);
                 let is_code = found.flags & qjs::JS_PROP_GETSET as i32 != 0;
                 Ok(if is_code { Property::Code(getter) } else { Property::Data(value) })
             }

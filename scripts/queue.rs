@@ -227,7 +227,8 @@ mod tests {
     #[test]
     fn a_shipper_whose_turns_wait_in_a_row_does_not_overtake_others_with_them() {
         let mut now = Instant::now();
-        let (busy, other) = (of(1, 1), of(2, 2));
+        let busy = of(1, 1);
+        let other = of(2, 2);
         let mut queue = TurnQueue::default();
         (0..100).for_each(|_| queue.push(busy, busy, now));
         for _ in 0..20 {

@@ -219,7 +219,8 @@ mod tests {
     fn functions_with_lost_variables_and_shippers_with_lost_state_are_told_once() {
         let mut services = Services::default();
         let held = |number| Function::new("() => n").with_original(Arc::new(Original::new(number)));
-        let (lost, text) = (held(5), Function::new("() => 1"));
+        let lost = held(5);
+        let text = Function::new("() => 1");
         services.hold(5);
         services.keeps_state(Account { shipper: 3, service: 0 });
         assert_eq!(services.variables_of(&lost), Variables::Kept);
@@ -235,7 +236,8 @@ mod tests {
         // a service that was put with such functions, and that nobody has called before
         let service =
             |function| ShippedService::new(Value::Object([("f", Value::Function(function))].into_iter().collect()));
-        let (before, after) = (service(held(4)), service(held(6)));
+        let before = service(held(4));
+        let after = service(held(6));
         assert!(services.take_lost(&before) && !services.take_lost(&before) && !services.take_lost(&after));
     }
 }

@@ -287,7 +287,8 @@ impl EngineState {
     /// object that all shipped code shares belongs to no service: the node learns its names instead, and tells the services that use
     /// one if it is lost.
     pub(super) fn note_state(&self, ctx: &Ctx<'_>, task: &Task) {
-        let (realm, names) = (self.realm_of(ctx), ctx.globals().keys::<String>());
+        let realm = self.realm_of(ctx);
+        let names = ctx.globals().keys::<String>();
         let here = names.len();
         let before = self.globals.borrow_mut().insert(realm, here).unwrap_or(0);
         if realm == RealmName::Shipped && here > 0 {

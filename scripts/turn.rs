@@ -154,7 +154,8 @@ impl Turn {
 
     /// Returns whether somebody else than the shipper of the code that runs waits for it.
     pub(super) fn is_awaited(&self) -> bool {
-        let (here, running) = (self.waits_here.load(Ordering::Acquire), self.shipper.load(Ordering::Acquire));
+        let here = self.waits_here.load(Ordering::Acquire);
+        let running = self.shipper.load(Ordering::Acquire);
         running != NOBODY && (self.node_waits.load(Ordering::Acquire) || (here != NOBODY && here != running))
     }
 

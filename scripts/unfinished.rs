@@ -44,7 +44,8 @@ pub(super) fn compile(ctx: &Ctx<'_>, source: &str) -> Result<(), SyntaxFault> {
     let stack = exception.and_then(|exception| exception.stack()).unwrap_or_default();
     // the first place is that of the token at which the engine failed: "    at text:LINE:COLUMN"
     let mut place = stack.lines().next().unwrap_or_default().rsplit(':').map(|number| number.parse().unwrap_or(0));
-    let (column, line) = (place.next().unwrap_or(0), place.next().unwrap_or(0));
+    let column = place.next().unwrap_or(0);
+    let line = place.next().unwrap_or(0);
     Err(SyntaxFault { message, line, column })
 }
 

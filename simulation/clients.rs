@@ -203,9 +203,12 @@ pub(super) struct Client {
 impl Client {
     /// Makes a first attempt at once, and further ones after pauses until the time is over.
     pub(super) async fn run(self, pause: Duration, lasts: Duration) {
-        let (net, node, end) = (&self.net, self.node, self.net.now() + lasts);
+        let net = &self.net;
+        let node = self.node;
+        let end = self.net.now() + lasts;
         self.journal.borrow_mut().clients += 1;
-        let (number, mut subscription) = (self.journal.borrow().clients, None::<JoinHandle<_>>);
+        let number = self.journal.borrow().clients;
+        let mut subscription = None::<JoinHandle<_>>;
         loop {
             let process = (node, net.life(node));
             let was_ready = net.timeline().lives.get(&process).is_some_and(|life| life.ready <= net.now());
@@ -224,7 +227,8 @@ impl Client {
     }
 
     async fn attempt(&self, client: usize, process: Process) {
-        let (net, number) = (&self.net, self.journal.borrow().entries.len());
+        let net = &self.net;
+        let number = self.journal.borrow().entries.len();
         let entry =
             Entry { number, what: self.what, client, process, start: net.now(), end: Duration::MAX, result: None };
         net.0.network.event(format_args!("client {} {:?} {number}", self.node, self.what));
@@ -236,7 +240,8 @@ impl Client {
         let Some(task) = task else { return };
         if let Ok(Ok(result)) = timeout(PATIENCE, task).await {
             let entry = &mut self.journal.borrow_mut().entries[number];
-            (entry.end, entry.result) = (net.now(), Some(result));
+            entry.end = net.now();
+            entry.result = Some(result);
         }
     }
 }
@@ -251,7 +256,9 @@ fn share(
 }
 
 async fn operate(net: Net, ledger: Rc<RefCell<Ledger>>, entry: Entry) -> Result<Seen, CallError> {
-    let (group, message, number) = (net.node(entry.process.0).group(net.group()), entry.message(), entry.number as u32);
+    let group = net.node(entry.process.0).group(net.group());
+    let message = entry.message();
+    let number = entry.number as u32;
     let (service, method) = entry.what.handler().map_or(("record", "hear"), Handler::names);
     let actor = group.actor::<Work>(service, method);
     match entry.what {

@@ -135,7 +135,8 @@ impl Day {
 
     /// Adds a client that begins shortly before an episode, ends shortly after it, and makes some dozen attempts at most.
     fn load(&mut self, node: usize, what: Operation, lasts: u64) {
-        let (before, lasts) = (self.rng.random_range(200..1_500), lasts + 3_000);
+        let before = self.rng.random_range(200..1_500);
+        let lasts = lasts + 3_000;
         let every = lasts / self.rng.random_range(3..=24);
         let what = Action::Client { node, what, every, lasts };
         self.scenario.events.push(ScenarioEvent { at: self.now - before, what });
@@ -156,7 +157,8 @@ impl Day {
     /// Draws the cluster, and what it holds from the morning on.
     fn set_up(&mut self) {
         let nodes = self.scenario.nodes;
-        (self.scenario.realistic, self.scenario.watch) = (true, Some(1_000));
+        self.scenario.realistic = true;
+        self.scenario.watch = Some(1_000);
         self.scenario.seeds = (0..self.pick(&[1, 2, 2, 2, 3, 3, 3, 3])).collect();
         self.scenario.latency = self.pick(&[Latency::Constant(1), Latency::Uniform(1, 5), Latency::Uniform(1, 20)]);
         let disks = self.pick(&[0, 0, 0, 0, nodes / 2, nodes, nodes, nodes]);
@@ -188,7 +190,8 @@ impl Day {
         if self.one_in(4) {
             return self.end_while_rumor_waits();
         }
-        let (down, user) = (self.pick(&[0, 0, 1_000, 5_000]), self.order[2]);
+        let down = self.pick(&[0, 0, 1_000, 5_000]);
+        let user = self.order[2];
         let at = self.rng.random_range(500..1_000);
         self.replace(at, self.order[0], down);
         if self.one_in(4) {
@@ -223,7 +226,8 @@ impl Day {
 
     /// A node ends while a rumor waits for an actor that it has yet to offer. The origin's next rumor arrives just after the restart.
     fn end_while_rumor_waits(&mut self) -> u64 {
-        let (node, origin) = (self.order[0], self.order[1]);
+        let node = self.order[0];
+        let origin = self.order[1];
         self.add(0, Action::Restart { node });
         let every = 3_000 + self.rng.random_range(0..150);
         self.add(2_000, Action::Client { node: origin, what: Operation::Late, every, lasts: 3_500 });
@@ -266,7 +270,9 @@ impl Day {
 
     /// A node leaves while clients use it, and takes part again.
     pub(super) fn leave(&mut self) -> u64 {
-        let (node, other, lasts) = (self.order[0], self.order[1], self.pick(&[1_000, 5_000, 16_000]));
+        let node = self.order[0];
+        let other = self.order[1];
+        let lasts = self.pick(&[1_000, 5_000, 16_000]);
         self.add(0, Action::Leave { node });
         self.add(lasts, Action::Rejoin { node });
         let (subscriber, publisher) = self.pick(&[(node, other), (other, node)]);
@@ -277,7 +283,8 @@ impl Day {
 
     /// A clock is wrong for a time, mostly from the start of a process. Later, the two sides of a partition write to the same keys.
     pub(super) fn wrong_clock(&mut self) -> u64 {
-        let (node, wrong) = (self.order[0], self.pick(&[3_000, 6_000, 13_000]));
+        let node = self.order[0];
+        let wrong = self.pick(&[3_000, 6_000, 13_000]);
         let offset = self.pick(&[20_000, HOUR / 2, HOUR, 3 * HOUR, 24 * HOUR]) * self.pick(&[-1, 1]);
         self.add(0, Action::Jump { node, offset });
         if !self.one_in(4) {
@@ -291,7 +298,8 @@ impl Day {
         if self.one_in(3) {
             return wrong + 2_000;
         }
-        let (split, first) = (wrong + 3_000, self.rng.random_range(0..2));
+        let split = wrong + 3_000;
+        let first = self.rng.random_range(0..2);
         self.add(split, Action::Partition { sides: vec![vec![self.order[first]]] });
         for node in [self.order[first], self.order[2]] {
             let at = split + self.rng.random_range(0..1_000);
@@ -303,7 +311,9 @@ impl Day {
 
     /// Two members cannot reach each other, and all others reach both.
     pub(super) fn cut(&mut self) -> u64 {
-        let (from, to, lasts) = (self.order[0], self.order[1], self.pick(&[3_000, 10_000, 18_000]));
+        let from = self.order[0];
+        let to = self.order[1];
+        let lasts = self.pick(&[3_000, 10_000, 18_000]);
         self.add(0, Action::Cut { from, to });
         if !self.one_in(4) {
             self.add(0, Action::Cut { from: to, to: from });
@@ -319,7 +329,8 @@ impl Day {
 
     /// Messages are slow in one direction: on a few links, from one node, or to one node.
     pub(super) fn lag(&mut self) -> u64 {
-        let (node, others) = (self.order[..1].to_vec(), self.order[1..].to_vec());
+        let node = self.order[..1].to_vec();
+        let others = self.order[1..].to_vec();
         let links = match self.rng.random_range(0..4) {
             0 => vec![(node, others)],
             1 => vec![(others, node)],
@@ -350,7 +361,8 @@ impl Day {
 
     /// The network loses messages.
     pub(super) fn lose(&mut self) -> u64 {
-        let (share, lasts) = (self.pick(&[0.02, 0.1, 0.2, 0.3]), self.pick(&[3_000, 6_000, 12_000]));
+        let share = self.pick(&[0.02, 0.1, 0.2, 0.3]);
+        let lasts = self.pick(&[3_000, 6_000, 12_000]);
         self.add(0, Action::Loss { share });
         self.add(lasts, Action::Loss { share: 0.0 });
         lasts
@@ -360,7 +372,8 @@ impl Day {
     pub(super) fn sever(&mut self) -> u64 {
         let latency = Latency::Constant(self.pick(&[1, 5, 40]));
         let zones = *self.scenario.zones.get_or_insert(Zones::new(3, latency));
-        let (node, lasts) = (self.order[0], self.pick(&[3_000, 10_000, 18_000]));
+        let node = self.order[0];
+        let lasts = self.pick(&[3_000, 10_000, 18_000]);
         let side = |node| Vec::from_iter((0..self.order.len()).filter(|other| zones.of(*other) == zones.of(node)));
         let sides = [side(node), side(node + 1)];
         self.add(0, Action::Sever { sides });
@@ -371,7 +384,8 @@ impl Day {
 
     /// The network divides, loses messages or breaks links, or a node hangs. A node may restart meanwhile.
     pub(super) fn split(&mut self) -> u64 {
-        let (node, lasts) = (self.order[0], self.pick(&[1_000, 2_000, 4_000, 7_000, 12_000]));
+        let node = self.order[0];
+        let lasts = self.pick(&[1_000, 2_000, 4_000, 7_000, 12_000]);
         let (fault, repair) = match self.rng.random_range(0..6) {
             0 => (Action::Pause { node }, Action::Resume { node }),
             1 => (Action::Loss { share: self.pick(&[0.05, 0.15, 0.3]) }, Action::Loss { share: 0.0 }),
@@ -386,7 +400,8 @@ impl Day {
         let what = self.pick(&[Operation::Gossip, Operation::Stream, Operation::Set, Operation::Publish]);
         self.load(node, what, lasts);
         if self.rng.random() {
-            let (at, node) = (self.rng.random_range(0..lasts), self.rng.random_range(0..self.order.len()));
+            let at = self.rng.random_range(0..lasts);
+            let node = self.rng.random_range(0..self.order.len());
             match self.rng.random() {
                 true => self.replace(at, node, 0),
                 false => self.add(at, Action::Restart { node }),

@@ -186,7 +186,8 @@ impl History {
         for member in members {
             let clusters = [self.begun(net, *member), self.begun(net, on)];
             if clusters[0] != clusters[1] {
-                let (life, member) = (net.life(on), (*member, net.life(*member)));
+                let life = net.life(on);
+                let member = (*member, net.life(*member));
                 let told_at = (!self.is_split).then(|| net.now() + TELLING);
                 self.merges.push(Merge { clusters, on, life, member, told_at, untold: !net.is_up(member.0) });
             }
@@ -201,7 +202,8 @@ impl History {
     }
 
     pub(super) fn join(&mut self, net: &Net, node: usize, through: &[usize], ungrouped: bool) {
-        let (before, after) = (self.cluster_of_address(node), through.first().map(|seed| self.cluster(net, *seed)));
+        let before = self.cluster_of_address(node);
+        let after = through.first().map(|seed| self.cluster(net, *seed));
         // a restarted node is given its group, which asks for a merge with whoever first answers at the address of a member
         let has_never_heard = |other: usize| {
             let is_cut_off = !net.0.network.connected(other, node) || !net.0.network.connected(node, other);
@@ -327,7 +329,8 @@ impl History {
     }
 
     fn merge(&mut self, one: usize, other: usize) {
-        let (least, most) = (one.min(other), one.max(other));
+        let least = one.min(other);
+        let most = one.max(other);
         for root in &mut self.merged {
             if *root == most {
                 *root = least;

@@ -353,10 +353,8 @@ impl FromStr for Kind {
     /// [`SimulationError::Argument`] with the names of all kinds.
     fn from_str(text: &str) -> Result<Kind, SimulationError> {
         Kind::ALL.iter().copied().find(|kind| kind.name() == text).ok_or_else(|| {
-            let (shown, names) = (
-                text.chars().take(64).collect::<String>(),
-                Kind::ALL.iter().copied().map(Kind::name).collect::<Vec<_>>().join(", "),
-            );
+            let shown = text.chars().take(64).collect::<String>();
+            let names = Kind::ALL.iter().copied().map(Kind::name).collect::<Vec<_>>().join(", ");
             SimulationError::Argument(format!("unknown kind {shown:?}: expected one of {names}"))
         })
     }
@@ -412,7 +410,8 @@ fn slow(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
 
 /// In a quarter of the networks, the nodes of some zones state none. The way between zones is one that the protocol period can follow.
 fn zones(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
-    let (count, is_day) = (rng.random_range(2..=6), !scenario.seeds.is_empty());
+    let count = rng.random_range(2..=6);
+    let is_day = !scenario.seeds.is_empty();
     let farthest = if is_day { 150 } else { scenario.watch.map_or(40, |period| period as u32 / 20) };
     let stated = rng.random_ratio(1, 4).then(|| rng.random_range(1..count));
     scenario.zones = Some(Zones { count, latency: Latency::Constant(rng.random_range(1..=farthest)), stated });
@@ -427,7 +426,8 @@ fn zones(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
         _ => {}
     }
     if scenario.watch.is_some() && rng.random() {
-        let (node, at) = (rng.random_range(0..scenario.nodes), if is_day { WITHIN } else { moment(rng) });
+        let node = rng.random_range(0..scenario.nodes);
+        let at = if is_day { WITHIN } else { moment(rng) };
         events.push((at, Action::Move { node, zone: rng.random_range(0..count) }));
         events.push((
             at,
@@ -554,7 +554,8 @@ fn restarts(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
 
 fn clocks(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     for _ in 0..rng.random_range(1..=2) {
-        let (node, at) = (rng.random_range(0..scenario.nodes), moment(rng));
+        let node = rng.random_range(0..scenario.nodes);
+        let at = moment(rng);
         let offset = match rng.random_range(0..3) {
             0 => rng.random_range(0..3_600_000),
             1 => -rng.random_range(0..3_600_000),
@@ -576,7 +577,8 @@ fn puts(scenario: &mut Scenario, until: u64, rng: &mut ChaCha8Rng) {
         let among = second.unwrap_or(&network);
         let members = some(among, rng);
         let on = if rng.random_range(0..3) == 0 { some(among, rng) } else { members.clone() };
-        let (at, victim) = (rng.random_range(0..=until), any(&members, rng));
+        let at = rng.random_range(0..=until);
+        let victim = any(&members, rng);
         let group = format!("hand{}", rng.random_range(0..3));
         // inserted before the other events of that moment
         scenario.events.insert(0, ScenarioEvent { at, what: Action::Put { group, on, members } });
@@ -592,10 +594,12 @@ fn puts(scenario: &mut Scenario, until: u64, rng: &mut ChaCha8Rng) {
 fn early(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     scenario.early = true;
     scenario.demands.insert(Demand::Liveness);
-    let (first, count) = (scenario.total(), rng.random_range(3..=8));
+    let first = scenario.total();
+    let count = rng.random_range(3..=8);
     scenario.beside.extend(std::iter::repeat_n(1, count));
     let young: Vec<usize> = (first..first + count).collect();
-    let (at, victim) = (moment(rng), any(&young, rng));
+    let at = moment(rng);
+    let victim = any(&young, rng);
     let what = Action::Put { group: "young".to_owned(), on: young.clone(), members: young };
     scenario.events.push(ScenarioEvent { at, what });
     let at = at + rng.random_range(0..3_000);
@@ -625,7 +629,8 @@ fn joins(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     if let ScenarioEvent { at, what: Action::Join { through, .. } } = scenario.events[first].clone()
         && rng.random()
     {
-        let (node, trip) = (through[0], (2.0 * scenario.latency.mean()) as u64);
+        let node = through[0];
+        let trip = (2.0 * scenario.latency.mean()) as u64;
         let at = at + rng.random_range(trip..=4 * trip + 1);
         scenario.events.push(ScenarioEvent { at, what: Action::Pause { node } });
         scenario.events.push(ScenarioEvent { at: at + rng.random_range(2_000..3_000), what: Action::Resume { node } });
@@ -643,7 +648,8 @@ fn limits(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     {
         return;
     }
-    let (first, count) = (scenario.nodes, rng.random_range(4..=6));
+    let first = scenario.nodes;
+    let count = rng.random_range(4..=6);
     let start = scenario.events.iter().map(|event| event.at).max().unwrap_or(0).max(WITHIN);
     scenario.max_members = Some(scenario.nodes as u32 + 1);
     scenario.beside.extend(std::iter::repeat_n(1, count));
@@ -682,9 +688,11 @@ fn clusters(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
 fn takeovers(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     let (Some(second), Some(period)) = (second_cluster(scenario), scenario.watch) else { return };
     // a takeover waits until both clusters have an id
-    let (node, at) = (rng.random_range(0..scenario.nodes), period * SETTLED + moment(rng));
+    let node = rng.random_range(0..scenario.nodes);
+    let at = period * SETTLED + moment(rng);
     scenario.events.push(ScenarioEvent { at, what: Action::Crash { node } });
-    let (later, through) = (at + rng.random_range(0..2 * WITHIN), vec![any(&second, rng)]);
+    let later = at + rng.random_range(0..2 * WITHIN);
+    let through = vec![any(&second, rng)];
     scenario.events.push(ScenarioEvent { at: later, what: Action::Join { node, through, ungrouped: false } });
     // one member survives alone
     if scenario.nodes <= 8 && rng.random() {
@@ -724,7 +732,8 @@ fn disks(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     };
     scenario.disks = with_disks.iter().map(|node| Disk::new(*node, write(rng))).collect();
     for _ in 0..rng.random_range(1..=4) {
-        let (node, at) = (any(&with_disks, rng), moment(rng));
+        let node = any(&with_disks, rng);
+        let at = moment(rng);
         let what = match rng.random_range(0..4) {
             0 => Action::Vanish { node },
             1 => Action::Crash { node },
@@ -749,8 +758,8 @@ fn applications(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     let ways = if scenario.duplication > 0.0 { 1 } else { 3 };
     for _ in 0..rng.random_range(1..=4) {
         let send = [Sending::Gossip, Sending::Post, Sending::Call][rng.random_range(0..ways)];
-        let (node, handler) =
-            (rng.random_range(0..scenario.nodes), Handler::ALL[rng.random_range(0..Handler::ALL.len())]);
+        let node = rng.random_range(0..scenario.nodes);
+        let handler = Handler::ALL[rng.random_range(0..Handler::ALL.len())];
         scenario.events.push(ScenarioEvent { at: moment(rng), what: Action::Work { node, send, handler } });
     }
     if rng.random() {
@@ -774,11 +783,14 @@ fn seeds(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     if scenario.watch.is_none() || scenario.events.iter().any(|event| matches!(event.what, Action::Lie { .. })) {
         return;
     }
-    let (first, size) = (scenario.total(), rng.random_range(3..=7));
+    let first = scenario.total();
+    let size = rng.random_range(3..=7);
     scenario.beside.push(size);
     // the last address is that of a seed that moves there
-    let (spare, nodes) = (first + size - 1, (first..first + size - 1).collect::<Vec<_>>());
-    let (running, moves) = (some(&nodes, rng), rng.random_range(0..3) == 0);
+    let spare = first + size - 1;
+    let nodes = (first..first + size - 1).collect::<Vec<_>>();
+    let running = some(&nodes, rng);
+    let moves = rng.random_range(0..3) == 0;
     let seeds: Vec<usize> = running.iter().copied().chain(moves.then_some(spare)).collect();
     let start = |node: usize, rng: &mut ChaCha8Rng| {
         let mut through = seeds.clone();
@@ -794,7 +806,8 @@ fn seeds(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     let spread = if rng.random() { 1 } else { WITHIN };
     events.extend(nodes.iter().map(|node| (rng.random_range(1..=spread), start(*node, rng))));
     for seed in &running {
-        let (ended, back) = (WITHIN + moment(rng), 2 * WITHIN + moment(rng));
+        let ended = WITHIN + moment(rng);
+        let back = 2 * WITHIN + moment(rng);
         if moves || rng.random() {
             events.push((ended, end(*seed, rng)));
             events.extend((!moves).then(|| (back, start(*seed, rng))));
@@ -802,7 +815,8 @@ fn seeds(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     }
     events.extend(moves.then(|| (WITHIN + 2 * moment(rng), start(spare, rng))));
     if rng.random_range(0..4) == 0 {
-        let (first, count) = (scenario.total(), rng.random_range(10..=40));
+        let first = scenario.total();
+        let count = rng.random_range(10..=40);
         scenario.beside.extend(std::iter::repeat_n(1, count));
         for node in first..first + count {
             let at = 3 * moment(rng);
@@ -839,8 +853,8 @@ fn sharing(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
             Remove,
             Add,
         ];
-        let (what, name) =
-            (shares[rng.random_range(0..shares.len())], if rng.random_range(0..4) == 0 { "b" } else { "a" });
+        let what = shares[rng.random_range(0..shares.len())];
+        let name = if rng.random_range(0..4) == 0 { "b" } else { "a" };
         let what = Action::Share { node: any(&users, rng), what, name: name.to_owned() };
         scenario.events.push(ScenarioEvent { at: rng.random_range(0..=last), what });
     }

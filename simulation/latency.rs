@@ -80,7 +80,8 @@ impl Latency {
             Latency::Uniform(least, most) => rng.random_range(least..=most),
             Latency::LogNormal { median, sigma } => {
                 // The Box-Muller transform. 1 - u is never 0.
-                let (u, v): (f64, f64) = (rng.random(), rng.random());
+                let u: f64 = rng.random();
+                let v: f64 = rng.random();
                 let normal = libm::sqrt(-2.0 * libm::log(1.0 - u)) * libm::cos(2.0 * std::f64::consts::PI * v);
                 let drawn = libm::round(f64::from(median) * libm::exp(sigma * normal));
                 drawn.clamp(1.0, LONGEST.into()) as u32

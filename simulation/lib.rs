@@ -663,7 +663,8 @@ impl Simulation {
 
     /// Starts the nodes. The future is boxed, so that it is not compiled again with each test.
     fn start(self, neighbours: Neighbours, runtime: &Runtime) -> LocalBoxFuture<'_, Net> {
-        let (views, seeds) = (views(&neighbours), self.chosen_seeds());
+        let views = views(&neighbours);
+        let seeds = self.chosen_seeds();
         let mut settings = self.settings;
         self.overrides.apply(&mut settings);
         let disks =

@@ -52,7 +52,8 @@ pub(super) fn has_left_by_a_lie(net: &Net, node: usize) -> bool {
 
 /// Makes a member lie for a while. The same seed tells the same lies.
 pub(super) fn lie(net: &Net, liar: usize, seed: u64) {
-    let (net, life) = (net.clone(), net.life(liar));
+    let net = net.clone();
+    let life = net.life(liar);
     runtime::spawn(async move {
         let mut rng = generator(seed, SCENARIO, 2);
         for _ in 0..LIES {
@@ -107,7 +108,8 @@ fn entry(about: NodeAddr, by: &NodeAddr, incarnation: Incarnation, claim: Claim)
 }
 
 fn body(net: &Net, liar: usize, about: usize, rng: &mut ChaCha8Rng) -> Body {
-    let (victim, incarnation) = (net.addr(about), Incarnation { life: life(net, about, rng), turn: turn(rng) });
+    let victim = net.addr(about);
+    let incarnation = Incarnation { life: life(net, about, rng), turn: turn(rng) };
     let id = |rng: &mut ChaCha8Rng| {
         let sequence = if rng.random() { rng.random_range(1..40) } else { 1 << rng.random_range(5..48) };
         Id::Numbered { origin: victim.key(), incarnation: incarnation.life, sequence }
@@ -132,7 +134,8 @@ fn body(net: &Net, liar: usize, about: usize, rng: &mut ChaCha8Rng) -> Body {
             let strangers = (first..first + rng.random_range(1..=most)).map(address);
             let incarnation = Incarnation::of_life(incarnation.life);
             let news = strangers.map(|node| entry(node, &net.addr(liar), incarnation, Claim::Alive)).collect();
-            let (parts, first) = (vec![rng.random()], 0);
+            let parts = vec![rng.random()];
+            let first = 0;
             Body::Sync(peer::Sync { parts, first, news, merge: None, joining: false, groups: None, remembered: None })
         }
         3 => gossip(group, Request::Offer((0..9).map(|_| id(rng)).collect())),
@@ -143,7 +146,8 @@ fn body(net: &Net, liar: usize, about: usize, rng: &mut ChaCha8Rng) -> Body {
             Body::Facts(Compare { news, ..Compare::default() })
         }
         _ => {
-            let (arguments, remote) = (Value::from(vec![Value::from("sid")]), Remote::new("status", "get"));
+            let arguments = Value::from(vec![Value::from("sid")]);
+            let remote = Remote::new("status", "get");
             let message = Message::new(arguments, remote);
             let rumor = Rumor {
                 id: id(rng),

@@ -86,10 +86,12 @@ impl End {
     }
 
     fn write(&self, batch: Option<Bytes>) {
-        let (mut pipe, now) = (self.sending.borrow_mut(), Instant::now());
+        let mut pipe = self.sending.borrow_mut();
+        let now = Instant::now();
         let seconds = batch.as_ref().map_or(0, Bytes::len) as f64
             / self.network.conditions.get().bandwidth.unwrap_or(u64::MAX) as f64;
-        let (first, transit) = (pipe.free_at.unwrap_or(now).max(now), self.network.transit(self.me, self.peer));
+        let first = pipe.free_at.unwrap_or(now).max(now);
+        let transit = self.network.transit(self.me, self.peer);
         let free_at = first + Duration::from_secs_f64(seconds);
         pipe.free_at = Some(free_at);
         self.network.recorder.count(|counts| {
@@ -201,7 +203,9 @@ impl link::Network for NodeTransport {
     type Identity = ();
 
     fn dial(&self, to: &NodeAddr) -> TransportFuture<Dialled<End, ()>> {
-        let (network, from, address) = (self.network.clone(), self.index, to.clone());
+        let network = self.network.clone();
+        let from = self.index;
+        let address = to.clone();
         let to = index(to).unwrap_or(usize::MAX);
         Box::pin(async move {
             while !network.carries_bytes(from, to)
@@ -235,8 +239,8 @@ impl link::Network for NodeTransport {
                 turn: None,
             };
             [from, to].into_iter().for_each(|node| network.work(node, OPENING));
-            let (called, (accept, accepted)) =
-                (Box::new(Called(end(to, from, 1), server, node)), oneshot::channel::<()>());
+            let called = Box::new(Called(end(to, from, 1), server, node));
+            let (accept, accepted) = oneshot::channel::<()>();
             process.spawn_reader(async move {
                 drop(accept);
                 called.serve().await;

@@ -264,7 +264,8 @@ impl Net {
     }
 
     fn node_transport(&self, index: usize, life: u32, limits: &Limits) -> Rc<dyn Transport> {
-        let (network, clock) = (&self.0.network, self.skew(index).clock());
+        let network = &self.0.network;
+        let clock = self.skew(index).clock();
         let transport =
             |links| NodeTransport { network: network.clone(), index, life, clock, limits: limits.clone(), links };
         let conditions = self.0.network.conditions.get();
@@ -334,7 +335,8 @@ impl Net {
 
     /// The same, for any method.
     pub(super) fn spread(&self, from: usize, message: String, remote: Remote) {
-        let (node, gid) = (self.node(from), self.group().to_owned());
+        let node = self.node(from);
+        let gid = self.group().to_owned();
         self.0.network.event(format_args!("tell {from}"));
         self.0.network.spawn(async move {
             let told = node.group(&gid).gossip().send((message,), &remote).await;

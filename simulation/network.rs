@@ -310,7 +310,8 @@ impl Network {
 
     /// Draws the latency of a message that leaves now, or the reason why it is lost.
     pub(super) fn depart(&self, from: usize, to: usize) -> Result<Duration, Outcome> {
-        let (conditions, link) = (self.conditions.get(), self.link(from, to));
+        let conditions = self.conditions.get();
+        let link = self.link(from, to);
         let loss = link.loss.unwrap_or(conditions.loss);
         let mut rng = self.rng.borrow_mut();
         let lost = loss > 0.0 && rng.random::<f64>() < loss;
@@ -440,7 +441,9 @@ impl NodeTransport {
     }
 
     pub(super) fn request(&self, to: &NodeAddr, outbound: Outbound) -> LocalBoxFuture<'static, peer::Reply> {
-        let (network, from, life) = (self.network.clone(), self.index, self.life);
+        let network = self.network.clone();
+        let from = self.index;
+        let life = self.life;
         let to = index(to).unwrap_or(usize::MAX);
         let deadline = Instant::now() + self.clock.to_real(outbound.time_left().min(MAX_DEADLINE));
         if network.state(from) != NodeState::Paused {
@@ -488,7 +491,8 @@ impl Network {
         }
         self.count_crossings((from, to), || outbound.rumors());
         let name = self.trace.wanted().then(|| outbound.name().into());
-        let (is_comparison, has_payload) = (outbound.is_comparison(), self.holds(outbound.payloads()));
+        let is_comparison = outbound.is_comparison();
+        let has_payload = self.holds(outbound.payloads());
         self.recorder.count(|counts| {
             counts.requests += 1;
             counts.comparisons += u64::from(is_comparison);
@@ -633,7 +637,8 @@ impl Network {
             // nobody waits for the second answer
             tokio::task::spawn_local(perform.clone()(outbound.clone()));
         }
-        let (network, to) = (self.clone(), info.to);
+        let network = self.clone();
+        let to = info.to;
         // not a task of the node, which may be paused
         self.spawn(async move {
             let performed = async {

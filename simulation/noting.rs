@@ -102,7 +102,9 @@ impl NodeTransport {
         if !network.trace.wanted() && network.recording.is_none() {
             return None;
         }
-        let (ends, name, now) = ((self.index, index(to).unwrap_or(usize::MAX)), name(), network.now());
+        let ends = (self.index, index(to).unwrap_or(usize::MAX));
+        let name = name();
+        let now = network.now();
         network.trace.message(now, ends, Direction::Request, &name, &Outcome::OnLink);
         let number = network
             .recording

@@ -15,7 +15,8 @@ pub fn each<I: Iterator<Item: Send> + Send, T: Send>(
     is_enough: impl Fn(&T) -> bool + Sync,
 ) -> Vec<T> {
     let cores = thread::available_parallelism().map_or(1, usize::from).min(items.size_hint().1.unwrap_or(usize::MAX));
-    let (left, done) = (Mutex::new(Some(items.enumerate())), Mutex::new(Vec::new()));
+    let left = Mutex::new(Some(items.enumerate()));
+    let done = Mutex::new(Vec::new());
     let left = || left.lock().unwrap_or_else(PoisonError::into_inner);
     let next = || left().as_mut()?.next();
     let worker = || {

@@ -79,7 +79,8 @@ impl PendingCalls {
         name: Option<Box<str>>,
         outbound: Outbound,
     ) -> (Key, ReplyFuture) {
-        let (in_flight, caller) = (InFlight::Call(outbound), Caller::Waiting(None));
+        let in_flight = InFlight::Call(outbound);
+        let caller = Caller::Waiting(None);
         let key = self.0.borrow_mut().insert(PendingCall { info, in_flight, caller, name });
         (key, ReplyFuture { calls: self.clone(), key })
     }

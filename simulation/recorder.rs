@@ -213,7 +213,8 @@ impl Records {
         if let Some(&id) = self.names.get(text) {
             return id;
         }
-        let (id, text) = (self.messages.len(), Arc::<str>::from(text));
+        let id = self.messages.len();
+        let text = Arc::<str>::from(text);
         self.names.insert(text.clone(), id);
         self.messages.push((text, Reach::default()));
         id

@@ -257,7 +257,8 @@ impl Scenario {
         if let Some(recording) = net.0.network.recording.as_ref().filter(|_| !application.is_tested) {
             recording.borrow_mut().begin(begun);
         }
-        let (mut events, mut tasks) = (Vec::from_iter(&self.events), Vec::new());
+        let mut events = Vec::from_iter(&self.events);
+        let mut tasks = Vec::new();
         events.sort_by_key(|event| event.at);
         for event in events {
             net.advance((begun + Duration::from_millis(event.at)).saturating_sub(net.now())).await;
@@ -298,7 +299,8 @@ impl Scenario {
         self.heal(net).await;
         let healed = net.now();
         application.finish(net, witness, |activity| matches!(activity, Activity::Action(..))).await;
-        let (own, idle) = (application.eventual(witness), net.now());
+        let own = application.eventual(witness);
+        let idle = net.now();
         let is_own = |check: &&dyn Property| own.iter().any(|own| own.name() == check.name());
         let mut checks: Vec<&dyn Property> = self.checks(application);
         checks.extend(own.iter().map(|check| -> &dyn Property { check }));
@@ -510,7 +512,9 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
         // the offset was checked
         Action::Jump { node, offset } => drop(net.jump_clock(*node, *offset)),
         Action::Roll { nodes, down, rest } => {
-            let (net, nodes, [down, rest]) = (net.clone(), nodes.clone(), [*down, *rest].map(Duration::from_millis));
+            let net = net.clone();
+            let nodes = nodes.clone();
+            let [down, rest] = [*down, *rest].map(Duration::from_millis);
             // other checks find a node that is not ready
             return Some(runtime::spawn(async move { net.roll(nodes, down, rest).map(drop).await }));
         }
@@ -520,7 +524,8 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
         }
         Action::Quit { node } => _ = Streams::of(net).quitting.borrow_mut().insert((*node, net.life(*node))),
         Action::Client { node, what, every, lasts } => {
-            let (journal, ledger) = (history.journal.clone(), history.ledger.clone());
+            let journal = history.journal.clone();
+            let ledger = history.ledger.clone();
             let client = Client { net: net.clone(), journal, ledger, node: *node, what: *what };
             let [every, lasts] = [*every, *lasts].map(Duration::from_millis);
             return Some(runtime::spawn(client.run(every, lasts)));
@@ -568,7 +573,8 @@ fn put(net: &Net, history: &mut History, group: &str, on: &[usize], members: &[u
         let named: Vec<String> = members.iter().map(usize::to_string).collect();
         net.0.network.event(format_args!("put {group} on {on}: {}", named.join(",")));
         let set: Group = members.iter().map(|member| net.addr(*member)).collect();
-        let (node, group) = (net.node(on), group.to_owned());
+        let node = net.node(on);
+        let group = group.to_owned();
         runtime::spawn(async move {
             if let Err(why) = node.groups().put(group.as_str(), set).await {
                 // the node may have ended meanwhile
@@ -580,7 +586,9 @@ fn put(net: &Net, history: &mut History, group: &str, on: &[usize], members: &[u
 
 /// Sends a message from one node to another, or to all if it is a rumor. Returns whether the node has accepted it.
 fn send_work(net: &Net, (from, to): (usize, usize), (how, handler): (Sending, Handler), message: String) -> bool {
-    let (node, to, (service, method)) = (net.node(from), net.addr(to), handler.names());
+    let node = net.node(from);
+    let to = net.addr(to);
+    let (service, method) = handler.names();
     match how {
         Sending::Gossip => net.spread(from, message, Remote::new(service, method)),
         Sending::Post => return node.recipient::<Work>(&to, service, method).do_send(Work(message)).is_ok(),

@@ -731,7 +731,8 @@ impl Scenario {
     /// The simulation of the network.
     pub(super) fn simulation(&self) -> Simulation {
         let timeout = (TIMEOUT * self.slowest()).max(50.0);
-        let (mut group, mut settings) = (GroupConfig::new(gid(GROUP)), Settings::from(membership::Settings::off()));
+        let mut group = GroupConfig::new(gid(GROUP));
+        let mut settings = Settings::from(membership::Settings::off());
         if self.seeds.is_empty() {
             group = group.with("tick", TICK as f64).with("requestTimeout", timeout.round());
         }

@@ -98,7 +98,8 @@ impl Ledger {
 /// Makes a node that is up do something, in a task that ends with it.
 pub(super) fn perform(net: &Net, shared: &Rc<RefCell<Ledger>>, node: usize, what: Share, name: &str) {
     net.0.network.event(format_args!("share {node} {what:?} {name}"));
-    let (process, mut ledger) = ((node, net.life(node)), shared.borrow_mut());
+    let process = (node, net.life(node));
+    let mut ledger = shared.borrow_mut();
     match what {
         Share::Untrack => ledger.tracked.retain(|(topic, of, _)| (topic.as_str(), *of) != (name, process)),
         Share::Unsubscribe => {
@@ -177,7 +178,8 @@ pub(super) async fn act(
             ledger.borrow_mut().tracked.push((name, process, tracked));
         }
         Share::Set | Share::Remove => {
-            let (map, value) = (group.map::<String, u32>("map"), ledger.borrow().writes + 1);
+            let map = group.map::<String, u32>("map");
+            let value = ledger.borrow().writes + 1;
             ledger.borrow_mut().writes = value;
             let read = map.get(name.as_str())?;
             match what {

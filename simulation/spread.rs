@@ -228,7 +228,8 @@ impl Spread {
             net.advance(wait).await;
             self.draw_silent(seed, from).into_iter().for_each(|node| net.vanish(node));
             net.0.recorder.expect_without(nodes - self.living());
-            let (start, before) = (net.now(), net.counts());
+            let start = net.now();
+            let before = net.counts();
             net.watch(&payload, from);
             progress(Progress::Sending);
             net.tell(from, &payload);

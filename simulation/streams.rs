@@ -92,7 +92,9 @@ impl Handler<Piece> for Sink {
             };
             streams.disorder.borrow_mut().get_or_insert_with(what);
         }
-        (*count, *last, *last_at) = (*count + 1, index, now);
+        *count = *count + 1;
+        *last = index;
+        *last_at = now;
         if streams.quitting.borrow().contains(process) {
             context.stop();
         } else if let Some(&(each, _)) = streams.throttled.borrow().get(process).filter(|(_, until)| now < *until) {
@@ -120,7 +122,8 @@ pub(super) async fn send(
     stream: usize,
     (length, bytes): (u32, usize),
 ) -> Result<(), CallError> {
-    let (all, streams) = (net.node(from).group(net.group()).actor::<Piece>(ACTOR, METHOD), Streams::of(net));
+    let all = net.node(from).group(net.group()).actor::<Piece>(ACTOR, METHOD);
+    let streams = Streams::of(net);
     let one = to.map(|to| all.on(&net.addr(to)));
     streams.running.borrow_mut().insert(stream);
     let sending = async {

@@ -145,7 +145,8 @@ impl Testbed {
         let mut environment = Environment::new(at.clone(), transport, seed_of(self.seed, index as u64, life));
         #[cfg(feature = "scripts")]
         environment.interpreter.replace(chinwag_scripts::interpreter);
-        let (state, addr) = (self.state.clone(), at.clone());
+        let state = self.state.clone();
+        let addr = at.clone();
         environment.on_stop = Box::new(move || state.borrow_mut().stopped.push(addr));
         environment.incarnation = incarnation;
         environment.threads = false;
@@ -273,15 +274,18 @@ struct TestbedTransport {
 
 impl Transport for TestbedTransport {
     fn call(&self, to: &NodeAddr, call: Call) -> LocalBoxFuture<'static, Reply> {
-        let (testbed, method) = (self.testbed.clone(), call.method.to_string());
+        let testbed = self.testbed.clone();
+        let method = call.method.to_string();
         let mut state = self.testbed.state.borrow_mut();
         state.requests.push((to.clone(), method.clone()));
-        let (index, delay) = (state.routes.get(&to.nid()).copied(), state.delays.get(&method).copied());
+        let index = state.routes.get(&to.nid()).copied();
+        let delay = state.delays.get(&method).copied();
         drop(state);
         let deadline = Instant::now() + call.context.time_left.min(MAX_DEADLINE);
         let outside = || NodeAddr::new(to.ip(), 0);
         let asking = self.inner.call(&index.map_or_else(outside, address), call);
-        let (to, under_way) = (to.clone(), Rc::downgrade(&testbed.under_way));
+        let to = to.clone();
+        let under_way = Rc::downgrade(&testbed.under_way);
         let answered = async move {
             let _under_way = under_way;
             let mut reply = asking.await;

@@ -203,7 +203,9 @@ impl Timeline {
         let node = process.0;
         let has_drained = !is_killed && self.has(Fault::Drain(node)) && !self.has(Fault::Down(node));
         if let Some(life) = self.lives.get_mut(&process).filter(|life| life.ended == Duration::MAX) {
-            (life.ended, life.has_drained, life.was_killed) = (now, has_drained, is_killed);
+            life.ended = now;
+            life.has_drained = has_drained;
+            life.was_killed = is_killed;
             self.set(now, Fault::Pause(node), false);
             self.set(now, Fault::Down(node), !has_drained);
         }
@@ -229,7 +231,8 @@ impl Timeline {
 
     /// When all members surely have a write that was made during a time, unless it was lost. This can be in the future.
     pub(super) fn spread(&self, from: Duration, to: Duration) -> Duration {
-        let (mut from, mut to) = (from, to.saturating_add(SPREAD));
+        let mut from = from;
+        let mut to = to.saturating_add(SPREAD);
         while let Some(over) = self.faults(from, to).map(Span::over).max() {
             if over == Duration::MAX {
                 return over;

@@ -119,7 +119,8 @@ impl Traffic<'_> {
 
     /// Adds a burst, of which a share comes ahead of a moment.
     fn burst(&mut self, at: u64, ahead: f64) {
-        let (count, pause) = (self.rng.random_range(4..=24), self.pick(&[1, 5, 20, 60]));
+        let count = self.rng.random_range(4..=24);
+        let pause = self.pick(&[1, 5, 20, 60]);
         self.add(at.saturating_sub(((count * pause) as f64 * ahead) as u64), count, pause);
     }
 

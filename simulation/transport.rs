@@ -44,8 +44,10 @@ impl RealisticTransport {
         outbound: &Outbound,
         how: (Instant, Manner),
     ) -> Option<Option<peer::Reply>> {
-        let (mut noted, mut is_packed) = (None, false);
-        let (began, ends) = (Instant::now(), (self.plain().index, index(to).unwrap_or(usize::MAX)));
+        let mut noted = None;
+        let mut is_packed = false;
+        let began = Instant::now();
+        let ends = (self.plain().index, index(to).unwrap_or(usize::MAX));
         let limits = &self.plain().limits;
         let write = |version| {
             self.plain().network.count_crossings(ends, || outbound.rumors());
@@ -95,7 +97,9 @@ impl RealisticTransport {
 
     /// Returns the reply to a message, or `None` if it has left as a notice.
     fn carry(&self, to: &NodeAddr, outbound: Outbound, manner: Manner) -> TransportFuture<Option<peer::Reply>> {
-        let (transport, to, began) = (self.clone(), to.clone(), Instant::now());
+        let transport = self.clone();
+        let to = to.clone();
+        let began = Instant::now();
         Box::pin(async move {
             let time_left = outbound.time_left();
             if let Some(reply) = transport.over_link(&to, &outbound, (began + time_left, manner)).await {
@@ -125,7 +129,8 @@ impl Transport for RealisticTransport {
         if !self.plain().lives() {
             return replier.reply(Err(CallError::stopping("the node has stopped")));
         }
-        let (length, most) = (typed.message.bytes().len(), self.plain().limits.written);
+        let length = typed.message.bytes().len();
+        let most = self.plain().limits.written;
         if length > most {
             let why =
                 format!("{} of {to}: the message has {length} bytes, and a node writes at most {most}", typed.call);

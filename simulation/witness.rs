@@ -131,7 +131,8 @@ impl Witness {
     pub(super) fn report(&self, check: &'static str, what: String) {
         // a panic while the findings are borrowed must not become a second one
         let Ok(mut findings) = self.findings.try_borrow_mut() else { return };
-        let (violations, now) = (&mut findings.violations, Moment::now());
+        let violations = &mut findings.violations;
+        let now = Moment::now();
         let is_first = violations.first().is_none_or(|first| now.is_some_and(|now| now.at == first.at));
         let violation = Violation { check, what, at: now.map_or(Duration::ZERO, |now| now.at) };
         if is_first && violations.len() < MAX_VIOLATIONS && !violations.contains(&violation) {

@@ -173,7 +173,8 @@ impl<T: Transport + 'static> FaultyTransport<T> {
         let Some(fate) = self.faults.fate(to) else { return send(&self.transport, to, call) };
         let deadline = Instant::now() + call.context.time_left;
         let late = CallError::new(ErrorKind::DeadlineExceeded, format!("{to} did not answer {call} in time"));
-        let (transport, to) = (self.transport.clone(), to.clone());
+        let transport = self.transport.clone();
+        let to = to.clone();
         let exchange = async move {
             sleep(fate.delay).await;
             if !fate.request_arrives {
@@ -213,7 +214,8 @@ impl<T: Transport + 'static> Transport for FaultyTransport<T> {
         if self.faults.are_none() {
             return self.transport.ask(to, request, time_left);
         }
-        let (method, call) = (request.request().method(), request.call().within(CallContext::new(time_left)));
+        let method = request.request().method();
+        let call = request.call().within(CallContext::new(time_left));
         let reply = if request.request().keeps_connection() { self.call_kept(to, call) } else { self.call(to, call) };
         Box::pin(async move { method.read_reply(reply.await) })
     }
@@ -304,7 +306,8 @@ mod tests {
     async fn calls_are_cut_delayed_and_lost_until_the_network_heals() {
         let faults = Faults::default();
         let transport = FaultyTransport::new(Perfect, faults.clone());
-        let (one, other) = ("127.0.0.1:1", "127.0.0.1:2");
+        let one = "127.0.0.1:1";
+        let other = "127.0.0.1:2";
         let lost = (Err(ErrorKind::DeadlineExceeded), Duration::from_secs(5));
         let delayed = (Ok(()), Duration::from_millis(60));
         assert_eq!(ask(&transport, one).await, (Ok(()), Duration::ZERO));

@@ -119,7 +119,8 @@ fn prepare(mut setup: Setup, me: NodeAddr) -> Result<Ready, StartError> {
     let faults = setup.allow_faults();
     let Setup { mut config, services, distributed, parts, children, seed, .. } = setup;
     // the same rules apply as if the node bound the address itself
-    (config.ip, config.port) = (Some(me.ip().to_owned()), Some(me.port()));
+    config.ip = Some(me.ip().to_owned());
+    config.port = Some(me.port());
     config.advertise = Some(me.clone());
     let address = checked_address(&mut config, &entry)?;
     let prefix = me.prefix().to_owned();
@@ -162,7 +163,8 @@ fn prepare(mut setup: Setup, me: NodeAddr) -> Result<Ready, StartError> {
     let guest = Guest { prefix, open: config.is_open(), tls: tls.clone() };
     let mount = Mount::new(state.clone(), guest, served);
     say_open(&config);
-    let (limits, settings) = (config.limits, config.settings);
+    let limits = config.limits;
+    let settings = config.settings;
     let end = End { mount: mount.clone(), state, stops, gone, me, limits, tls, settings, keys };
     Ok(Ready { plan, mount, server: Server { address, stop, going }, end })
 }
@@ -305,7 +307,8 @@ impl End {
         environment.acquainted = Some(1);
         environment.groups = vec![(Arc::new(GroupConfig::new(Gid::all())), members)];
         let MembershipSettings { detection, cluster, .. } = self.settings.membership.clone();
-        (environment.settings.membership.detection, environment.settings.membership.cluster) = (detection, cluster);
+        environment.settings.membership.detection = detection;
+        environment.settings.membership.cluster = cluster;
         let successor = node::start(environment);
         let _ = timeout(STOP_TIME + membership::FAREWELL, successor.farewell()).await;
         successor.close().await;

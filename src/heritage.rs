@@ -29,7 +29,8 @@ impl Heritage {
         self.keys = names.into_iter().filter(|(_, name)| !name.is_empty()).collect();
         self.arguments.extend(switches(config));
         // the other times of failure detection follow this one
-        let (mut usual, interval) = (Config::default(), membership.detection.probe_interval);
+        let mut usual = Config::default();
+        let interval = membership.detection.probe_interval;
         usual.settings.membership.detection = SwimConfig::paced(interval);
         usual.settings.membership.detection.probe_interval = SwimConfig::default().probe_interval;
         let differing = shared(config).into_iter().zip(shared(&usual)).filter(|(own, usual)| own != usual);
@@ -103,7 +104,8 @@ mod tests {
 
     #[test]
     fn a_child_gets_the_name_of_the_cluster_and_the_shared_options_that_are_not_the_usual_ones() {
-        let (mut config, mut heritage) = (Config::default(), Heritage::default());
+        let mut config = Config::default();
+        let mut heritage = Heritage::default();
         heritage.add(&config);
         assert!(heritage.keys.is_empty() && heritage.variables.is_empty(), "{heritage:?}");
         config.cluster("prod").unwrap();

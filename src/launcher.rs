@@ -132,7 +132,8 @@ impl Children {
         }
         let mut launcher = ChildLauncher::new(self.program).detached(self.detached).store(self.store);
         launcher.grandchildren = grandchildren;
-        (launcher.keys, launcher.heritage) = (self.keys, self.heritage);
+        launcher.keys = self.keys;
+        launcher.heritage = self.heritage;
         if let Some(output) = self.output {
             launcher = launcher.output(output);
         }
@@ -176,7 +177,8 @@ impl ChildLauncher {
             let level = if exit.status.success() { log::Level::Info } else { log::Level::Warn };
             log::log!(target: "chinwag::node", level, "{exit}");
         });
-        let (output, heritage) = (Output::stderr(), Heritage::default());
+        let output = Output::stderr();
+        let heritage = Heritage::default();
         ChildLauncher { program, output, detached: false, grandchildren: 0, store: None, on_exit, keys: None, heritage }
     }
 
@@ -277,7 +279,8 @@ impl Launcher for ChildLauncher {
         };
         let (say, said) = oneshot::channel();
         let (died, dead) = oneshot::channel();
-        let (output, on_exit) = (self.output.clone(), self.on_exit.clone());
+        let output = self.output.clone();
+        let on_exit = self.on_exit.clone();
         task::spawn(attend(child, feeding, said, died, output, on_exit));
         let say = Rc::new(RefCell::new(Some(say)));
         let tell = move |word: Word| {
@@ -310,7 +313,9 @@ async fn attend(
     output: Output,
     on_exit: OnExit,
 ) {
-    let (process, stdout, stderr) = (child.id(), child.stdout.take(), child.stderr.take());
+    let process = child.id();
+    let stdout = child.stdout.take();
+    let stderr = child.stderr.take();
     let last = RefCell::new(VecDeque::new());
     let mut listening = std::pin::pin!(async {
         let printed = async {
@@ -344,7 +349,10 @@ async fn attend(
         tokio::join!(printed, logged);
     });
     let mut feeding = std::pin::pin!(feeding);
-    let (mut heard, mut fed, mut told, mut born) = (false, false, false, None);
+    let mut heard = false;
+    let mut fed = false;
+    let mut told = false;
+    let mut born = None;
     let status = loop {
         tokio::select! {
             biased;
@@ -384,7 +392,8 @@ fn is_repeated(line: &str) -> bool {
         return line["level"].as_str().zip(line["subsystem"].as_str()).is_some_and(|(level, of)| is_routine(level, of));
     }
     let mut words = line.split(' ').skip(1);
-    let (level, subsystem) = (words.next(), words.next().and_then(|word| word.strip_prefix('[')?.strip_suffix(']')));
+    let level = words.next();
+    let subsystem = words.next().and_then(|word| word.strip_prefix('[')?.strip_suffix(']'));
     level.zip(subsystem).is_some_and(|(level, of)| is_routine(level, of))
 }
 

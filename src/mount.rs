@@ -75,7 +75,9 @@ impl Drop for Worker {
 impl Mount {
     /// The place of a node that has yet to be started.
     pub(crate) fn new(state: Arc<ServerState>, guest: Guest, served: watch::Sender<bool>) -> Mount {
-        let (node, plan, workers) = (OnceLock::new(), Mutex::default(), watch::Sender::new(0));
+        let node = OnceLock::new();
+        let plan = Mutex::default();
+        let workers = watch::Sender::new(0);
         Mount(Arc::new(Inner { state, guest, node, plan, workers, served }))
     }
 

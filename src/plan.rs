@@ -67,14 +67,20 @@ impl Plan {
     /// Starts the actors on the current thread.
     pub(crate) fn start(self) -> NodeHandle {
         let Plan { me, limits, tls, settings, services, distributed, children, seed, durable, stop, .. } = self;
-        let (reachable, lost, keys, server, faults) = (self.reachable, self.lost, self.keys, self.server, self.faults);
+        let reachable = self.reachable;
+        let lost = self.lost;
+        let keys = self.keys;
+        let server = self.server;
+        let faults = self.faults;
 
         // This does not make the thread an arbiter, which would end with the system.
         if let Some(system) = self.system.filter(|_| !System::is_registered()) {
             System::set_current(system);
         }
-        let (watched, certified) = (tls.clone(), tls.clone());
-        let (peers, resolver) = (server.peers.clone(), crate::http::resolve::Resolver::default());
+        let watched = tls.clone();
+        let certified = tls.clone();
+        let peers = server.peers.clone();
+        let resolver = crate::http::resolve::Resolver::default();
         let transport = move || -> Rc<dyn Transport> {
             let transport =
                 HttpTransport::new(limits.clone()).sharing(peers.clone()).with_keys(keys.clone()).secured(tls.clone());

@@ -123,8 +123,8 @@ mod tests {
 
     #[test]
     fn chinwag_beside_the_executable_precedes_the_search_path() {
-        let (beside, listed) =
-            (Directory::new("beside").with_chinwag(true), Directory::new("listed").with_chinwag(true));
+        let beside = Directory::new("beside").with_chinwag(true);
+        let listed = Directory::new("listed").with_chinwag(true);
         let path = search_path(&[&listed.0]);
         assert_eq!(find(Some(&beside.0), Some(&path)), Ok(beside.chinwag()));
         fs::remove_file(beside.chinwag()).unwrap();
@@ -141,8 +141,8 @@ mod tests {
     #[test]
     #[cfg_attr(not(unix), ignore = "needs the modes of files on Unix")]
     fn a_file_that_cannot_be_executed_is_skipped() {
-        let (text, program) =
-            (Directory::new("text").with_chinwag(false), Directory::new("program").with_chinwag(true));
+        let text = Directory::new("text").with_chinwag(false);
+        let program = Directory::new("program").with_chinwag(true);
         let path = search_path(&[&text.0, &program.0]);
         assert_eq!(find(None, Some(&path)), Ok(program.chinwag()));
     }

@@ -61,7 +61,8 @@ mod tests {
     fn a_file_that_cannot_be_replaced_stays_and_nothing_else_is_left() {
         let folder = std::env::temp_dir().join(format!("chinwag-replace-{}", std::process::id()));
         create_folder(&folder.join("folder")).unwrap();
-        let (file, new) = (folder.join("file"), folder.join("file.new"));
+        let file = folder.join("file");
+        let new = folder.join("file.new");
         let options = OpenOptions::new().write(true).create(true).truncate(true).clone();
         // a crash has left the second one
         fs::write(&new, "half of a long text").unwrap();

@@ -117,7 +117,8 @@ impl Setup {
     pub(crate) fn open_keys(&mut self) -> Result<Entry, StartError> {
         let config = &self.config;
         let keys = Keys::open(&config.secrets).map_err(ConfigError::from)?;
-        let (admitted, remote) = (config.admit.iter().map(IpAddr::to_canonical).collect(), config.remote_rights());
+        let admitted = config.admit.iter().map(IpAddr::to_canonical).collect();
+        let remote = config.remote_rights();
         self.children.keys = keys.clone();
         self.children.heritage.add(config);
         if let Some(keys) = &keys {

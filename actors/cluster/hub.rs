@@ -153,7 +153,8 @@ impl<M: Machine> Hub<M> {
         mut attempt: impl FnMut(&mut M, Duration) -> Result<Option<T>, CallError>,
     ) -> Result<T, CallError> {
         loop {
-            let (progress, now) = (pin!(self.progress.notified()), self.now());
+            let progress = pin!(self.progress.notified());
+            let now = self.now();
             let mut was_awaited = true;
             let result = self.locked(|shared| {
                 let result =
@@ -244,10 +245,13 @@ pub(crate) struct Hubs {
 impl Hubs {
     pub(crate) fn new(settings: &Settings, epoch: u64, saves: bool) -> Hubs {
         let mut config = TopicsConfig::default();
-        (config.stall_time, config.most_bytes) = (settings.stall_time, settings.fitted(config.most_bytes));
-        let (topics, values) = (ByGroup(Mutex::default()), ByGroup(Mutex::default()));
+        config.stall_time = settings.stall_time;
+        config.most_bytes = settings.fitted(config.most_bytes);
+        let topics = ByGroup(Mutex::default());
+        let values = ByGroup(Mutex::default());
         let topic_bytes = TopicAllowances::new(&config, settings.fitted(defaults::STATED_BYTES));
-        let (value_bytes, followers) = (Allowance::new(settings.bytes_of_values), watch::Sender::new(0));
+        let value_bytes = Allowance::new(settings.bytes_of_values);
+        let followers = watch::Sender::new(0);
         Hubs {
             topics,
             values,

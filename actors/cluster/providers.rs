@@ -55,7 +55,8 @@ pub(crate) fn check_for_many(
     if !has("key") || has("id") {
         return Ok(());
     }
-    let (gid, name) = (if remote.gid.is_local() { gid } else { &remote.gid }, &remote.service);
+    let gid = if remote.gid.is_local() { gid } else { &remote.gid };
+    let name = &remote.service;
     let keys = [keyed_key(name), keyed_key(&name_in(gid, name))];
     if !known.members.values().any(|member| keys.iter().any(|key| member.entries.contains_key(key))) {
         return Ok(());

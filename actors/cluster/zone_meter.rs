@@ -36,7 +36,8 @@ impl ZoneMeter {
 
     fn count(&self, peer: &Nid, sent: usize, received: usize) {
         let Some(zones) = self.facts.zones() else { return };
-        let (zone, mut bytes) = (zones.of(peer).cloned(), self.lock());
+        let zone = zones.of(peer).cloned();
+        let mut bytes = self.lock();
         let has_room = bytes.len() < MAX_ZONES || bytes.contains_key(&zone);
         let bytes = bytes.entry(zone.filter(|_| has_room)).or_default();
         bytes.sent += sent as u64;

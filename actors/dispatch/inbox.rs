@@ -276,7 +276,8 @@ impl Inbox {
     ) {
         let counted = if message.rumor_of.is_some() { message.count() } else { 0 };
         message.room.replace(self.pipeline.state.budgets.add_to_inbox(message.origin, counted, message.bytes));
-        let (line, permits) = (message.line(), Vec::new());
+        let line = message.line();
+        let permits = Vec::new();
         let mut queued =
             Queued { message: Rc::new(message), permits, receipt, waits_until: None, outcome: Some(Box::new(outcome)) };
         let count = queued.message.count().saturating_sub(queued.first());
@@ -301,7 +302,8 @@ impl Inbox {
 
     /// Lets a rumor wait for its method if there is room for that, and tells its sender that the method is missing.
     fn park(&self, queued: &mut Queued, why: CallError) {
-        let (state, message) = (&self.pipeline.state, queued.message.clone());
+        let state = &self.pipeline.state;
+        let message = queued.message.clone();
         let mut wait = Duration::ZERO;
         if message.rumor_of.is_some() && !self.is_for_others(&message) && !is_unlisted(&message.call.service) {
             match state
@@ -330,7 +332,8 @@ impl Inbox {
         let state = &self.pipeline.state;
         let mut batch = FIRST_BATCH;
         let mut pace = Pace::new();
-        let (turns, added) = (&state.budgets.performing, self.pipeline.table.borrow().added.clone());
+        let turns = &state.budgets.performing;
+        let added = self.pipeline.table.borrow().added.clone();
         let mut change = pin!(added.notified());
         loop {
             // the rumors that have waited for a method go before those that come after it
@@ -400,7 +403,8 @@ impl Inbox {
 
     /// Returns the messages of a line that have begun or are in its queue.
     fn messages_of(&self, line: &Line) -> Vec<Rc<Accepted>> {
-        let (lines, begun) = (self.lines.borrow(), self.begun.borrow());
+        let lines = self.lines.borrow();
+        let begun = self.begun.borrow();
         let begun = begun.iter().filter_map(Weak::upgrade).filter(|message| message.line() == *line);
         let queued = lines.get(line).into_iter().flat_map(|waiting| &waiting.queue);
         begun.chain(queued.map(|queued| queued.message.clone())).collect()
@@ -419,7 +423,8 @@ impl Inbox {
 
     /// Describes the lines in which messages wait for an actor that is missing, or behind another one. Each has the time of its oldest.
     pub(crate) fn waiting(&self) -> impl Iterator<Item = WaitingLine> {
-        let (lines, begun) = (self.lines.borrow(), self.begun.borrow());
+        let lines = self.lines.borrow();
+        let begun = self.begun.borrow();
         let queued = lines.values().flat_map(|waiting| waiting.parked.iter().chain(&waiting.queue));
         let mut oldest = BTreeMap::<Line, (Rc<Accepted>, usize)>::new();
         for message in begun.iter().filter_map(Weak::upgrade).chain(queued.map(|queued| queued.message.clone())) {
@@ -427,8 +432,8 @@ impl Inbox {
             oldest.entry(message.line()).or_insert((message, 0)).1 += more;
         }
         oldest.into_values().filter_map(|(message, count)| {
-            let (service, is_missing) =
-                (&message.call.service, self.lacks(&message).is_some() || self.is_gone(&message));
+            let service = &message.call.service;
+            let is_missing = self.lacks(&message).is_some() || self.is_gone(&message);
             let line = match &message.rumor_of {
                 Some(gid) => format!("{count} rumors of {gid} for {service}"),
                 None => format!("{count} one-way messages for {service}"),

@@ -189,8 +189,11 @@ impl Pipeline {
     ) -> Response<F::Answer> {
         let Call { gid, service, method, .. } = &request.call;
         let name = Name(gid.clone(), service.clone(), method.clone());
-        let (meter, began, deadline) = (self.meter(&routed, &request.call), request.began, request.deadline());
-        let (invoked, context) = (Instant::now(), &request.call.context);
+        let meter = self.meter(&routed, &request.call);
+        let began = request.began;
+        let deadline = request.deadline();
+        let invoked = Instant::now();
+        let context = &request.call.context;
         let is_at_limit = context.outside && context.time_left >= self.state.settings.longest_deadline;
         // the members' own requests take an unknown group for what it is
         let is_early = context.outside && self.caller.doors().stage.is_being_built() && request.call.service != "comm";
@@ -287,7 +290,8 @@ impl Pipeline {
 
     /// Reads the request of gossip or membership that a call carries, and passes it on.
     fn answer_peer(&self, request: Request) -> Response {
-        let (doors, method) = (self.caller.doors(), peer::Method::of_name(&request.call.method));
+        let doors = self.caller.doors();
+        let method = peer::Method::of_name(&request.call.method);
         let request = match (method, &doors.membership) {
             (Some(method), membership) if method.is_gossip() || membership.is_some() => {
                 FromPeer::read(method, &request)
@@ -301,7 +305,9 @@ impl Pipeline {
         };
         match request {
             Ok(request) => {
-                let (gid, me, answer) = (request.request.gid(), doors.me.clone(), doors.answer(request));
+                let gid = request.request.gid();
+                let me = doors.me.clone();
+                let answer = doors.answer(request);
                 Response::Later(Box::pin(async move { Ok(answer.await??.to_call_answer(&gid, &me)) }))
             }
             Err(why) => Response::Now(Err(why)),

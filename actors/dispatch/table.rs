@@ -142,7 +142,8 @@ impl Table {
             return Err(CallError::argument("routes.put", 1, "service", why));
         }
         let replaced = self.services_of(gid)?.get(name);
-        let (is_new, freed) = (replaced.is_none(), replaced.map_or(0, |route| route.service_bytes()));
+        let is_new = replaced.is_none();
+        let freed = replaced.map_or(0, |route| route.service_bytes());
         let held = self.service_bytes - freed;
         if held + bytes > total {
             let message = format!(
@@ -263,7 +264,9 @@ impl Table {
     pub(crate) fn clear(&mut self) {
         self.groups.clear();
         self.fallbacks.clear();
-        (self.group_services, self.service_bytes, self.addresses) = (0, 0, 0);
+        self.group_services = 0;
+        self.service_bytes = 0;
+        self.addresses = 0;
         self.directory.change(Change::Clear);
         // the rumors that wait for a service find that the node has ended
         self.added.notify_waiters();

@@ -101,7 +101,8 @@ fn bad(why: impl ToString) -> CallError {
 /// Returns a value as it comes back from JSON, if it has such a form and fits into an answer with its record.
 fn as_json(packed: &Packed) -> Option<Value> {
     let mut limits = Limits::default();
-    (limits.depth, limits.values) = (limits.depth - 8, limits.values - 100);
+    limits.depth = limits.depth - 8;
+    limits.values = limits.values - 100;
     let json = wire::encode_plain_within(&packed.to_value().ok()?, limits.written * 3 / 4).ok()?;
     wire::decode_plain(json.as_bytes(), &limits).ok()
 }
@@ -130,13 +131,15 @@ fn record(Key(name, slot): Key, stored: Result<Packed, i64>) -> Value {
 
 pub(super) async fn export(scope: Scope, arguments: Vec<Value>) -> Reply {
     let Page { map, after } = <(Option<Page>,)>::from_arguments("maps.export", arguments)?.0.unwrap_or_default();
-    let (after, all) = (after.map(|after| after.key()).transpose()?, scope.group().map::<String, Value>(""));
+    let after = after.map(|after| after.key()).transpose()?;
+    let all = scope.group().map::<String, Value>("");
     all.caught_up().await?;
     let page = all.with_replica(|replica| {
         let is_meant = |(Key(name, _), packed): &(Key, Option<&Packed>)| {
             map.as_ref().is_none_or(|map| packed.is_some() && name == map.as_str())
         };
-        let (mut page, mut bytes) = (Vec::new(), 0);
+        let mut page = Vec::new();
+        let mut bytes = 0;
         for (key, packed) in replica.after(after.as_ref()).filter(is_meant) {
             let slot = if let Slot::Key(slot) = &key.1 { slot.len() } else { 0 };
             bytes += RECORD_BYTES + key.0.len() + slot + packed.map_or(0, |packed| packed.bytes().len());
@@ -153,7 +156,8 @@ pub(super) async fn export(scope: Scope, arguments: Vec<Value>) -> Reply {
 
 /// Returns the number of records. Nothing is written if one of them is malformed.
 pub(super) async fn import(scope: Scope, records: Vec<Record>, is_replicated: bool) -> Result<usize, CallError> {
-    let (count, mut writes) = (records.len(), BTreeMap::new());
+    let count = records.len();
+    let mut writes = BTreeMap::new();
     for (record, number) in records.into_iter().zip(1..) {
         writes.extend([record.read().map_err(|why| bad(format_args!("record {number}: {why}")))?]);
     }

@@ -156,7 +156,8 @@ async fn each_node(
     mut answers: impl Stream<Item = (Sid, Reply)> + Unpin,
 ) -> GroupReply {
     let mut replies = GroupReply::default();
-    let (mut held, mut last_large) = (Vec::new(), None);
+    let mut held = Vec::new();
+    let mut last_large = None;
     while let Some((sid, mut reply)) = answers.next().await {
         // Members often give the same large answer, such as the set of their group. Clones of an object share its memory.
         if let (Ok(Answer::Value(value)), Some(last)) = (&mut reply, &last_large)

@@ -154,7 +154,8 @@ impl Timers {
         let full = |why| CallError::new(ErrorKind::Busy, format!("there are too many timers of the group: {why}"));
         let place = self.places.take(client, 1).map_err(full)?;
         let (_, phases) = scope.caller().doors().routes.deliver(NameAndChance).await?;
-        let (caller, bytes) = (scope.caller().on_its_own(), function.source().len());
+        let caller = scope.caller().on_its_own();
+        let bytes = function.source().len();
         let timer = async move {
             run_timer(caller, interval, phases, function).await;
             drop(place);

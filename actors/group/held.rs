@@ -72,7 +72,8 @@ impl<T: Clone + 'static> Held<T> {
         with: T,
         task: impl Future<Output = ()> + 'static,
     ) -> Reply {
-        let (caller, doors) = (scope.caller(), scope.caller().doors());
+        let caller = scope.caller();
+        let doors = scope.caller().doors();
         let full = |why| {
             CallError::new(
                 ErrorKind::Busy,
@@ -81,7 +82,8 @@ impl<T: Clone + 'static> Held<T> {
         };
         let memory = doors.budgets.timers.take(caller.client(), defaults::TASK_BYTES + bytes).map_err(full)?;
         let (name, _) = doors.routes.deliver(NameAndChance).await?;
-        let (held, own) = (Rc::downgrade(&self.0), name.clone());
+        let held = Rc::downgrade(&self.0);
+        let own = name.clone();
         let running = spawn(async move {
             task.await;
             drop(held.upgrade().and_then(|held| held.borrow_mut().remove(&own)));
@@ -98,7 +100,8 @@ impl<T: Clone + 'static> Held<T> {
         function: &Function,
         events: impl Stream<Item = Value> + 'static,
     ) -> Reply {
-        let (caller, kept) = (scope.caller().on_its_own(), keep(function));
+        let caller = scope.caller().on_its_own();
+        let kept = keep(function);
         let counted = scope.peer().is_none().then(|| Follower::new(caller.doors().hubs.followers.clone()));
         let following = async move {
             caller.run_with_each(kept, events).await;

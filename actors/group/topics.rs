@@ -97,7 +97,8 @@ async fn track(state: State, scope: Scope, arguments: Vec<Value>) -> Reply {
         .and_then(|options| options.ttl)
         .map(|ttl| Duration::from_millis(ttl.into()))
         .or(scope.peer().map(|_| LEASE));
-    let (entry, clock) = (Rc::new((tracked, Notify::new())), scope.caller().doors().clock);
+    let entry = Rc::new((tracked, Notify::new()));
+    let clock = scope.caller().doors().clock;
     let lasting = entry.clone();
     let lasts = async move {
         let Some(lease) = lease else { return pending().await };

@@ -108,7 +108,8 @@ impl Crossing {
         if let Err(why) = call.check_rights() {
             return Response::Now(Err(why));
         }
-        let (doors, gid) = (self.0.doors.clone(), request.gid());
+        let doors = self.0.doors.clone();
+        let gid = request.gid();
         let request = FromPeer { request, arc, origin: Request::new(call, doors.clock).origin() };
         let here = doors.gossip_here.lock().unwrap_or_else(PoisonError::into_inner).as_ref().and_then(ThreadBound::get);
         let answer = match here.filter(|_| request.request.method().is_gossip()) {

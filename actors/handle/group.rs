@@ -176,7 +176,8 @@ impl Group {
         method: &str,
         arguments: impl IntoArguments,
     ) -> Result<GroupReply<T>, CallError> {
-        let (members, remote) = (self.members().await?, Remote::new(service, method));
+        let members = self.members().await?;
+        let remote = Remote::new(service, method);
         let mut answers =
             call_all_members(&self.caller, (self.gid()?, &members), &remote, arguments.into_arguments()?).await?;
         let mut replies = GroupReply::default();
@@ -207,7 +208,8 @@ impl Group {
         method: &str,
         arguments: impl IntoArguments,
     ) -> Result<Answers<T>, CallError> {
-        let (members, arguments) = (self.members().await?, arguments.into_arguments()?);
+        let members = self.members().await?;
+        let arguments = arguments.into_arguments()?;
         let remote = Remote::new(service, method);
         check_for_many(&self.caller.doors().facts.known(), self.gid()?, &remote, arguments.first())?;
         let (replies, asked) = call_members(&self.caller, (self.gid()?, &members), &remote, arguments).await;

@@ -309,7 +309,8 @@ impl NodeHandle {
         let known = facts.known();
         let member = |(sid, standing): (Sid, Standing)| {
             let key = standing.node.key();
-            let (tags, load) = (TagMap::of(&known, &key), facts.load_of(&key));
+            let tags = TagMap::of(&known, &key);
+            let load = facts.load_of(&key);
             let zone = known.members.get(&key).and_then(|facts| crate::cluster::facts::zone(facts));
             Member { nid: standing.node.nid(), sid, node: standing.node, status: standing.status, zone, tags, load }
         };

@@ -159,14 +159,17 @@ mod tests {
 
     fn admission(outside: usize, relayed: usize) -> Admission {
         let mut settings = Settings::default();
-        (settings.calls_in_flight, settings.relayed_calls_in_flight, settings.children) = (outside, relayed, 4);
+        settings.calls_in_flight = outside;
+        settings.relayed_calls_in_flight = relayed;
+        settings.children = 4;
         Admission::new(&settings, Clock::default())
     }
 
     /// A call that a client makes.
     fn from(client: u8, depth: u16) -> Call {
         let mut call = Call::new(Gid::local(), "mem", "get", Vec::new());
-        (call.context.depth, call.context.peer) = (depth, Some(([10, 0, 0, client], 80).into()));
+        call.context.depth = depth;
+        call.context.peer = Some(([10, 0, 0, client], 80).into());
         call
     }
 

@@ -73,7 +73,8 @@ impl Budgets {
     /// Returns how full the limiters are.
     pub(crate) fn load(&self) -> [(&'static str, Fill); 8] {
         const ONE_ANSWER: u64 = (defaults::MOST_MESSAGE_BYTES - defaults::MESSAGE_BYTES) as u64;
-        let (inbox, unrouted) = (self.message_bytes.fill(), self.unrouted.fill());
+        let inbox = self.message_bytes.fill();
+        let unrouted = self.unrouted.fill();
         [
             ("timerBytes", self.timers.fill()),
             ("groupArgumentBytes", self.arguments.fill()),
@@ -125,7 +126,8 @@ mod tests {
     #[test]
     fn one_origin_leaves_room_in_the_queue_to_others() {
         for bytes in [1, 7 << 20, (32 << 20) - 1, 32 << 20] {
-            let (budgets, greedy) = (Budgets::new(&Settings::default()), Client::origin(7));
+            let budgets = Budgets::new(&Settings::default());
+            let greedy = Client::origin(7);
             let next = || budgets.has_room_in_inbox(greedy).then(|| budgets.add_to_inbox(greedy, 1, bytes));
             let held: Vec<_> = std::iter::from_fn(next).collect();
             assert!(!budgets.is_inbox_full() && budgets.has_room_in_inbox(Client::origin(8)), "{bytes}");

@@ -204,7 +204,8 @@ mod tests {
 
     #[test]
     fn a_client_that_gives_up_leaves_its_turn_to_the_next() {
-        let (places, client) = (Limiter::new(1), Client::NODE);
+        let places = Limiter::new(1);
+        let client = Client::NODE;
         let first = places.try_turn(client).unwrap();
         let mut waiting: Vec<_> = (0..3).map(|_| Box::pin(places.turn(client))).collect();
         assert!(waiting.iter_mut().all(|turn| turn.now_or_never().is_none()) && places.try_turn(client).is_none());
@@ -219,7 +220,8 @@ mod tests {
 
     #[test]
     fn one_client_does_not_take_the_last_place() {
-        let (places, greedy) = (Limiter::new(2), Client::origin(7));
+        let places = Limiter::new(2);
+        let greedy = Client::origin(7);
         let _first = places.try_turn(greedy).unwrap();
         assert!(places.try_turn(greedy).is_none() && places.try_turn(Client::origin(8)).is_some());
     }

@@ -53,7 +53,8 @@ impl Answered {
 
     /// Keeps a permit until the end of the pass. Tasks run in the order in which they are woken.
     pub(crate) fn keep(&self, permit: Permit) {
-        let (mut places, mut shedding) = (self.places.borrow_mut(), self.shedding.borrow_mut());
+        let mut places = self.places.borrow_mut();
+        let mut shedding = self.shedding.borrow_mut();
         if places.is_empty() {
             shedding.begin_pass(self.now());
         }

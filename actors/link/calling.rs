@@ -129,8 +129,8 @@ impl<N: Network> Links<N> {
     /// Begins without links. They read answers of at most `longest` bytes. No other thread that calls the same nodes has the same `id`.
     /// `kept` says how many links stay open without a call, and for how long.
     pub fn new(network: N, longest: usize, id: u64, kept: (usize, Duration)) -> Links<N> {
-        let (last, (links, recent, grace, refusals, count)) =
-            (Cell::new(Succession { caller: id, number: 0 }), Default::default());
+        let last = Cell::new(Succession { caller: id, number: 0 });
+        let (links, recent, grace, refusals, count) = Default::default();
         let linked = RefCell::new(Rc::new(Ring::from_iter([])));
         Links(Rc::new(Pool {
             network,
@@ -190,7 +190,8 @@ impl<N: Network> Links<N> {
                 Health::Doubted | Health::Retired | Health::Over => "silent",
             };
             let end = link.end.borrow();
-            let (calls, unsent) = (end.under_way() + link.waiting.borrow().len(), end.frames.unsent());
+            let calls = end.under_way() + link.waiting.borrow().len();
+            let unsent = end.frames.unsent();
             ListedLink { to: link.to.to_string(), state, calls, unsent }
         };
         self.0.links.borrow().values().map(describe).collect()
@@ -217,7 +218,8 @@ impl<N: Network> Links<N> {
 
     /// Opens a link unless there is one, and keeps it open. If there are too many, it takes the place of one that is needed less.
     pub fn keep(&self, to: &NodeAddr) {
-        let (Some(link), (_, life)) = (self.0.link(to, false), self.0.kept) else { return };
+        let Some(link) = self.0.link(to, false) else { return };
+        let (_, life) = self.0.kept;
         link.needed.set(Some(Instant::now()));
         if link.idle.get() != life {
             let links = self.0.links.borrow();
@@ -242,9 +244,11 @@ impl<N: Network> Links<N> {
         (deadline, manner): (Instant, Manner),
         write: W,
     ) -> impl Future<Output = Result<Carried<N::Identity>, CallError>> + use<N, W> {
-        let (link, pool) = (self.0.link(to, false), self.0.clone());
+        let link = self.0.link(to, false);
+        let pool = self.0.clone();
         async move {
-            let (mut link, mut now) = (link, pool.began.elapsed());
+            let mut link = link;
+            let mut now = pool.began.elapsed();
             let (link, peer) = loop {
                 let Some(first) = link.filter(|link| link.health.get() == Health::Good) else {
                     return Ok(Carried::NoLink);
@@ -262,7 +266,8 @@ impl<N: Network> Links<N> {
                 first.waiting.borrow_mut().push(Waiting { what: Unsent::Call, deadline, replier });
                 first.task.wake();
                 turn.await?;
-                (link, now) = (pool.find(&first.to), pool.began.elapsed());
+                link = pool.find(&first.to);
+                now = pool.began.elapsed();
             };
             let mut parcel = write(peer.version)?;
             parcel.call.context.time_left = deadline.saturating_duration_since(pool.began + now);
@@ -325,7 +330,8 @@ impl<N: Network> Pool<N> {
             }
             return Some(link);
         }
-        let (key, mut links) = (key(to), self.links.borrow_mut());
+        let key = key(to);
+        let mut links = self.links.borrow_mut();
         let refuses = |(until, for_all): &(Instant, bool)| (*for_all || !is_ordered) && Instant::now() < *until;
         if self.refusals.borrow().get(&key).is_some_and(refuses) {
             return None;
@@ -420,7 +426,8 @@ impl<N: Network> Running<N> {
     }
 
     async fn run(self, pool: Rc<Pool<N>>) {
-        let (link, to) = (&*self.link, &self.link.to);
+        let link = &*self.link;
+        let to = &self.link.to;
         // in a box, so that the task of an open link is small
         match Box::pin(link.dial(&pool.network)).await {
             None => {}

@@ -61,8 +61,8 @@ pub(super) enum Unsent {
 
 impl<I> Link<I> {
     pub(super) fn new(to: NodeAddr, began: Instant, longest: usize, idle: Duration) -> Link<I> {
-        let (end, (waiting, peer, needed, task)) =
-            (RefCell::new(CallerEnd::new(began.elapsed(), longest)), Default::default());
+        let end = RefCell::new(CallerEnd::new(began.elapsed(), longest));
+        let (waiting, peer, needed, task) = Default::default();
         Link { to, began, end, waiting, peer, health: Cell::new(Health::Good), idle: Cell::new(idle), needed, task }
     }
 
@@ -112,7 +112,8 @@ impl<I> Link<I> {
 
     /// Opens the socket. Returns `None` if nothing waits for it any more.
     pub(super) async fn dial<N: Network<Identity = I>>(&self, network: &N) -> Option<Dialled<N::Socket, I>> {
-        let (mut dialling, mut began) = (network.dial(&self.to), Instant::now());
+        let mut dialling = network.dial(&self.to);
+        let mut began = Instant::now();
         // This sleeps unless calls wait. A thousand nodes that polled here would starve the one that they all wait for.
         let mut timer = pin!(sleep(ATTEMPT));
         poll_fn(|task| {
@@ -121,7 +122,8 @@ impl<I> Link<I> {
                 if let Poll::Ready(dialled) = dialling.as_mut().poll(task) {
                     return Poll::Ready(Some(dialled));
                 }
-                let (check, spent) = (self.expire_waiting(), began.elapsed());
+                let check = self.expire_waiting();
+                let spent = began.elapsed();
                 if timer.is_elapsed() {
                     self.end.borrow_mut().note_late(timer.deadline().elapsed());
                 }
@@ -134,7 +136,8 @@ impl<I> Link<I> {
                     timer.as_mut().reset(check.unwrap_or(next).min(next));
                     ready!(timer.as_mut().poll(task));
                 } else if check.is_some() {
-                    (dialling, began) = (network.dial(&self.to), Instant::now());
+                    dialling = network.dial(&self.to);
+                    began = Instant::now();
                     timer.as_mut().reset(began + SLOW_ATTEMPT);
                 } else {
                     return Poll::Ready(None);

@@ -191,7 +191,8 @@ impl Serving {
             }
             if self.read(host, task).is_err() {
                 // the calls that came before get a turn to be answered
-                (self.has_ended, self.has_to_yield) = (true, true);
+                self.has_ended = true;
+                self.has_to_yield = true;
             }
         }
         // answers that were there at once leave with those of the actors
@@ -235,7 +236,10 @@ impl Serving {
 
     /// Begins the calls that have arrived, for one turn. An error ends the link.
     fn read(&mut self, host: &mut impl Host, task: &mut Context<'_>) -> Result<(), Malformed> {
-        let (mut began, mut calls, mut bytes, mut has_arrived) = (None, 0, 0, false);
+        let mut began = None;
+        let mut calls = 0;
+        let mut bytes = 0;
+        let mut has_arrived = false;
         loop {
             let Some(message) = self.answers.frames.next_message()? else {
                 // What has been begun is answered first. A notice or the receipt of a leaf needs no further turn.
@@ -252,7 +256,8 @@ impl Serving {
                 }
                 continue;
             };
-            (has_arrived, self.unreported) = (false, None);
+            has_arrived = false;
+            self.unreported = None;
             if !std::mem::replace(&mut self.has_read, true)
                 && let Some(succession) = Succession::read(&message)
             {
@@ -261,7 +266,8 @@ impl Serving {
             }
             let began = *began.get_or_insert_with(Instant::now);
             let is_at_once = self.begin(read_request(&message, self.longest_deadline)?, host);
-            (calls, bytes) = (calls + 1, bytes + message.bytes.len());
+            calls = calls + 1;
+            bytes = bytes + message.bytes.len();
             if calls >= CALLS_IN_A_TURN
                 || bytes >= BYTES_IN_A_TURN
                 || self.answers.frames.unsent() >= BATCH

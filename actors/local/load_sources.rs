@@ -35,7 +35,8 @@ pub(crate) struct LoadSources {
 
 /// Returns the entries of the load for the calls under way.
 pub(super) fn calls(state: &NodeState) -> [(&'static str, Fill); 2] {
-    let ((edge, relayed), settings) = (state.admission.under_way(), &state.settings);
+    let (edge, relayed) = state.admission.under_way();
+    let settings = &state.settings;
     [
         ("calls", Fill::new(edge, settings.calls_in_flight)),
         ("relayedCalls", Fill::new(relayed, settings.relayed_calls_in_flight)),

@@ -52,7 +52,8 @@ struct Named {
 
 /// Lists the topics.
 pub(super) async fn topics((caller, page): (Caller, Value)) -> Reply {
-    let ((page, _place), doors) = (Page::read(&caller, page)?, caller.doors());
+    let (page, _place) = Page::read(&caller, page)?;
+    let doors = caller.doors();
     page.known(&caller).await?;
     if let Some(gid) = page.own_group(&caller).await {
         catching_up::topics(&caller, &hubs::topics::hub(doors, &gid), &format!("the topics of {gid}")).await?;
@@ -62,7 +63,8 @@ pub(super) async fn topics((caller, page): (Caller, Value)) -> Reply {
 
 /// Lists the maps and counters.
 pub(super) async fn values((caller, page): (Caller, Value)) -> Reply {
-    let ((page, _place), doors) = (Page::read(&caller, page)?, caller.doors());
+    let (page, _place) = Page::read(&caller, page)?;
+    let doors = caller.doors();
     let caught_up = async {
         page.known(&caller).await?;
         let asked = page.own_group(&caller).await.map(|gid| hubs::values::hub(doors, &gid, Saved::default()));
@@ -106,7 +108,8 @@ impl Page {
     fn read(caller: &Caller, page: Value) -> Result<(Page, Permit), CallError> {
         let page =
             page.deserialize::<Option<Page>>().map_err(|why| CallError::argument("status.get", 2, "page", why))?;
-        let (page, doors) = (page.unwrap_or_default(), caller.doors());
+        let page = page.unwrap_or_default();
+        let doors = caller.doors();
         let full = |why| CallError::new(ErrorKind::Busy, format!("too many calls wait for lists: {why}"));
         Ok((page, doors.budgets.timers.take(caller.client(), TASK_BYTES).map_err(full)?))
     }
@@ -131,8 +134,8 @@ impl Page {
 
     fn list<M: Machine, T: Serialize>(self, hubs: &ByGroup<M>, list: impl Fn(&M, &str, usize) -> Vec<T>) -> Reply {
         let Page { gid, after, most } = self;
-        let (first, mut left) =
-            (after.map(|after| after + "\0").unwrap_or_default(), most.unwrap_or(MAX_NAMES).min(MAX_NAMES));
+        let first = after.map(|after| after + "\0").unwrap_or_default();
+        let mut left = most.unwrap_or(MAX_NAMES).min(MAX_NAMES);
         let mut by_group = BTreeMap::new();
         for hub in hubs.all().iter().filter(|hub| gid.as_deref().is_none_or(|gid| gid == hub.gid.as_str())) {
             if left > 0 {

@@ -42,9 +42,12 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
         for (_, status, _) in membership.swim().peers() {
             *members.entry(status_name(status).to_owned()).or_default() += 1;
         }
-        (changes, seeds) = (membership.changes(), membership.seeds(state.now()));
+        changes = membership.changes();
+        seeds = membership.seeds(state.now());
     }
-    let (heap, mut part_counts, mut troubles) = ((state.heap)(), BTreeMap::new(), BTreeMap::new());
+    let heap = (state.heap)();
+    let mut part_counts = BTreeMap::new();
+    let mut troubles = BTreeMap::new();
     let mut part_calls = BTreeMap::new();
     for (part, report) in sources.reports() {
         part_counts.extend(report.counts.into_iter().map(|(name, count)| (format!("{part}.{name}"), count)));
@@ -87,7 +90,8 @@ fn waiting_lines(state: &NodeState, sources: &LoadSources) -> Vec<WaitingLine> {
     let of_outboxes = sources.doors.outboxes.stuck().into_iter().map(|(actor, time)| {
         WaitingLine::new(format!("the one-way messages for {actor}"), "that actor to take them", time)
     });
-    let (groups, inbox) = (sources.gossip.groups(), sources.inbox.upgrade());
+    let groups = sources.gossip.groups();
+    let inbox = sources.inbox.upgrade();
     let of_groups = groups.iter().flat_map(|(gid, group)| group.waiting(gid, state.now()));
     let all = inbox.iter().flat_map(|inbox| inbox.waiting()).chain(of_outboxes).chain(of_groups);
     all.filter(|line| line.seconds >= LONG_WAIT).take(MAX_SLOW).collect()
@@ -96,7 +100,8 @@ fn waiting_lines(state: &NodeState, sources: &LoadSources) -> Vec<WaitingLine> {
 fn slow_subscribers(hubs: &Hubs) -> Vec<SlowInTopic> {
     let mut all = Vec::new();
     for hub in hubs.topics.all() {
-        let (now, left) = (hub.now(), MAX_SLOW - all.len());
+        let now = hub.now();
+        let left = MAX_SLOW - all.len();
         let describe = |(topic, subscriber): (&Text, _)| SlowInTopic {
             gid: hub.gid.to_string(),
             topic: topic.to_string(),

@@ -118,7 +118,8 @@ impl Posts {
         else {
             return Err(malformed());
         };
-        (request.call.service, request.call.method) = (post.actor, method);
+        request.call.service = post.actor;
+        request.call.method = method;
         if self.window(stream)?.passed() >= post.first {
             return Ok(self.inbox.pipeline.clone().run_admitted(request, message));
         }
@@ -188,7 +189,8 @@ impl Posts {
         causes.skip(count - post.letters.len());
         let accepted = Accepted::of_post(call, post.letters, causes, origin, stream);
         let bytes = accepted.bytes;
-        let (posts, end) = (Rc::downgrade(self), post.first.saturating_add(count as u64));
+        let posts = Rc::downgrade(self);
+        let end = post.first.saturating_add(count as u64);
         // the inbox reports what becomes of each message
         self.inbox.add(accepted, None, move |_| {
             posts.upgrade().iter().for_each(|posts| posts.note_passed(stream, end, bytes))

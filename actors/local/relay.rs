@@ -96,11 +96,13 @@ impl Relay {
         members: Vec<NodeAddr>,
         is_repeated: bool,
     ) -> Result<Gathered, CallError> {
-        let (own, end) = (self.perform(&caller, id.clone(), task.clone())?, caller.time_limit().instant());
+        let own = self.perform(&caller, id.clone(), task.clone())?;
+        let end = caller.time_limit().instant();
         let id = id.rsplit_once('/').map_or(&*id, |(call, _)| call).to_owned();
         let others = Branches { caller: caller.clone(), id, task: task.clone(), members, end }.gather(1, is_repeated);
         let mut parts = pin!(stream::select(stream::once(own), others.map(Ok)));
-        let (mut all, mut bytes) = (Gathered::default(), 0);
+        let mut all = Gathered::default();
+        let mut bytes = 0;
         while let Some(part) = parts.next().await.transpose()? {
             bytes += part.memory_bytes();
             if bytes > MOST_BYTES {
@@ -133,10 +135,13 @@ impl Relay {
         if let Some(kept) = self.answers.borrow().get(&key) {
             return Ok(kept.clone());
         }
-        let (budgets, client, clock) = (caller.doors().budgets.clone(), caller.client(), caller.doors().clock);
+        let budgets = caller.doors().budgets.clone();
+        let client = caller.client();
+        let clock = caller.doors().clock;
         let full = |why| CallError::new(ErrorKind::Busy, format!("this node keeps too many answers for groups: {why}"));
         let place = budgets.answers.take(client, defaults::TASK_BYTES).map_err(full)?;
-        let (kept, all) = (work.boxed_local().shared(), self.clone());
+        let kept = work.boxed_local().shared();
+        let all = self.clone();
         self.answers.borrow_mut().insert(key.clone(), kept.clone());
         let running = kept.clone();
         spawn(async move {
@@ -151,7 +156,8 @@ impl Relay {
 
 /// Calls a method of the task's service on this node.
 async fn call_here(caller: &Caller, task: &Task, method: &str, arguments: Vec<Value>) -> Reply {
-    let (doors, remote) = (caller.doors(), &task.remote);
+    let doors = caller.doors();
+    let remote = &task.remote;
     let service = match remote.gid.is_local() {
         true => OwnNames::new(&doors.facts.known(), &task.gid, &remote.service).on(&doors.me.key()).clone(),
         false => remote.service.clone(),
@@ -163,7 +169,8 @@ async fn call_here(caller: &Caller, task: &Task, method: &str, arguments: Vec<Va
 /// packed, so that they are the same as on a link.
 pub(super) async fn deliver(caller: Caller, arguments: Vec<Value>) -> Reply {
     let (gid, actor, method, message) = <(Gid, String, String, Value)>::from_arguments("comm.deliver", arguments)?;
-    let (doors, message) = (caller.doors(), Packed::from_text(&message)?);
+    let doors = caller.doors();
+    let message = Packed::from_text(&message)?;
     let service = OwnNames::new(&doors.facts.known(), &gid, &actor.into()).on(&doors.me.key()).clone();
     let call = Call::new(Gid::local(), service, method, Vec::new()).within(caller.context()?);
     let dispatch = DispatchPacked(Source::Nested, crate::request::Request::new(call, doors.clock), message);

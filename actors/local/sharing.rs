@@ -35,7 +35,8 @@ impl Sharing {
                 let answer = hub.with(|topics| {
                     let now = hub.now();
                     let mut answer = topics.receive(now, from, request);
-                    let (update, taking_gaps) = (answer.update, std::mem::take(&mut answer.taking_gaps));
+                    let update = answer.update;
+                    let taking_gaps = std::mem::take(&mut answer.taking_gaps);
                     (answer, topics.undelivered(now, &from), update, taking_gaps)
                 });
                 hub.work.notify_one();
@@ -62,7 +63,8 @@ impl Sharing {
 
     /// Answers a question of a comparison. Also says whether this node has caught up, and whether it stays in the group.
     fn compare(&self, gid: &Gid, from: Nid, question: Question, purpose: Purpose) -> (Answer, bool, bool) {
-        let (hubs, phase) = (&self.doors.hubs, self.doors.phase());
+        let hubs = &self.doors.hubs;
+        let phase = self.doors.phase();
         let is_member = self.check_member(gid, &self.state.nid).is_ok();
         // a newcomer may read before this node has heard of it
         let is_known = self.check_member(gid, &from).is_ok();

@@ -129,7 +129,9 @@ impl Status {
     }
 
     fn spawn(&self, request: Request) -> ReplyFuture {
-        let (state, caller, booting) = (self.state.clone(), self.caller.clone(), self.booting.clone());
+        let state = self.state.clone();
+        let caller = self.caller.clone();
+        let booting = self.booting.clone();
         Box::pin(async move {
             let config = request.call.arguments.first().unwrap_or(&Value::Undefined);
             let rejected = |why: &dyn std::fmt::Display| CallError::argument("status.spawn", 1, "config", why);
@@ -282,7 +284,8 @@ impl Handler<Request> for Status {
         match request.call.method.as_str() {
             "get" => {
                 let arguments = &request.call.arguments;
-                let (key, argument) = (arguments.first().unwrap_or(&Value::Undefined), arguments.get(1));
+                let key = arguments.first().unwrap_or(&Value::Undefined);
+                let argument = arguments.get(1);
                 let asked = || (self.caller.on_behalf_of(request.origin()), argument.cloned().unwrap_or_default());
                 match key.as_str().filter(|key| self.state.me.extra(key).is_none()) {
                     Some("topics") => Response::Later(Box::pin(names::topics(asked()))),
@@ -302,7 +305,8 @@ impl Handler<Request> for Status {
                 Response::Now(Err(CallError::new(ErrorKind::Unsupported, why)))
             }
             change @ ("drain" | "ready" | "stop") => {
-                let (me, lifecycle) = (self.state.me.to_value(), &self.caller.doors().lifecycle);
+                let me = self.state.me.to_value();
+                let lifecycle = &self.caller.doors().lifecycle;
                 let delivery = match change {
                     "drain" => lifecycle.deliver(Advance(Input::Drain)),
                     "ready" => lifecycle.deliver(Advance(Input::Override)),

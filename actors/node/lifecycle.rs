@@ -76,7 +76,8 @@ impl Lifecycle {
         if let Some(supervisor) = self.running.borrow().groups.get(gid) {
             return supervisor.clone();
         }
-        let (services, scope) = (self.services.clone(), Scope::new(self.node.clone(), gid.clone()));
+        let services = self.services.clone();
+        let scope = Scope::new(self.node.clone(), gid.clone());
         let supervisor = Supervised::new(gid.as_str());
         supervisor.start(move || Supervisor::new(services.clone(), scope.clone()));
         self.running.borrow_mut().groups.insert(gid.clone(), supervisor.clone());
@@ -171,7 +172,8 @@ impl Handler<FinishSaving> for Lifecycle {
     type Result = ResponseFuture<()>;
 
     fn handle(&mut self, _: FinishSaving, _: &mut Context<Lifecycle>) -> Self::Result {
-        let (saving, time_left) = (self.state.saving.clone(), self.node.time_to_drain());
+        let saving = self.state.saving.clone();
+        let time_left = self.node.time_to_drain();
         Box::pin(async move {
             if let Some(saving) = saving {
                 saving.finish(time_left).await;
@@ -191,7 +193,9 @@ impl Handler<Close> for Lifecycle {
             log::warn!(target: "chinwag::messages", "this node ends while rumors or one-way messages wait, which are not performed");
         }
         self.phases.give(Input::End);
-        let (state, doors, running) = (self.state.clone(), self.node.caller().doors().clone(), self.running.clone());
+        let state = self.state.clone();
+        let doors = self.node.caller().doors().clone();
+        let running = self.running.clone();
         let closing = doors.routes.deliver(Close);
         Box::pin(async move {
             // on an error, the table is emptied when its actor ends

@@ -117,8 +117,10 @@ pub fn start(environment: Environment) -> NodeHandle {
     let group_map = Rc::new(GroupMap::new(known, rosters, group_changes.clone()));
     let has_joined = !settings.membership.on || settings.membership.seeds.is_empty();
     let standing = Owner::new(Standing::new(environment.incarnation, has_joined, group_changes.clone()));
-    let (facts, founded) = (Owner::new(Facts::new(&me, environment.zones)), Published::owned(founded));
-    let (offers, stage) = (Owner::new(Offers::default()), Owner::new(Stage::new()));
+    let facts = Owner::new(Facts::new(&me, environment.zones));
+    let founded = Published::owned(founded);
+    let offers = Owner::new(Offers::default());
+    let stage = Owner::new(Stage::new());
 
     let given = Given {
         transport: environment.transport,
@@ -154,7 +156,8 @@ pub fn start(environment: Environment) -> NodeHandle {
     let groups = Supervised::on_demand("groups", ask_routes_to_start(&routes_door, "groups"));
     let comm = Supervised::on_demand("comm", ask_routes_to_start(&routes_door, "comm"));
     let status = Supervised::<Status>::new("status");
-    let (gossip, lifecycle) = (Supervised::new("gossip"), Supervised::new("node"));
+    let gossip = Supervised::new("gossip");
+    let lifecycle = Supervised::new("node");
     let members = membership_state.as_ref().map(|_| Supervised::<Membership>::new("membership"));
     let doors = Arc::new(Doors {
         me: state.me.clone(),
@@ -209,7 +212,8 @@ pub fn start(environment: Environment) -> NodeHandle {
             log::error!(target: "chinwag::node", cause:% = why; "this node starts without the tag {name:?}: {why}");
         }
     }
-    let (caller, node) = (Caller::new(doors.clone()), NodeHandle::new(doors.clone()));
+    let caller = Caller::new(doors.clone());
+    let node = NodeHandle::new(doors.clone());
 
     let interpreter = state.scripts.interpreter.clone();
     let pipeline = Rc::new(Pipeline::new(
@@ -231,11 +235,13 @@ pub fn start(environment: Environment) -> NodeHandle {
         lanes: lanes.clone(),
         inbox: Rc::downgrade(&inbox),
     };
-    let (s, c) = (state.clone(), caller.clone());
+    let s = state.clone();
+    let c = caller.clone();
     let members_read = published_membership.clone();
     let start_groups =
         starter(&groups, move || groups::Groups::new(s.clone(), group_map.clone(), c.clone(), members_read.clone()));
-    let (s, c) = (state.clone(), caller.clone());
+    let s = state.clone();
+    let c = caller.clone();
     let start_status = starter(&status, move || Status::new(s.clone(), c.clone(), sources.clone()));
     let of_comm = lanes.clone();
     let starters: Starters =
@@ -274,14 +280,19 @@ pub fn start(environment: Environment) -> NodeHandle {
         parts,
     );
 
-    let (owner, own_services) = (TableGuard(methods.clone()), RefCell::new(own_services));
+    let owner = TableGuard(methods.clone());
+    let own_services = RefCell::new(own_services);
     routes.start(move || Routes::new(owner.methods(), starters.clone(), own_services.take()));
     let keeping = keep_saving(&state, &gossip_state, &published_membership, &caller);
-    let (s, c, r, liveness) =
-        (state.clone(), caller.clone(), gossip_state.clone(), LivenessObserver::new(published_membership, doors));
+    let s = state.clone();
+    let c = caller.clone();
+    let r = gossip_state.clone();
+    let liveness = LivenessObserver::new(published_membership, doors);
     gossip.start(move || Gossip::new(s.clone(), c.clone(), r.clone(), liveness.clone(), inbox.clone()));
     if let (Some(membership_state), Some(members)) = (membership_state.clone(), &members) {
-        let (s, c, own) = (state.clone(), caller.clone(), members.clone());
+        let s = state.clone();
+        let c = caller.clone();
+        let own = members.clone();
         let start = starter(members, move || {
             Membership::new(s.clone(), c.clone(), own.clone(), membership_state.clone(), gossip_state.clone())
         });
@@ -289,7 +300,10 @@ pub fn start(environment: Environment) -> NodeHandle {
         add("membership", &membership::METHODS, phases.around_membership(through_mailbox(members, start)));
     }
     let running = Rc::new(RefCell::new(Running::new(on_stop)));
-    let (s, n, r, p) = (state.clone(), node.clone(), running.clone(), EndGuard(phases.clone()));
+    let s = state.clone();
+    let n = node.clone();
+    let r = running.clone();
+    let p = EndGuard(phases.clone());
     let definitions = [group_services.definitions, group_services.fallbacks];
     let make = move || {
         // the closure has to own the guard, and not only its field
@@ -373,7 +387,8 @@ fn known_groups(
     sharing: Option<Sharing>,
     founding: bool,
 ) -> (Groups, Vec<Gid>) {
-    let (mut known, mut founded) = (Groups::new(me.clone()), Vec::new());
+    let mut known = Groups::new(me.clone());
+    let mut founded = Vec::new();
     if let Some(sharing) = sharing {
         known = known.sharing(sharing);
     }
@@ -404,7 +419,8 @@ fn ask_routes_to_start(routes: &Arc<dyn RoutesDoor>, name: &'static str) -> Star
 
 /// Returns what starts a built-in actor, unless it runs. Most of many nodes in one process never need most of their actors.
 fn starter<A: Actor<Context = Context<A>>>(actor: &Supervised<A>, make: impl Fn() -> A + 'static) -> Rc<dyn Fn()> {
-    let (actor, make) = (actor.clone(), Rc::new(make));
+    let actor = actor.clone();
+    let make = Rc::new(make);
     Rc::new(move || {
         let make = make.clone();
         actor.start(move || make());

@@ -110,7 +110,9 @@ impl Phases {
             if !matches!(request.call.method.as_str(), "leave" | "rejoin") {
                 return membership.invoke(request);
             }
-            let (phases, membership, (say, done)) = (phases.clone(), membership.clone(), oneshot::channel());
+            let phases = phases.clone();
+            let membership = membership.clone();
+            let (say, done) = oneshot::channel();
             // a caller that gives up must not leave the node halfway
             spawn(async move { drop(say.send(phases.leave_or_rejoin(&*membership, request).await)) });
             Response::Later(Box::pin(done.map(|reply| reply.unwrap_or_else(|_| Err(stopping(&"this call"))))))
@@ -118,7 +120,8 @@ impl Phases {
     }
 
     async fn leave_or_rejoin(self: &Rc<Phases>, membership: &dyn Invoke, request: Request) -> Reply {
-        let (_turn, leaves) = (self.turn.lock().await, request.call.method == "leave");
+        let _turn = self.turn.lock().await;
+        let leaves = request.call.method == "leave";
         if leaves {
             self.give(Input::Leave);
         }
@@ -135,7 +138,8 @@ impl Phases {
 
     /// Gives the machine an input, and carries out what it says.
     pub(crate) fn give(self: &Rc<Phases>, input: Input) {
-        let (mut outputs, former) = (Vec::new(), self.doors.phase());
+        let mut outputs = Vec::new();
+        let former = self.doors.phase();
         self.stage.change(|machine| outputs = machine.handle(self.state.now(), input));
         if self.doors.phase() != former {
             log::debug!(target: "chinwag::node", "{} is {}", self.state.me, self.doors.phase());
@@ -145,7 +149,8 @@ impl Phases {
                 Output::Run(task) => self.start(Some(task.clone()), self.clone().run(task)),
                 Output::Cancel(task) => self.forget(Some(task)),
                 Output::Wake(time) => {
-                    let (clock, left) = (self.state.clock, time.saturating_sub(self.state.now()));
+                    let clock = self.state.clock;
+                    let left = time.saturating_sub(self.state.now());
                     self.start(None, async move { clock.sleep(left).map(|()| Input::Timer).await });
                 }
                 Output::Departed => self.departed(),
@@ -156,7 +161,8 @@ impl Phases {
 
     /// Runs a future, and gives the machine its result.
     fn start(self: &Rc<Phases>, key: Option<Task>, work: impl Future<Output = Input> + 'static) {
-        let (phases, own) = (Rc::downgrade(self), key.clone());
+        let phases = Rc::downgrade(self);
+        let own = key.clone();
         let running = spawn(async move {
             let input = work.await;
             if let Some(phases) = phases.upgrade() {
@@ -174,7 +180,8 @@ impl Phases {
     }
 
     async fn run(self: Rc<Phases>, task: Task) -> Input {
-        let (phases, own): (Weak<Phases>, _) = (Rc::downgrade(&self), task.clone());
+        let phases: Weak<Phases> = Rc::downgrade(&self);
+        let own = task.clone();
         let (awaited, latest) = watch::channel(String::new());
         let progress = Progress::new(matches!(task, Task::HandOverLast(_)), move |text| {
             awaited.send_replace(text.clone());

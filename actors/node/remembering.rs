@@ -91,8 +91,11 @@ pub(super) fn keep_saving(
     caller: &Caller,
 ) -> Option<Box<dyn Fn()>> {
     let saving = state.saving.clone()?;
-    let (doors, gossip, membership) = (caller.doors().clone(), gossip.clone(), membership.clone());
-    let (mut facts, mut groups) = (doors.facts.changes(), doors.group_changes.subscribe());
+    let doors = caller.doors().clone();
+    let gossip = gossip.clone();
+    let membership = membership.clone();
+    let mut facts = doors.facts.changes();
+    let mut groups = doors.group_changes.subscribe();
     // the state owns what saves it
     let weak = Rc::downgrade(state);
     saving.collect_with(move |recorder, is_frozen| {
@@ -114,7 +117,9 @@ pub(super) fn keep_saving(
         }
         gossip.record(recorder, state.now());
     });
-    let (ending, saver, doors) = (saving.clone(), saving.clone(), caller.doors().clone());
+    let ending = saving.clone();
+    let saver = saving.clone();
+    let doors = caller.doors().clone();
     let running = crate::runtime::task::spawn(async move {
         let noticed = async || {
             tokio::select! {

@@ -99,7 +99,9 @@ impl<M: RemoteMessage> AllMembers<M> {
         message: Packed,
     ) -> Result<GroupReply<M::Result>, CallError> {
         let actor = &self.0.0;
-        let (gid, doors, end) = (actor.gid()?, actor.caller.doors(), actor.caller.time_limit().instant());
+        let gid = actor.gid()?;
+        let doors = actor.caller.doors();
+        let end = actor.caller.time_limit().instant();
         let addresses: BTreeMap<&Sid, _> =
             offering.members.iter().map(|member| (&member.provider.sid, &member.address)).collect();
         // a relay could overtake what is under way to a member, so such a member is called directly
@@ -123,8 +125,8 @@ impl<M: RemoteMessage> AllMembers<M> {
             self.0.on(&member.node).0.with_deadline(doors.clock.until(end)).call_packed::<M>(message.clone())
         };
         let lacks = |why: &CallError| why.is_refused_as(&ErrorKind::UnknownMethod);
-        let (mut replies, mut results) =
-            (stream::select(behind, or_else_directly(replies, &members, lacks, read, directly)), GroupReply::default());
+        let mut replies = stream::select(behind, or_else_directly(replies, &members, lacks, read, directly));
+        let mut results = GroupReply::default();
         while let Some((sid, result)) = replies.next().await {
             let to = addresses.get(&sid).map(|address| &address.to);
             results.insert(sid, result.map_err(|why| to.into_iter().fold(why, |why, to| to.explain(doors, why))));
@@ -159,7 +161,9 @@ impl<M: RemoteMessage> AllMembers<M> {
         }
 
         let send_to = |member: &Offerer<Endpoint>| {
-            let (sid, address, message) = (member.provider.sid.clone(), member.address.clone(), message.clone());
+            let sid = member.provider.sid.clone();
+            let address = member.address.clone();
+            let message = message.clone();
             let under_way = member.count_call();
             async move {
                 let _under_way = under_way;

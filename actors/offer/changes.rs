@@ -46,7 +46,8 @@ impl Group {
     pub fn offer_changes(&self, name: &str) -> Result<OfferChanges, CallError> {
         self.gid()?;
         let doors = self.caller().doors();
-        let (facts, groups) = (doors.facts.changes(), doors.group_changes.subscribe());
+        let facts = doors.facts.changes();
+        let groups = doors.group_changes.subscribe();
         Ok(OfferChanges { group: self.clone(), name: name.to_owned(), facts, groups, last: None })
     }
 }

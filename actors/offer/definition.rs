@@ -119,7 +119,9 @@ impl<I: Instance> Offer<I> {
         name: impl Into<Text>,
         start: impl Fn(&Scope, &str, Supervision) -> (I, End) + Send + Sync + 'static,
     ) -> Offer<I> {
-        let (name, gid, start) = (name.into(), Gid::local(), Arc::new(start));
+        let name = name.into();
+        let gid = Gid::local();
+        let start = Arc::new(start);
         Offer { name, gid, each_group: false, supervision: Supervision::default(), start, methods: Vec::new() }
     }
 
@@ -138,7 +140,8 @@ impl<I: Instance> Offer<I> {
     /// # Ok(()) });
     /// ```
     pub fn only_in(mut self, gid: Gid) -> Offer<I> {
-        (self.gid, self.each_group) = (gid, false);
+        self.gid = gid;
+        self.each_group = false;
         self
     }
 
@@ -211,7 +214,8 @@ impl<I: Instance> Offer<I> {
         I: Accepts<M>,
     {
         let schema = |schema: schemars::Schema| Value::from_json(schema.into());
-        let (message, result) = (schema(schemars::schema_for!(M)), schema(schemars::schema_for!(M::Result)));
+        let message = schema(schemars::schema_for!(M));
+        let result = schema(schemars::schema_for!(M::Result));
         let described = Value::Object([("message", message), ("result", result)].into_iter().collect());
         self.add(method, move |instance, scope, service, method| {
             let node = Arc::downgrade(scope.caller().doors());
@@ -445,8 +449,8 @@ impl AnyOffer {
         function: impl Fn(Incoming) -> F + Send + Sync + 'static,
     ) -> AnyOffer {
         let methods: Vec<Text> = methods.into_iter().map(Into::into).collect();
-        let (names, function): (_, method::Function) =
-            (methods.clone(), Arc::new(move |incoming| Box::pin(function(incoming))));
+        let names = methods.clone();
+        let function: method::Function = Arc::new(move |incoming| Box::pin(function(incoming)));
         let start = move |scope: &Scope, service: &Text| -> (Arc<Offered>, End) {
             let made =
                 names.iter().map(|name| method::of_function(name, &function, Arc::downgrade(scope.caller().doors())));
@@ -524,8 +528,10 @@ impl AnyOffer {
     /// Starts the actor if the node creates it, adds it to the node's services, and states that the node offers it.
     pub(super) async fn begin(self, doors: &Arc<Doors>) -> Result<(), CallError> {
         let scope = Scope::new(NodeHandle::new(doors.clone()), self.gid.clone());
-        let (service, methods) = (self.service(), self.methods.iter().map(|name| Value::String(name.clone())));
-        let (methods, name) = (Value::from(methods.collect::<Vec<Value>>()), service.clone());
+        let service = self.service();
+        let methods = self.methods.iter().map(|name| Value::String(name.clone()));
+        let methods = Value::from(methods.collect::<Vec<Value>>());
+        let name = service.clone();
         let trait_key = self.trait_key.map(|key| key(&service));
         doors.routes.deliver(AddOffer(Box::new(move || (self.start)(&scope, &name)))).await??;
         doors.watch_offers();

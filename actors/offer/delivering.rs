@@ -139,7 +139,8 @@ impl Delivering {
     /// Lets the actor's thread send the letters, for as long as it keeps up.
     fn cross(self, home: &ArbiterHandle) -> Outcomes {
         let shared = Arc::new(Mutex::new((self, true)));
-        let (there, (crossed, crossing)) = (Arc::downgrade(&shared), oneshot::channel::<()>());
+        let there = Arc::downgrade(&shared);
+        let (crossed, crossing) = oneshot::channel::<()>();
         let step = move || {
             let Some(shared) = there.upgrade() else { return false };
             let (delivering, is_crossing) = &mut *locked(&shared);

@@ -40,7 +40,8 @@ pub(super) async fn offer(doors: &Arc<Doors>, offer: AnyOffer) -> Result<(), Cal
         return Err(CallError::new(ErrorKind::Reserved, message));
     }
     let (begin, begun) = oneshot::channel();
-    let (to, all) = (doors.clone(), name.clone());
+    let to = doors.clone();
+    let all = name.clone();
     let start = move || -> (Arc<Offered>, Box<dyn Fn()>) {
         let all = Arc::new(Offered::new(all, Vec::new(), Box::new(|| true)));
         let changes = to.group_changes.subscribe();

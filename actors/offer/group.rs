@@ -153,7 +153,8 @@ impl ActorInGroup {
     fn find_offering(&self) -> Result<Arc<Offering<Endpoint>>, CallError> {
         let gid = self.gid()?;
         // a change after this is a reason to ask again
-        let (groups, facts) = (self.caller.doors().group_changes.subscribe(), self.caller.doors().facts.changes());
+        let groups = self.caller.doors().group_changes.subscribe();
+        let facts = self.caller.doors().facts.changes();
         let address = |provider: &Provider| {
             Endpoint::new(Some(self.caller.clone()), &provider.node, provider.service.clone(), self.method.clone())
         };
@@ -381,7 +382,8 @@ impl<M: RemoteMessage> GroupActor<M> {
     pub async fn offered(&self) -> Result<(), CallError> {
         let deadline = self.0.caller.time_limit().instant();
         let doors = self.0.caller.doors();
-        let (mut facts, mut groups) = (doors.facts.changes(), doors.group_changes.subscribe());
+        let mut facts = doors.facts.changes();
+        let mut groups = doors.group_changes.subscribe();
         loop {
             let offering = self.0.offering()?;
             if !offering.members.is_empty() {

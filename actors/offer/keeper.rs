@@ -80,7 +80,8 @@ pub(super) fn observer(doors: &Arc<Doors>, service: Text) -> Observer {
             doors.offers.find(&service).inspect(|offered| offered.note_restart());
             return doors.tell_monitors(|endings| endings.add(&service, why));
         }
-        let (node, service) = (doors.clone(), service.clone());
+        let node = doors.clone();
+        let service = service.clone();
         // an error means that the node has ended
         let _ = doors.post(Box::pin(async move { withdraw_stopped(&node, service).await }));
     });

@@ -113,8 +113,8 @@ pub(super) fn of_function(method: &Text, function: &Function, node: Weak<Doors>)
         }
         let Call { service, method, arguments, context, .. } = call;
         let attempt = arguments.get(2).and_then(Attempt::from_value);
-        let (message, is_passed_on) =
-            (arguments.into_iter().next().unwrap_or(Value::Null), Arc::<AtomicBool>::default());
+        let message = arguments.into_iter().next().unwrap_or(Value::Null);
+        let is_passed_on = Arc::<AtomicBool>::default();
         let result = function(Incoming {
             method: method.to_string(),
             message,

@@ -148,7 +148,8 @@ impl Watch {
         let here = here.map(|offered| (offered.clone(), offered.restarts()));
         let mut watch = Watch { caller, to, here, seen: None, was_listed: false };
         let (is_listed, endings) = watch.read_facts();
-        (watch.was_listed, watch.seen) = (is_listed, endings.map(|endings| endings.count()));
+        watch.was_listed = is_listed;
+        watch.seen = endings.map(|endings| endings.count());
         watch
     }
 
@@ -181,11 +182,15 @@ impl Watch {
     /// Waits for the end of an actor of another node.
     async fn until_told(&mut self) -> Down {
         let doors = self.caller.doors().clone();
-        let (mut facts, mut groups) = (doors.facts.changes(), doors.group_changes.subscribe());
-        let (mut was_member, mut has_asked, mut unanswered) = (false, false, 0);
+        let mut facts = doors.facts.changes();
+        let mut groups = doors.group_changes.subscribe();
+        let mut was_member = false;
+        let mut has_asked = false;
+        let mut unanswered = 0;
         loop {
             facts.mark_unchanged();
-            let ((is_listed, endings), is_member) = (self.read_facts(), self.is_on_a_member(was_member).await);
+            let (is_listed, endings) = self.read_facts();
+            let is_member = self.is_on_a_member(was_member).await;
             match endings.as_ref().map(|endings| endings.since(self.seen.unwrap_or(0), self.to.service())) {
                 Some(News::Down(why)) => return why,
                 Some(News::Nothing) => {}
@@ -199,7 +204,9 @@ impl Watch {
                 let has_facts = doors.facts.known().members.contains_key(&self.to.node().key());
                 return if has_facts { Down::Absent } else { Down::NodeGone };
             }
-            (self.was_listed, was_member, self.seen) = (is_listed, is_member, endings.map(|endings| endings.count()));
+            self.was_listed = is_listed;
+            was_member = is_member;
+            self.seen = endings.map(|endings| endings.count());
             // a node tells of an actor without a name once it has been asked for it
             let mut is_told = is_listed || has_asked && self.seen.is_some();
             if !is_told {

@@ -81,7 +81,8 @@ impl<M: Reducible> AllMembers<M> {
     /// As [`send`](AllMembers::send), and `BadAnswer` if a result is of another type.
     pub async fn reduce(&self, message: M) -> Result<Aggregate<Option<M::Result>>, CallError> {
         let actor = &self.0.0;
-        let (gid, offering) = (actor.gid()?, actor.offering()?);
+        let gid = actor.gid()?;
+        let offering = actor.offering()?;
         let providers = offering.members.iter().map(|member| &member.provider.sid);
         let called: BTreeSet<&Sid> = providers.chain(&offering.unknown).collect();
         if called.is_empty() {

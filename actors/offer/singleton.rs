@@ -166,7 +166,8 @@ impl Group {
         make: impl Fn(Term) -> A + Send + Sync + 'static,
     ) -> Singleton<A> {
         let term = Arc::new(Mutex::new(None));
-        let (present, own) = (term.clone(), self.caller().doors().me.key());
+        let present = term.clone();
+        let own = self.caller().doors().me.key();
         let make = move |_: &_| {
             // the term is set before the actor is started
             let term = *present.lock().unwrap_or_else(PoisonError::into_inner);
@@ -191,7 +192,8 @@ impl Group {
     /// # Ok(()) });
     /// ```
     pub async fn resign(&self, name: &str) -> Result<(), CallError> {
-        let (gid, doors) = (self.gid()?, self.caller().doors());
+        let gid = self.gid()?;
+        let doors = self.caller().doors();
         let Some(candidacy) = doors.offers.find(&candidacy(gid, name)) else {
             return Err(CallError::new(
                 ErrorKind::NoOffer,
@@ -294,8 +296,10 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
     /// ```
     pub async fn start(self) -> Result<(), CallError> {
         let Singleton { group, term, offer, min_members } = self;
-        let (gid, caller) = (group.gid()?.clone(), group.caller());
-        let (doors, offer) = (caller.doors(), AnyOffer::from(offer.only_in(gid.clone())));
+        let gid = group.gid()?.clone();
+        let caller = group.caller();
+        let doors = caller.doors();
+        let offer = AnyOffer::from(offer.only_in(gid.clone()));
         caller.refuse_new_offer()?;
         offer.check_names()?;
         if doors.membership.is_none() {
@@ -344,8 +348,10 @@ type Questions = FuturesUnordered<BoxFuture<'static, Option<(Nid, Duration)>>>;
 impl Candidate {
     /// Runs until the node resigns or ends.
     async fn keep(mut self, candidacy: Arc<Offered>) {
-        let (mut facts, mut groups) = (self.doors.facts.changes(), self.doors.group_changes.subscribe());
-        let (mut phases, mut questions) = (self.doors.stage.subscribe(), Questions::new());
+        let mut facts = self.doors.facts.changes();
+        let mut groups = self.doors.group_changes.subscribe();
+        let mut phases = self.doors.stage.subscribe();
+        let mut questions = Questions::new();
         while self.is_candidate() || !matches!(self.doors.phase(), Phase::Draining | Phase::Ended) {
             let pause = self.follow(&mut questions).await.unwrap_or_else(|why| {
                 log::warn!(target: "chinwag::offers", "the singleton {}: {why}", self.key);
@@ -393,7 +399,9 @@ impl Candidate {
         } else if self.roll_call.begin_round(now) {
             let asked = members.iter().map(|(_, member)| member).filter(|member| member.nid != self.doors.nid);
             questions.extend(asked.map(|member| {
-                let (caller, node, nid) = (Caller::new(self.doors.clone()), member.node.clone(), member.nid);
+                let caller = Caller::new(self.doors.clone());
+                let node = member.node.clone();
+                let nid = member.nid;
                 let call =
                     Call::new(Gid::local(), "status", "get", vec!["sid".into()]).within(CallContext::new(PRESENT));
                 async move { caller.send(&node, call).await.ok().map(|_| (nid, now)) }.boxed()
@@ -442,7 +450,8 @@ impl Candidate {
 
     /// Returns the other members that can run the actor, and the highest term that each has heard of.
     fn others(&self) -> BTreeMap<Nid, Option<Term>> {
-        let (known, me) = (self.doors.facts.known(), self.doors.me.key());
+        let known = self.doors.facts.known();
+        let me = self.doors.me.key();
         let stated = known.members.iter().filter(|(nid, _)| **nid != me);
         let stated = stated.filter_map(|(nid, facts)| Some((*nid, facts.entries.get(self.key.as_str())?.clone())));
         // Terms begin at lives, so a later one is made up. Otherwise one number could leave no room for the next term.

@@ -148,7 +148,8 @@ pub(crate) async fn call_one_member(caller: Caller, mut call: Call, unknown: Cal
     let Options { with, key } = Options::read(&format!("{}.{}", call.service, call.method), call.arguments.get(1))?;
     let choice = key.map_or(Ok(Choice::Any), |key| hash_key(&key).map(Choice::Owner))?;
     let remote = Remote::new(call.service.clone(), call.method.clone()).of(call.gid.clone());
-    let (doors, end) = (caller.doors(), caller.time_limit().instant());
+    let doors = caller.doors();
+    let end = caller.time_limit().instant();
     let offering = loop {
         let offering = Offering::find(&caller, remote.clone(), &with, |_| ())?;
         if !offering.members.is_empty() || !with.is_empty() {

@@ -116,7 +116,8 @@ impl Balancer {
             return best(false).filter(|far| !is_shunned(*far)).or(Some(near));
         }
         let (provider, calls) = member(near);
-        let (near_load, silence) = (load_of(doors, member(near)), locked(&calls.silence).length(now));
+        let near_load = load_of(doors, member(near));
+        let silence = locked(&calls.silence).length(now);
         let lag = |member: &Provider| doors.outboxes.lag(&Key::of_node(&member.node, member.service.clone()), now);
         let posted =
             own_backlog(doors, provider).map_or_else(|| lag(provider), |backlog| spilling.own_lag(now, backlog));

@@ -82,7 +82,8 @@ impl<A> Offering<A> {
         with: &[(Text, Value)],
         address: impl Fn(&Provider) -> A,
     ) -> Result<Offering<A>, CallError> {
-        let (Remote { gid, service: name, method, .. }, doors) = (remote, caller.doors());
+        let Remote { gid, service: name, method, .. } = remote;
+        let doors = caller.doors();
         if doors.has_ended() {
             return Err(not_running());
         }
@@ -205,7 +206,8 @@ impl<A> Offering<A> {
         if may_be_held_up {
             let rank = |member: &Offerer<A>| (member.provider.draining, holdup(doors, &member.provider));
             let ranks = Vec::from_iter(members.iter().map(|member| rank(member)));
-            let (least, mut ranks) = (ranks.iter().min(), ranks.iter());
+            let least = ranks.iter().min();
+            let mut ranks = ranks.iter();
             members.retain(|_| ranks.next() == least);
         }
         self.choose_among(doors, how, &members).copied()

@@ -44,7 +44,8 @@ impl Detour<'_> {
         relayed: impl Fn(&Member) -> Call,
         read: impl Fn(Answer) -> Option<T>,
     ) -> Result<T, CallError> {
-        let (doors, sent) = (self.doors, self.doors.now());
+        let doors = self.doors;
+        let sent = self.doors.now();
         let direct = direct.inspect(|reply| doors.paths.note(doors.now(), self.to.0, sent, Outcome::of(reply)));
         let has_stalled = doors.paths.has_stalled(self.to.0);
         let stalls =
@@ -58,9 +59,12 @@ impl Detour<'_> {
         relayed: impl Fn(&Member) -> Call,
         read: impl Fn(Answer) -> Option<T>,
     ) -> Option<T> {
-        let (doors, (member, node)) = (self.doors, self.to);
-        let (caller, end) = (&Caller::new(doors.clone()), doors.clock.after(self.time_left));
-        let (relayed, read) = (&relayed, &read);
+        let doors = self.doors;
+        let (member, node) = self.to;
+        let caller = &Caller::new(doors.clone());
+        let end = doors.clock.after(self.time_left);
+        let relayed = &relayed;
+        let read = &read;
         let through = |via: Member| async move {
             let Call { service, method, arguments, .. } = relayed(&via);
             let arguments = vec![Value::from(arguments), Remote::new(service, method).on(node.clone()).to_value()];
@@ -90,7 +94,8 @@ pub(super) async fn race<T, F: Future<Output = Option<T>>>(
     goes_on: bool,
 ) -> Result<T, CallError> {
     // this is boxed and begun late, because most requests need none of it
-    let (mut direct, around) = (pin!(direct), || Box::pin(around()));
+    let mut direct = pin!(direct);
+    let around = || Box::pin(around());
     tokio::select! {
         biased;
         reply = &mut direct => match (Outcome::of(&reply), reply) {
@@ -106,7 +111,8 @@ pub(super) async fn race<T, F: Future<Output = Option<T>>>(
 
 /// Returns whether any other member of the cluster answers, which shows that this node is not the one that is cut off.
 pub(super) async fn has_witness(doors: &Arc<Doors>, but: Nid) -> bool {
-    let (caller, context) = (&Caller::new(doors.clone()), CallContext::new(doors.paths.patience(None).timeout()));
+    let caller = &Caller::new(doors.clone());
+    let context = CallContext::new(doors.paths.patience(None).timeout());
     let call = &Call::new(Gid::local(), "status", "get", vec!["sid".into()]).within(context);
     let ask = |member: Member| async move { caller.send(&member.node, call.clone()).await }.boxed();
     let asking: Vec<_> = third_members(doors, but).await.into_iter().map(ask).collect();
@@ -116,13 +122,16 @@ pub(super) async fn has_witness(doors: &Arc<Doors>, but: Nid) -> bool {
 /// Draws a few members of the cluster that may reach a peer: the one that has, and then those of a third zone whose paths move.
 async fn third_members(doors: &Arc<Doors>, peer: Nid) -> Vec<Member> {
     let all = Caller::new(doors.clone()).members(&Gid::all()).await.unwrap_or_default();
-    let (first, me, via) = (doors.random.draw() as usize % all.len().max(1), doors.me.key(), doors.paths.via(peer));
+    let first = doors.random.draw() as usize % all.len().max(1);
+    let me = doors.me.key();
+    let via = doors.paths.via(peer);
     let drawn = (0..all.len().min(DRAWN)).filter_map(|step| all.member((first + step) % all.len()));
     let mut members = Vec::from_iter(via.and_then(|via| all.by_nid(&via)));
     members.extend(
         drawn.map(|(_, member)| member).filter(|member| ![Some(me), Some(peer), via].contains(&Some(member.nid))),
     );
-    let (zones, stalled) = (doors.facts.zones(), doors.paths.stalled());
+    let zones = doors.facts.zones();
+    let stalled = doors.paths.stalled();
     let rank = |Member { nid, .. }: &Member| {
         let is_beside = |end: &Nid| zones.as_ref().is_some_and(|zones| zones.distance(end, nid) == Distance::Near);
         (

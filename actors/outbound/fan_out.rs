@@ -51,7 +51,9 @@ pub(crate) async fn call_members(
         .collect();
     let called = targets.len();
     let (at_once, spent) = calls_at_once(caller, &arguments, called);
-    let (caller, gid, method) = (caller.clone(), remote.gid.clone(), remote.method.clone());
+    let caller = caller.clone();
+    let gid = remote.gid.clone();
+    let method = remote.method.clone();
     let calls = targets.into_iter().map(move |(sid, node, service, is_unreachable)| {
         let _held = &spent;
         let call = Call::new(gid.clone(), service, &*method, arguments.clone());
@@ -114,7 +116,9 @@ pub(crate) async fn reduce_members(
     reduce: Reduce,
 ) -> Result<Aggregate<Value>, CallError> {
     let mut brought = bring(caller, group, remote, arguments, Some(reduce)).await?;
-    let (mut errors, mut values, mut held) = (BTreeMap::new(), Vec::new(), Vec::new());
+    let mut errors = BTreeMap::new();
+    let mut values = Vec::new();
+    let mut held = Vec::new();
     while let Some(next) = brought.next().await {
         let reduced = match next {
             Brought::Reduced(value) => Some(value),
@@ -145,13 +149,17 @@ async fn bring(
         return Ok(call_members(caller, (gid, group), remote, arguments).await.0.map(as_brought).boxed());
     }
     caller.refuse_new_work()?;
-    let (doors, end, unreachable) = (caller.doors(), caller.time_limit().instant(), caller.unreachable().await);
+    let doors = caller.doors();
+    let end = caller.time_limit().instant();
+    let unreachable = caller.unreachable().await;
     let (name, _) = doors.routes.deliver(NameAndChance).await?;
     let task = Task { gid: gid.clone(), remote: remote.clone(), arguments, reduce, lasts: doors.clock.until(end) };
     let directly = {
-        let (caller, task) = (caller.clone(), task.clone());
+        let caller = caller.clone();
+        let task = task.clone();
         move |members: Group| {
-            let (caller, task) = (caller.with_deadline(caller.doors().clock.until(end)), task.clone());
+            let caller = caller.with_deadline(caller.doors().clock.until(end));
+            let task = task.clone();
             let calling =
                 async move { call_members(&caller, (&task.gid, &members), &task.remote, task.arguments).await.0 };
             calling.flatten_stream().map(as_brought).boxed()

@@ -39,7 +39,8 @@ fn call_of(member: &Provider, call: &Call, arguments: Vec<Value>) -> Call {
 
 /// Performs a call on this node or another one of the members with these tags.
 pub(super) async fn call(caller: &Caller, call: &Call, with: &[(Text, Value)], first: Vec<Provider>) -> Reply {
-    let (doors, message) = (caller.doors(), call.arguments.first().cloned().unwrap_or_default());
+    let doors = caller.doors();
+    let message = call.arguments.first().cloned().unwrap_or_default();
     if let Some(own) = first.iter().find(|member| member.node.is_same_node(&doors.me)) {
         match caller.call_on(&own.node, call_of(own, call, vec![message.clone()])).await {
             Err(why) if why.is_refused_as(&ErrorKind::Stopping) => {}
@@ -47,15 +48,18 @@ pub(super) async fn call(caller: &Caller, call: &Call, with: &[(Text, Value)], f
         }
     }
     let key = message.get("key").and_then(Value::as_str).unwrap_or_default();
-    let (hash, name) = (hash_key(key).unwrap_or_default(), format!("{}/{}/{key}", call.gid, call.service));
+    let hash = hash_key(key).unwrap_or_default();
+    let name = format!("{}/{}/{key}", call.gid, call.service);
     let numbers = doors.extensions.find_or_add(|| Numbers::new(doors.random.draw(), &doors.me, doors.time_of_day()));
     let end = caller.time_limit().instant();
     let number_from = async |least: u64| {
         let busy = |_| CallError::new(ErrorKind::Busy, format!("too many calls wait for one key of {}", call.service));
         timeout_at(end, numbers.open(&name, least.max(doors.time_of_day()))).await.map_err(busy)
     };
-    let (mut number, mut members) = (number_from(0).await?, first);
-    let (mut tried, mut is_repeat) = (Vec::<Nid>::new(), false);
+    let mut number = number_from(0).await?;
+    let mut members = first;
+    let mut tried = Vec::<Nid>::new();
+    let mut is_repeat = false;
     let mut why = CallError::new(ErrorKind::NoOffer, format!("no member of {} offers {}", call.gid, call.service));
     loop {
         let untried: Vec<&Provider> = members.iter().filter(|member| !tried.contains(&member.key)).collect();

@@ -88,7 +88,9 @@ impl Lanes {
             Ok(lane) => lane,
             Err(why) => return ready(Err(why)),
         };
-        let (to, transport, doors) = (to.clone(), self.transport.clone(), self.caller.doors().clone());
+        let to = to.clone();
+        let transport = self.transport.clone();
+        let doors = self.caller.doors().clone();
         Box::pin(async move {
             let reply = lane.make_call(&to, call, doors.clock, |to, call| transport.call(to, call)).await;
             note_answer(&doors, &to, &reply).await;

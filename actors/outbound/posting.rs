@@ -215,14 +215,17 @@ where
             Some((Batch { letters, followers: Vec::new() }, count as u64, bytes + count * size_of::<Letter>()))
         };
         let write = |ticket: Ticket, batch: &[Outgoing], context: &CallContext| {
-            let (letters, runs) = (Vec::new(), runs_of(batch));
+            let letters = Vec::new();
+            let runs = runs_of(batch);
             let post = Post { stream: Some(id), first: ticket.first(), actor: self.target.key.actor.clone(), letters };
             let mut call = call_for(context);
             if !is_windowed {
                 return Next::Send(ticket, call, post.pack_before(&runs, None));
             }
             // what the post has, a letter without a cause would inherit
-            (call.context.request, call.context.trace, call.context.trace_state) = (None, None, None);
+            call.context.request = None;
+            call.context.trace = None;
+            call.context.trace_state = None;
             let contexts =
                 batch.iter().flat_map(|outgoing| std::iter::repeat_n(&outgoing.context, outgoing.letters.count()));
             Next::Send(ticket, call, post.pack_before(&runs, Some(&Causes::of(contexts))))
@@ -260,7 +263,8 @@ where
     }
 
     fn note_answer(&self, ticket: Ticket, update: Option<WindowUpdate>) {
-        let (now, update) = (self.doors.now(), self.usable(update));
+        let now = self.doors.now();
+        let update = self.usable(update);
         // their permits are given back outside of the lock
         drop(self.with(|queue| queue.stream.as_mut().map(|stream| stream.window.answered(now, ticket, update))));
     }

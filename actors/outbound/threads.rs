@@ -76,10 +76,12 @@ impl CommHere {
     }
 
     fn start(&self, doors: &Arc<Doors>) -> Option<Here> {
-        let (node, transports) = (doors.clone(), self.transports.clone());
+        let node = doors.clone();
+        let transports = self.transports.clone();
         let comm = Comm::start_in_arbiter(&Arbiter::try_current()?, move |context| {
             context.set_mailbox_capacity(0);
-            let (transport, runtime) = (transports(), Handle::try_current().ok());
+            let transport = transports();
+            let runtime = Handle::try_current().ok();
             transport.count_bytes(node.zone_meter.counter());
             HERE.with_borrow_mut(|here| {
                 let is_new =

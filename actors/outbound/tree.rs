@@ -59,7 +59,9 @@ impl Branches {
             // it is then asked alone, and others relay for the rest
             return Verdict::Failed(CallError::new(ErrorKind::Unreachable, "the path to the relay has stalled"));
         }
-        let (clock, began, mut requests) = (self.caller.doors().clock, Instant::now(), FuturesUnordered::new());
+        let clock = self.caller.doors().clock;
+        let began = Instant::now();
+        let mut requests = FuturesUnordered::new();
         let (mut asking, mut step) = Asking::begin(part.places.len(), clock.until(self.end));
         loop {
             match step {

@@ -92,7 +92,8 @@ pub(crate) fn send(doors: &Arc<Doors>, target: &Arc<Target>, call: Call, message
     if !doors.standing.has_unheard() {
         return Answering::Awaited(answer);
     }
-    let (doors, target) = (doors.clone(), target.clone());
+    let doors = doors.clone();
+    let target = target.clone();
     Answering::Boxed(Box::pin(async move {
         let reply = answer.await;
         note_answer(&doors, &target.node, &reply).await;
@@ -124,7 +125,8 @@ fn to_itself(doors: &Doors, call: Call, message: Packed) -> Delivery<Result<Pack
 type Destination<'a> = (&'a Arc<Doors>, &'a Arc<Target>, &'a Arc<Outbox>);
 
 fn enqueue_call(to: Destination<'_>, typed: Typed, mut replier: Replier) {
-    let ((doors, target, outbox), client) = (to, typed.call.context.client());
+    let (doors, target, outbox) = to;
+    let client = typed.call.context.client();
     let here = Here::of(doors, target);
     // Another thread may forward the next message, and can only put that into the queue of the node.
     let step = outbox.with_next(here.carrier(), forwarding().is_none(), |queue, index| {
@@ -174,7 +176,8 @@ pub(crate) fn post(
     if doors.has_ended() {
         return Err(stopping(&"this message"));
     }
-    let (outbox, here) = (target.outbox(&doors.outboxes)?, Here::of(doors, target));
+    let outbox = target.outbox(&doors.outboxes)?;
+    let here = Here::of(doors, target);
     let (new, room) = outbox.with_next(here.carrier(), false, |queue, index| {
         let room = queue.room(pacing);
         (queue.push(Item::Letter(outgoing)).then_some(index), room)
@@ -212,7 +215,9 @@ impl Pump {
     fn start((doors, target, outbox): Destination<'_>, index: usize, here: Option<&Rc<dyn Transport>>) {
         let own = here.filter(|_| index != OF_NODE).cloned().map(ThreadBound::new);
         let arbiter = own.as_ref().and_then(|_| Arbiter::try_current());
-        let (node, target, outbox) = (doors.clone(), target.clone(), outbox.clone());
+        let node = doors.clone();
+        let target = target.clone();
+        let outbox = outbox.clone();
         let pump = Pump { doors: node, target, outbox, index, own, is_done: false }.run();
         // a thread that has ended drops the task
         match arbiter {
@@ -252,8 +257,8 @@ impl Pump {
                     });
                     if let Some(Some(Item::Call(queued))) = first {
                         let Queued { mut typed, deadline, mut replier, .. } = *queued;
-                        (typed.call.context.time_left, replier.permit) =
-                            (self.doors.clock.until(deadline), Some(permit));
+                        typed.call.context.time_left = self.doors.clock.until(deadline);
+                        replier.permit = Some(permit);
                         self.send_now(typed, replier);
                     }
                 }
@@ -265,7 +270,8 @@ impl Pump {
         let exchange = |call, message| {
             let (replier, answer) = Replier::new();
             self.send_now(Typed { call, message, lane: self.target.lane }, replier);
-            let (doors, target) = (self.doors.clone(), self.target.clone());
+            let doors = self.doors.clone();
+            let target = self.target.clone();
             async move {
                 let reply = answer.await;
                 note_answer(&doors, &target.node, &reply).await;

@@ -93,8 +93,11 @@ impl Backlog {
     ) -> Rc<Receipt> {
         let (number, begun) = left.unwrap_or_else(|| (self.next_number(), 0));
         let (name, _, count) = message.calls();
-        let (service, count) = (self.services.borrow_mut().entry(name.into()).or_default().clone(), count as usize);
-        let (begun, is_at_risk, is_in_file) = (Cell::new(begun), Cell::new(false), Cell::new(left.is_some()));
+        let service = self.services.borrow_mut().entry(name.into()).or_default().clone();
+        let count = count as usize;
+        let begun = Cell::new(begun);
+        let is_at_risk = Cell::new(false);
+        let is_in_file = Cell::new(left.is_some());
         let waiting = Rc::new(Waiting { number, gid: gid.clone(), id, message, count, begun, is_at_risk, is_in_file });
         self.waiting.borrow_mut().insert(number, waiting.clone());
         Rc::new(Receipt { backlog: self.clone(), waiting, service })
@@ -174,7 +177,8 @@ impl Receipt {
     /// # Errors
     /// [`Stopping`](chinwag_protocol::call::ErrorKind::Stopping) if they are left to the next process.
     pub(crate) async fn begin(self: &Rc<Receipt>, most: usize) -> Result<Vec<Running>, CallError> {
-        let (Service { intake, turn, freed }, saving) = (&*self.service, &self.backlog.saving);
+        let Service { intake, turn, freed } = &*self.service;
+        let saving = &self.backlog.saving;
         let _turn = turn.lock().await;
         while intake.borrow().room() == 0 && !saving.is_closed() {
             if timeout_at(saving.clock.after(Intake::PATIENCE), freed.notified()).await.is_err() {
@@ -182,7 +186,8 @@ impl Receipt {
             }
         }
         self.check_open()?;
-        let (count, began) = (intake.borrow().room().min(most).max(1), Instant::now());
+        let count = intake.borrow().room().min(most).max(1);
+        let began = Instant::now();
         self.waiting.begun.set(self.begun() + count);
         let begin = |_| {
             intake.borrow_mut().begun();
@@ -194,7 +199,8 @@ impl Receipt {
 
 impl Drop for Receipt {
     fn drop(&mut self) {
-        let (backlog, waiting) = (&self.backlog, &self.waiting);
+        let backlog = &self.backlog;
+        let waiting = &self.waiting;
         if !backlog.saving.is_closed() || waiting.rest() == 0 {
             backlog.waiting.borrow_mut().remove(&waiting.number);
             release_if_empty(&mut backlog.waiting.borrow_mut());

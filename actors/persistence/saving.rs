@@ -316,10 +316,8 @@ impl Saving {
 
     /// Returns the figures of `status.get("load")`.
     pub(crate) fn load(&self) -> [(&'static str, Fill); 3] {
-        let (failing, skipped) = (
-            usize::from(self.is_failing.get() || self.is_hanging.get()),
-            usize::try_from(self.skipped).unwrap_or(usize::MAX),
-        );
+        let failing = usize::from(self.is_failing.get() || self.is_hanging.get());
+        let skipped = usize::try_from(self.skipped).unwrap_or(usize::MAX);
         let waiting = self.recorder.borrow().waiting();
         [
             ("data.failing", Fill::new(failing, 1)),

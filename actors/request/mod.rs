@@ -268,7 +268,8 @@ impl Letters<'_> {
 impl Outcomes {
     /// Returns the outcomes of requests that have made a call, each with its index.
     pub(crate) fn of(call: &Call, mut fresh: Vec<(usize, Response)>) -> Outcomes {
-        let (service, mut slow) = (call.service.clone(), None::<FuturesUnordered<_>>);
+        let service = call.service.clone();
+        let mut slow = None::<FuturesUnordered<_>>;
         let poll = move |task: &mut std::task::Context<'_>, ended: &mut Ended| {
             let mut note = |index, reply| match reply {
                 Ok(Answer::Value(Value::Null)) => ended.succeeded += 1,
@@ -361,7 +362,9 @@ impl Origin {
 
     /// The same origin, for what this sender asked for.
     pub fn of(mut self, sender: Sender) -> Origin {
-        (self.context.peer, self.context.identity, self.context.rights) = (sender.peer, sender.identity, sender.rights);
+        self.context.peer = sender.peer;
+        self.context.identity = sender.identity;
+        self.context.rights = sender.rights;
         self
     }
 

@@ -13,7 +13,9 @@ pub(crate) async fn first_success<T, E, F: Future<Output = Result<T, E>>>(
     (pause, most): (Duration, usize),
     attempts: impl IntoIterator<Item = F>,
 ) -> Result<T, Vec<E>> {
-    let (mut attempts, mut under_way, mut errors) = (attempts.into_iter(), FuturesUnordered::new(), Vec::new());
+    let mut attempts = attempts.into_iter();
+    let mut under_way = FuturesUnordered::new();
+    let mut errors = Vec::new();
     loop {
         let has_more = attempts.next().map(|attempt| under_way.push(attempt)).is_some();
         let has_room = has_more && under_way.len() < most;

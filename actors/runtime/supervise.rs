@@ -185,7 +185,8 @@ where
         if self.has_ended() {
             return Box::pin(std::future::ready(Err(not_running())));
         }
-        let (address, sent) = (self.clone(), self.send(message));
+        let address = self.clone();
+        let sent = self.send(message);
         // The start is asked for here, and not when the answer is first awaited.
         let starting = match (&sent, &self.0.on_demand) {
             (Err(_), Some(start)) => Some(start()),

@@ -43,7 +43,8 @@ impl<T> Shared<T> {
     async fn until<R>(&self, mut look: impl FnMut() -> Option<R>) -> Result<R, Closed> {
         loop {
             // both come before the look, so that a change or a last value from another thread is not missed
-            let (event, is_closed) = (self.event.notified(), self.senders.load(SeqCst) == 0);
+            let event = self.event.notified();
+            let is_closed = self.senders.load(SeqCst) == 0;
             if let Some(found) = look() {
                 return Ok(found);
             }

@@ -233,7 +233,8 @@ mod tests {
 
     #[test]
     fn a_copy_that_applies_the_recorded_changes_has_the_same_names() {
-        let (original, copy) = (Directory::new(true), Directory::new(true));
+        let original = Directory::new(true);
+        let copy = Directory::new(true);
         original.change(set("local", "before"));
         original.change(Change::AddGroup("empty".to_owned()));
         original.record().into_iter().for_each(|change| copy.change(change));
@@ -252,7 +253,8 @@ mod tests {
 
     #[test]
     fn changes_that_nobody_takes_are_replaced_by_the_names() {
-        let (original, copy) = (Directory::new(true), Directory::new(true));
+        let original = Directory::new(true);
+        let copy = Directory::new(true);
         original.record();
         copy.change(set("g", "gone"));
         for number in 0..10 * MAX_CHANGES {

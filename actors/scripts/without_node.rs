@@ -33,9 +33,12 @@ pub async fn run_without_node(
     arguments: Vec<Value>,
     deadline: Duration,
 ) -> Reply {
-    let (clock, scripts) = (setup.clock, Scripts::new(make, setup));
+    let clock = setup.clock;
+    let scripts = Scripts::new(make, setup);
     scripts.interpreter.iter().for_each(|interpreter| interpreter.attach(Rc::new(TransportOnly(transport.clone()))));
-    let (gid, service, methods) = ("local".to_owned(), "comm".to_owned(), vec!["send".to_owned()]);
+    let gid = "local".to_owned();
+    let service = "comm".to_owned();
+    let methods = vec!["send".to_owned()];
     scripts.directory.change(Change::SetService { gid, service, methods });
     let run = async {
         let reply = scripts.run(Job::Function(function.clone()), arguments, Origin::starting(deadline, clock)).await;

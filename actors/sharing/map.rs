@@ -162,7 +162,8 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Map<K, V>
         key: Result<Text, CallError>,
         value: Result<Option<Packed>, CallError>,
     ) -> Result<(), CallError> {
-        let (key, value) = (key?, value?);
+        let key = key?;
+        let value = value?;
         place.write(|replica, now, time_of_day| replica.set(now, time_of_day, &place.name, key, value)).await
     }
 
@@ -180,7 +181,8 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Map<K, V>
     /// # Errors
     /// [`ErrorKind::BadArgument`] if the value is no `V`.
     pub fn get(&self, key: impl Into<K>) -> Result<Option<V>, CallError> {
-        let (place, key) = (&self.0, self.0.write_key(&key.into())?);
+        let place = &self.0;
+        let key = self.0.write_key(&key.into())?;
         place
             .hub()?
             .with(|values| values.replica.get(&place.name, &key).cloned())

@@ -69,7 +69,8 @@ pub struct Tracked {
 
 impl Tracked {
     pub(super) async fn new(place: Arc<NameInGroup<Topics>>, key: Text, state: Packed) -> Result<Tracked, CallError> {
-        let (hub, presence) = (place.joined_hub().await?, Presence { key: key.clone(), state });
+        let hub = place.joined_hub().await?;
+        let presence = Presence { key: key.clone(), state };
         let (id, version) = hub.with(|topics| topics.track(hub.now(), &place.name, None, presence))?;
         let tracked = Tracked { entry: InTopic { place: place.clone(), id }, key };
         tracked.confirm(version).await.map(|()| tracked)
@@ -81,8 +82,8 @@ impl Tracked {
     /// As [`Topic::track`](super::Topic::track). The entry is unchanged then.
     pub async fn update(&self, state: impl Serialize) -> Result<(), CallError> {
         let InTopic { place, id } = &self.entry;
-        let (presence, hub) =
-            (Presence { key: self.key.clone(), state: place.pack(&state)? }, place.joined_hub().await?);
+        let presence = Presence { key: self.key.clone(), state: place.pack(&state)? };
+        let hub = place.joined_hub().await?;
         let (_, version) = hub.with(|topics| topics.track(hub.now(), &place.name, Some(*id), presence))?;
         self.confirm(version).await
     }

@@ -225,7 +225,9 @@ impl<M> Topic<M> {
         key: K,
         state: S,
     ) -> impl Future<Output = Result<Tracked, CallError>> + Send + use<M, K, S> {
-        let (place, key, state) = (self.0.clone(), key.into(), self.0.pack(&state));
+        let place = self.0.clone();
+        let key = key.into();
+        let state = self.0.pack(&state);
         async move { Tracked::new(place, key, state?).await }
     }
 

@@ -142,9 +142,11 @@ impl Meters {
 
     /// The counts of a method, which must exist.
     pub(crate) fn of(&self, gid: &Gid, service: &str, method: &str) -> Rc<Meter> {
-        let (mut meters, mut key) = (self.methods.borrow_mut(), (!gid.is_local(), service.into(), method.into()));
+        let mut meters = self.methods.borrow_mut();
+        let mut key = (!gid.is_local(), service.into(), method.into());
         if meters.len() >= MOST_METHODS && !meters.contains_key(&key) {
-            (key.1, key.2) = (OTHER.into(), OTHER.into());
+            key.1 = OTHER.into();
+            key.2 = OTHER.into();
         }
         meters.entry(key).or_default().clone()
     }
@@ -159,7 +161,9 @@ impl Meters {
         self.collect_late();
         let read = |((group, service, method), meter): (&(bool, Text, Text), &Rc<Meter>)| {
             let Times { micros, classes } = meter.times.read();
-            let (service, method, errors) = (service.to_string(), method.to_string(), meter.errors.get());
+            let service = service.to_string();
+            let method = method.to_string();
+            let errors = meter.errors.get();
             MeteredMethod { service, method, group: *group, calls: classes.iter().sum(), errors, micros, classes }
         };
         Metered { bounds: BOUNDS.to_vec(), methods: self.methods.borrow().iter().map(read).collect() }

@@ -160,7 +160,8 @@ impl Caller {
     /// Calls a subscribed function with each event, one at a time, until it has failed often in a row: its subscriber may be gone.
     pub(crate) async fn run_with_each(&self, function: Function, events: impl Stream<Item = Value>) {
         const MOST_FAILURES: u32 = 16;
-        let (mut events, mut failures) = (pin!(events), 0);
+        let mut events = pin!(events);
+        let mut failures = 0;
         while let Some(event) = events.next().await {
             let Err(why) = self.run(function.clone(), vec![event]).await else {
                 failures = 0;
@@ -248,9 +249,12 @@ impl Caller {
     fn new_context(&self) -> CallContext {
         let mut context = CallContext::new(self.deadline());
         let Sender { peer, identity, rights } = self.sender;
-        (context.peer, context.identity, context.rights) = (peer, identity, rights);
+        context.peer = peer;
+        context.identity = identity;
+        context.rights = rights;
         if let Some((trace, state)) = self.trace.as_deref() {
-            (context.trace, context.trace_state) = (Some(*trace), state.clone());
+            context.trace = Some(*trace);
+            context.trace_state = state.clone();
         }
         context
     }

@@ -269,7 +269,8 @@ pub(crate) struct Queue {
 
 impl Queue {
     fn new(bounds: CallBounds) -> Queue {
-        let (under_way, waiting) = (Limiter::new(bounds.under_way), Limiter::new(bounds.waiting));
+        let under_way = Limiter::new(bounds.under_way);
+        let waiting = Limiter::new(bounds.waiting);
         let (carrier, items, letters, bytes, is_pumped, stream, senders, taken, awaited) = Default::default();
         Queue { carrier, items, letters, bytes, is_pumped, under_way, waiting, stream, senders, taken, awaited }
     }
@@ -340,7 +341,9 @@ impl Queue {
 
     /// Takes the letters at the front that leave together. `shares` says whether a letter may go with the first one.
     pub(crate) fn take_letters(&mut self, shares: impl Fn(&Outgoing, &Outgoing) -> bool) -> Vec<Outgoing> {
-        let (mut batch, mut count, mut bytes) = (Vec::<Outgoing>::new(), 0, 0);
+        let mut batch = Vec::<Outgoing>::new();
+        let mut count = 0;
+        let mut bytes = 0;
         self.taken += u64::from(self.first_letter().is_some());
         while let Some(next) = self.first_letter() {
             count += next.letters.count();
@@ -376,7 +379,8 @@ impl Queue {
         let Item::Call(first) = self.items.front()? else { return None };
         let permit = holds(first).then(|| self.under_way.try_turn(first.typed.call.context.client()))??;
         let Item::Call(mut first) = self.items.pop_front()? else { return None };
-        (first.replier.permit, first.waiting) = (Some(permit), None);
+        first.replier.permit = Some(permit);
+        first.waiting = None;
         Some(*first)
     }
 
@@ -414,7 +418,10 @@ impl Queue {
 
     /// Notes that its task ends. Whatever is left is dropped.
     pub(crate) fn rest(&mut self) -> VecDeque<Item> {
-        (self.is_pumped, self.letters, self.bytes, self.awaited) = (false, 0, 0, None);
+        self.is_pumped = false;
+        self.letters = 0;
+        self.bytes = 0;
+        self.awaited = None;
         self.senders = Vec::new();
         self.stream.take_if(|stream| !stream.window.is_empty());
         std::mem::take(&mut self.items)
@@ -560,8 +567,8 @@ impl Outboxes {
 
     /// Notes for how long a queue has been stuck, or that it is not.
     pub(crate) fn note_stuck(&self, queue: (&Key, usize), time: Option<Duration>) {
-        let (mut stuck, queue) =
-            (self.stuck.lock().unwrap_or_else(PoisonError::into_inner), (queue.0.clone(), queue.1));
+        let mut stuck = self.stuck.lock().unwrap_or_else(PoisonError::into_inner);
+        let queue = (queue.0.clone(), queue.1);
         match time {
             Some(time) => stuck.insert(queue, time),
             None => stuck.remove(&queue),
@@ -587,7 +594,9 @@ impl Outboxes {
 
     /// Returns what ends as the one-way messages arrive that wait for the actors of a node.
     pub(crate) fn arrivals_at(&self, node: &NodeAddr) -> Vec<oneshot::Receiver<()>> {
-        let (first, mut arrivals, boxes) = (Key::of_node(node, Text::default()), Vec::new(), self.lock());
+        let first = Key::of_node(node, Text::default());
+        let mut arrivals = Vec::new();
+        let boxes = self.lock();
         for (_, outbox) in
             boxes.0.range(&first..).take_while(|(key, _)| key.port == first.port && key.place == first.place)
         {

@@ -56,7 +56,8 @@ impl Seed {
 impl Seeds {
     pub(crate) fn new(seeds: &[Seed], clock: Clock, own_port: u16) -> Seeds {
         let given: Box<[Seed]> = seeds.iter().map(|seed| seed.clone().or_port(own_port)).collect();
-        let (samples, found) = (given.chunks(1).map(keyed).collect(), given.iter().map(|_| Mutex::default()).collect());
+        let samples = given.chunks(1).map(keyed).collect();
+        let found = given.iter().map(|_| Mutex::default()).collect();
         Seeds { given, own_port, clock, found, samples: RefCell::new(samples) }
     }
 

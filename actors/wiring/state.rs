@@ -87,8 +87,11 @@ impl NodeState {
     /// The state of a node that has not started yet.
     pub(crate) fn new(me: NodeAddr, settings: Settings, seed: [u8; 32], clock: Clock, given: Given) -> NodeState {
         let Given { transport, launcher, engines, heap, about, load, incarnation, reachable, groups, .. } = given;
-        let (founded, group_services) = (given.founded, given.group_services);
-        let (returning, saving, standing) = (given.returning, given.saving, given.standing);
+        let founded = given.founded;
+        let group_services = given.group_services;
+        let returning = given.returning;
+        let saving = given.saving;
+        let standing = given.standing;
         let wall_clock =
             given.time_of_day.map_or(WallClock::Steady(incarnation, Instant::now(), clock), WallClock::Given);
         let time_of_start = wall_clock.read() / 1_000;

@@ -164,7 +164,8 @@ pub(super) async fn run(mut args: RunArgs, settings: &[Setting], outputs: &Outpu
     if let Err(why) = node::read_config(&mut args.node, false) {
         return fail(&why).into();
     }
-    let (out, err) = (outputs.out.clone(), outputs.err.clone());
+    let out = outputs.out.clone();
+    let err = outputs.err.clone();
     // This runs on the engine's thread, which may wait: the output of the script is what the user wants.
     let console = move |level: ConsoleLevel, line: &str| {
         let output = if matches!(level, ConsoleLevel::Error | ConsoleLevel::Warn) { &err } else { &out };

@@ -43,7 +43,8 @@ pub(super) async fn run(
     else {
         return Err("has no pipes".to_owned().into());
     };
-    let (mut output, mut errors) = (Vec::new(), Errors::new(program, request));
+    let mut output = Vec::new();
+    let mut errors = Errors::new(program, request);
     let mut take = |bytes: &[u8]| {
         output.extend_from_slice(bytes);
         let too_long = || format!("has written more than {MOST_OUTPUT} bytes, and was ended");
@@ -116,7 +117,8 @@ async fn read_left(
     pipe: &mut impl std::os::fd::AsFd,
     mut take: impl FnMut(&[u8]) -> Result<(), String>,
 ) -> Result<(), String> {
-    let (mut piece, mut read) = (vec![0; 64 << 10], 0);
+    let mut piece = vec![0; 64 << 10];
+    let mut read = 0;
     // the pipe does not block, and the runtime may not have noticed yet that it holds something
     while read <= MOST_OUTPUT
         && let Ok(length @ 1..) = nix::unistd::read(&*pipe, &mut piece)

@@ -19,7 +19,8 @@ use super::exchange::{Failed, MOST_OUTPUT, Stated, json, quote};
 /// Returns the body of the response. Each message has a connection of its own, which cannot have been closed meanwhile. A redirect is not
 /// followed, because it could lead to another machine.
 pub(super) async fn post(url: &Uri, stated: Stated, message: String) -> Result<Vec<u8>, Failed> {
-    let (host, port) = (url.host().unwrap_or_default(), url.port_u16().unwrap_or(80));
+    let host = url.host().unwrap_or_default();
+    let port = url.port_u16().unwrap_or(80);
     let socket = TcpStream::connect((host.trim_matches(['[', ']']), port)).await;
     let socket = socket.map_err(|why| Failed::NotBegun(format!("takes no connection: {why}")))?;
     let mut request =

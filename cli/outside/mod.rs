@@ -50,7 +50,8 @@ enum Handler {
 pub(crate) fn parse(text: &str) -> Result<Outside, String> {
     let (name, handler) =
         text.split_once('=').ok_or("expected NAME.METHOD=COMMAND or NAME.METHOD=http://127.0.0.1:PORT/PATH")?;
-    let ((name, method), handler) = (name.trim().rsplit_once('.').unwrap_or((name.trim(), "call")), handler.trim());
+    let (name, method) = name.trim().rsplit_once('.').unwrap_or((name.trim(), "call"));
+    let handler = handler.trim();
     let is_url = handler.split_once("://").is_some_and(|(scheme, _)| scheme.chars().all(char::is_alphabetic));
     let handler = if is_url { Handler::Http(local_url(handler)?) } else { command(handler)? };
     Ok(Outside { name: name.to_owned(), method: method.to_owned(), handler })
@@ -126,7 +127,8 @@ pub(crate) fn offers(methods: &[Outside]) -> Result<Vec<AnyOffer>, String> {
         let service = Arc::new((methods.iter().map(running).collect::<BTreeMap<_, _>>(), Mutex::new(())));
         let guardian = guardian.clone();
         AnyOffer::from_fn(name, methods.iter().map(|of| of.method.as_str()), move |incoming: Incoming| {
-            let (service, guardian) = (service.clone(), guardian.clone());
+            let service = service.clone();
+            let guardian = guardian.clone();
             let end = Instant::now() + incoming.context.time_left;
             async move {
                 let (methods, in_order) = &*service;

@@ -71,7 +71,8 @@ impl Picture for Panels {
     fn draw<B: DrawingBackend>(self, root: &DrawingArea<B, Shift>) -> Result<(), DrawingError<B>> {
         let Panels(title, panels) = &self;
         let (key, plots) = root.margin(12, 0, 0, 0).titled(title, ("sans-serif", 18))?.split_vertically(32);
-        let (mut left, dashed) = (88, BLACK.stroke_width(1));
+        let mut left = 88;
+        let dashed = BLACK.stroke_width(1);
         for Band { protocol, .. } in panels.iter().take(1).flat_map(|panel| &panel.bands) {
             let (colour, width) = style(*protocol);
             key.draw(&PathElement::new([(left, 20), (left + 28, 20)], colour.stroke_width(width)))?;

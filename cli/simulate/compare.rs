@@ -46,7 +46,8 @@ pub(super) fn measure(args: &SimulateArgs, spread: &Spread) -> Result<ExitCode, 
     if args.csv.is_some() && args.csv == args.plot {
         return Err(SimulateError::Invalid("the rows and the plot need a file each".to_owned()));
     }
-    let ((_, plot), csv) = (args.open_files()?, args.csv.as_deref().map(OutputFile::open).transpose()?);
+    let (_, plot) = args.open_files()?;
+    let csv = args.csv.as_deref().map(OutputFile::open).transpose()?;
 
     let one = |number: u64| {
         let case = cases.get((number / args.runs) as usize)?;
@@ -127,7 +128,8 @@ fn rows(cases: &[Case]) -> String {
         let Spread { nodes, overlay, fanout, payload_bytes, loss, latency, .. } = spread;
         for (number, run) in (0..).zip(runs) {
             let Run { reached, last_hop, requests, payloads, .. } = run;
-            let (seed, complete) = (spread.seed.wrapping_add(number), run.convergence.is_some());
+            let seed = spread.seed.wrapping_add(number);
+            let complete = run.convergence.is_some();
             let last = run.curve.last().map_or(0, |(at, _)| at.as_millis());
             let crossings = spread.zones.map(|_| format!(",{}", run.crossings)).unwrap_or_default();
             // writing to a string cannot fail

@@ -36,9 +36,12 @@ struct Report<'a> {
 /// Runs a drill. The exit code is 1 if the cluster has not recovered.
 pub(super) fn measure(args: &SimulateArgs, incident: Incident) -> Result<ExitCode, SimulateError> {
     let mut drill = Drill::new(incident, args.nodes);
-    (drill.seed, drill.latency, drill.formed) = (args.seed, args.latency, args.formed);
+    drill.seed = args.seed;
+    drill.latency = args.latency;
+    drill.formed = args.formed;
     let (_, plot) = args.open_files()?;
-    let (began, steps) = (Instant::now(), RefCell::new((Steps::new(usual_seconds(incident), "virtual seconds"), 0)));
+    let began = Instant::now();
+    let steps = RefCell::new((Steps::new(usual_seconds(incident), "virtual seconds"), 0));
     let recovery = drill.run_with_progress(|now: Duration| {
         let (steps, seconds) = &mut *steps.borrow_mut();
         *seconds = now.as_secs();
@@ -118,7 +121,8 @@ fn plot_of(report: &Report<'_>) -> Plot {
     let curve = &report.recovery.curve;
     let line = |share: fn(&Views) -> f64| curve.iter().map(|views| (views.seconds, share(views))).collect();
     let thick = BLACK.stroke_width(2);
-    let (solid, dashed) = (Stroke::Solid(thick), Stroke::Dashed(8, 5, thick));
+    let solid = Stroke::Solid(thick);
+    let dashed = Stroke::Dashed(8, 5, thick);
     Plot {
         title: format!("{}: {}", number(report.nodes, "node"), report.incident),
         details: format!("{} affected, latency {}, seed {}", report.recovery.affected, report.latency, report.seed),

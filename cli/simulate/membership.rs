@@ -28,7 +28,8 @@ pub(super) fn measure(args: &SimulateArgs) -> Result<ExitCode, SimulateError> {
     let experiment = args.membership.experiment(args)?;
     let (trace, plot) = args.open_files()?;
     let bar = progress(experiment.periods + PERIODS_PER_KILL * u64::from(experiment.kills), "periods");
-    let (wall, processor) = (Stopwatch::new(Duration::ZERO), usage::processor_time().map(Stopwatch::new));
+    let wall = Stopwatch::new(Duration::ZERO);
+    let processor = usage::processor_time().map(Stopwatch::new);
     let began = Instant::now();
     let run = experiment.run_with_progress(trace.is_some(), |progress| {
         match progress {
@@ -68,7 +69,8 @@ impl Stopwatch {
     }
 
     fn lap(&self, progress: Progress, now: Duration) {
-        let (lap, times) = (now.saturating_sub(self.since.replace(now)), self.times.get());
+        let lap = now.saturating_sub(self.since.replace(now));
+        let times = self.times.get();
         self.times.set(match progress {
             Progress::Started => Times { start: lap, ..times },
             Progress::Idle => Times { idle: lap, ..times },
@@ -178,7 +180,8 @@ fn plot_of(figures: &Figures, removals: &[Removal]) -> Plot {
     let first = steps(removals.iter().filter_map(|removal| removal.first), removals.len(), longest);
     let last = steps(removals.iter().filter_map(|removal| removal.last), removals.len(), longest);
     let thick = BLACK.stroke_width(2);
-    let (solid, dashed) = (Stroke::Solid(thick), Stroke::Dashed(8, 5, thick));
+    let solid = Stroke::Solid(thick);
+    let dashed = Stroke::Dashed(8, 5, thick);
     Plot {
         title,
         details,

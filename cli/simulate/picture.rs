@@ -22,14 +22,16 @@ fn paint<B: DrawingBackend>(picture: impl Picture, backend: B) -> Result<(), Str
 }
 
 pub(super) fn svg(picture: impl Picture) -> Result<Vec<u8>, String> {
-    let (mut text, size) = (String::new(), picture.size());
+    let mut text = String::new();
+    let size = picture.size();
     paint(picture, SVGBackend::with_string(&mut text, size))?;
     Ok(text.into_bytes())
 }
 
 pub(super) fn png(picture: impl Picture) -> Result<Vec<u8>, String> {
     let (width, height) = picture.size();
-    let (mut pixels, mut file) = (vec![0; 3 * width as usize * height as usize], Vec::new());
+    let mut pixels = vec![0; 3 * width as usize * height as usize];
+    let mut file = Vec::new();
     paint(picture, BitMapBackend::with_buffer(&mut pixels, (width, height)))?;
     let mut encoder = png::Encoder::new(&mut file, width, height);
     encoder.set_color(png::ColorType::Rgb);

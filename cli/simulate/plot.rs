@@ -60,7 +60,8 @@ pub(super) fn of_runs(spread: &Spread, runs: &[Run], report: &Report) -> Plot {
     let (soonest, axis) = if logarithmic { (SOONEST, ", logarithmic; the send is at its left end") } else { (0.0, "") };
     let faint = Stroke::Solid(BLACK.mix((6.0 / lines.len().max(1) as f64).clamp(0.12, 0.8)).stroke_width(1));
     let thick = BLACK.stroke_width(2);
-    let (dashed, dotted) = (Stroke::Dashed(8, 5, thick), Stroke::Dashed(2, 4, thick));
+    let dashed = Stroke::Dashed(8, 5, thick);
+    let dotted = Stroke::Dashed(2, 4, thick);
     let measured = if runs.len() > MOST_RUNS {
         format!("measured, the first {MOST_RUNS} runs")
     } else {
@@ -90,7 +91,8 @@ pub(super) fn of_runs(spread: &Spread, runs: &[Run], report: &Report) -> Plot {
 fn steps(run: &Run, spread: &Spread) -> Line {
     let mut line: Line = Vec::new();
     for (at, count) in &run.curve {
-        let (at, share) = (at.as_secs_f64() * 1_000.0 / spread.mean_latency(), f64::from(*count) / spread.nodes as f64);
+        let at = at.as_secs_f64() * 1_000.0 / spread.mean_latency();
+        let share = f64::from(*count) / spread.nodes as f64;
         if let Some((_, before)) = line.last().copied() {
             line.push((at, before));
         }

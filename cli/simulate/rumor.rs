@@ -39,7 +39,8 @@ pub(super) fn measure(args: &SimulateArgs) -> Result<ExitCode, SimulateError> {
     let (trace, plot) = args.open_files()?;
     let began = Instant::now();
     let one = |run| {
-        let (sending, spreading) = (Cell::new(began), Cell::new(Duration::ZERO));
+        let sending = Cell::new(began);
+        let spreading = Cell::new(Duration::ZERO);
         let done = spread.run_with_progress(run, if run == 0 { args.tracing() } else { Tracing::Off }, |progress| {
             match progress {
                 Progress::Sending => sending.set(Instant::now()),

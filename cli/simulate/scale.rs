@@ -17,7 +17,8 @@ pub(super) struct Scale {
 impl Scale {
     /// Returns an axis for these values, of which none is negative. It is linear if they differ too little for logarithms.
     pub(super) fn new(values: impl Iterator<Item = f64> + Clone, may_be_logarithmic: bool) -> Scale {
-        let (low, high) = (values.clone().fold(f64::MAX, f64::min), values.clone().fold(0.0, f64::max));
+        let low = values.clone().fold(f64::MAX, f64::min);
+        let high = values.clone().fold(0.0, f64::max);
         let least = values.filter(|value| *value > 0.0).fold(f64::MAX, f64::min);
         match may_be_logarithmic && high >= 10.0 * least {
             true => Scale { ends: low..high, least: Some(least) },
@@ -36,7 +37,8 @@ impl Scale {
 
     /// Returns where a value is on the axis, from 0 to 1.
     fn share(&self, value: f64) -> f64 {
-        let (start, end) = (self.place(self.ends.start), self.place(self.ends.end));
+        let start = self.place(self.ends.start);
+        let end = self.place(self.ends.end);
         MARGIN + (1.0 - 2.0 * MARGIN) * (self.place(value) - start) / (end - start)
     }
 

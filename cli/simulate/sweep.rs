@@ -136,7 +136,8 @@ pub(super) fn parse(text: &str) -> Result<Sweep, String> {
             ));
         }
         let (first, last) = range.split_once("..").unwrap_or((range, range));
-        let (mut value, last) = (setting.read(first)?, setting.read(last.trim_start_matches('='))?);
+        let mut value = setting.read(first)?;
+        let last = setting.read(last.trim_start_matches('='))?;
         let step = step.map(|step| setting.read(step)).transpose()?;
         if value > last {
             return Err(format!("{item:?} ends before it begins"));

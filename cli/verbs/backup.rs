@@ -86,7 +86,9 @@ pub(super) async fn export(ExportArgs { gid, sealed, connect }: ExportArgs) -> R
     let seal = |key, value: Value| sealed.then(|| Value::from(Object::from_iter([(key, value)])));
     // this comes first, so that an export that fails leaves a file that is refused
     print_lines(seal(SEALED, gid.as_str().into()).as_slice())?;
-    let (client, mut last, mut count) = (Client::new(connect)?, None, 0);
+    let client = Client::new(connect)?;
+    let mut last = None;
+    let mut count = 0;
     loop {
         let mut records = match page(&client, &gid, None, last.as_ref()).await {
             Ok(records) => records,
@@ -119,8 +121,9 @@ pub(super) async fn import(ImportArgs { gid, file, sealed, write, connect }: Imp
     let text = text.map_err(|why| format!("cannot read {name}: {why}"))?;
     let refused = |(line, why)| format!("line {line} of {name}: {why}; nothing is imported");
     let records = records::check(&text, sealed).map_err(refused)?;
-    let (client, mut left, mut steps) =
-        (Client::new(connect)?, &records[..], Steps::new(records.len() as u64, "records"));
+    let client = Client::new(connect)?;
+    let mut left = &records[..];
+    let mut steps = Steps::new(records.len() as u64, "records");
     // an empty file makes a call, too, which fails if the node or the group is not there
     loop {
         let mut sizes = left
@@ -139,7 +142,8 @@ pub(super) async fn import(ImportArgs { gid, file, sealed, write, connect }: Imp
                 ))),
             });
         if let (Err(_), [first, .., last] | [first @ last]) = (&imported, batch) {
-            let (first, last) = (first.line, last.line);
+            let first = first.line;
+            let last = last.line;
             note(&format!(
                 "the records before line {first} are imported, and perhaps some up to line {last}; the import can be repeated"
             ));

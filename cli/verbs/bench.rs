@@ -71,7 +71,8 @@ pub(super) async fn run(args: BenchArgs) -> Result<(), Failure> {
     // this says what is wrong with the call, if anything is
     client.call(call.clone()).await?;
     let shown = waiting(format!("calling {call} on {}", client.node));
-    let (measured, began) = (RefCell::new(Measured::default()), Instant::now());
+    let measured = RefCell::new(Measured::default());
+    let began = Instant::now();
     let calling = (0..in_flight).map(|_| async {
         while began.elapsed() < duration {
             let asked = Instant::now();
@@ -95,7 +96,8 @@ pub(super) async fn run(args: BenchArgs) -> Result<(), Failure> {
         let place = (micros.len() as f64 * share) as usize;
         micros.get(place.min(micros.len().saturating_sub(1))).map_or(0.0, |micros| f64::from(*micros) / 1_000.0)
     };
-    let (rate, times) = (micros.len() as f64 / took, [0.5, 0.9, 0.99, 1.0].map(at));
+    let rate = micros.len() as f64 / took;
+    let times = [0.5, 0.9, 0.99, 1.0].map(at);
     let [median, p90, p99, most] = times;
     if json {
         print_json(&serde_json::json!({"calls": micros.len(), "errors": errors, "seconds": took, "rate": rate,

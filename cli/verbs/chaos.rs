@@ -172,7 +172,8 @@ pub(super) async fn run(args: ChaosArgs) -> Result<(), Failure> {
             }
             let cluster = Cluster::find(common).await?;
             if cluster.nodes.len() < scenario.nodes {
-                let (has, wants) = (cluster.nodes.len(), scenario.nodes);
+                let has = cluster.nodes.len();
+                let wants = scenario.nodes;
                 return Err(Failure::Refused(format!("the scenario is for {wants} nodes, and {has} take part")));
             }
             let place = |number: usize| cluster.place(&number.to_string());
@@ -298,7 +299,8 @@ impl Cluster {
         let client = Client::new(connect)?;
         let first = client.stated_address().await?;
         let mut asked = BTreeSet::from([first.authority()]);
-        let (mut found, mut absent) = (Vec::new(), BTreeSet::new());
+        let mut found = Vec::new();
+        let mut absent = BTreeSet::new();
         let mut next = vec![first];
         while !next.is_empty() {
             let asking = next.drain(..).map(|node| participant(client.of(node)));
@@ -345,7 +347,8 @@ impl Cluster {
     async fn experiment(mut self, steps: Vec<Step>) -> Result<(), Failure> {
         let (say, mut noticed) = mpsc::unbounded_channel();
         for (number, node) in self.nodes.iter().enumerate() {
-            let (say, mut events) = (say.clone(), node.client.events().await?);
+            let say = say.clone();
+            let mut events = node.client.events().await?;
             tokio::task::spawn_local(async move {
                 while let Some(event) = events.next().await {
                     // an error means that nobody listens any more
@@ -492,7 +495,8 @@ impl Cluster {
         for ((event, about), reports) in grouped {
             let nodes: BTreeSet<usize> = reports.iter().map(|one| one.node).collect();
             let times = || reports.iter().map(|one| seconds(one.at));
-            let (first, last) = (times().fold(f64::MAX, f64::min), times().fold(0.0, f64::max));
+            let first = times().fold(f64::MAX, f64::min);
+            let last = times().fold(0.0, f64::max);
             let tone = if event == "failed" { Tone::Error } else { Tone::Plain };
             let cells = [
                 event,

@@ -140,7 +140,8 @@ pub(super) async fn run(EntitiesArgs { verb, connect }: EntitiesArgs) -> Result<
 }
 
 async fn list_kinds(connect: ConnectArgs) -> Result<(), Failure> {
-    let (is_json, offers) = (connect.json, offers(&Client::new(connect)?).await?);
+    let is_json = connect.json;
+    let offers = offers(&Client::new(connect)?).await?;
     let mut listing = Listing::new(&[("GROUP", 0), ("KIND", 0), ("MESSAGES", 1), ("HOSTS", 0)]);
     for ((kind, gid), (_, methods)) in &offers {
         let Some((hosts, _)) = offers.get(&(format!("{kind}.host"), gid.clone())) else { continue };
@@ -193,7 +194,8 @@ impl Hosts {
         loop {
             let Page { keys, next } = read(self.ask("@keys", json!({"prefix": prefix, "after": after})).await?)?;
             write(&keys.iter().take(left).map(line).collect::<String>())?;
-            (after, left) = (next, left.saturating_sub(keys.len()));
+            after = next;
+            left = left.saturating_sub(keys.len());
             if after.is_none() || left == 0 {
                 return Ok(());
             }
@@ -206,8 +208,8 @@ impl Hosts {
         if self.is_json {
             return print_value(&answer, true);
         }
-        let (state, Inspection { now, alarm, version, unreadable, messages, omitted }) =
-            (written(state, false)?, read(answer)?);
+        let state = written(state, false)?;
+        let Inspection { now, alarm, version, unreadable, messages, omitted } = read(answer)?;
         let due = |time: f64| {
             if time > now { format!("due in {}", age(time - now)) } else { format!("overdue by {}", age(now - time)) }
         };

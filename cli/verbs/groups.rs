@@ -136,7 +136,8 @@ pub(super) async fn run(args: GroupsArgs) -> Result<(), Failure> {
             .await
         }
         GroupsVerb::Del { gid, dry_run: true, connect } => {
-            let (json, client) = (connect.json, Client::new(connect)?);
+            let json = connect.json;
+            let client = Client::new(connect)?;
             let held = held(&client, &gid).await?;
             let text = format!("deleting {gid} would drop {}", described(held));
             if json { print_json(&BTreeMap::from(held)) } else { print(&text) }
@@ -236,8 +237,11 @@ async fn put(
     }
     let remote = Remote::new("groups", "put");
     let putting = nodes.iter().zip(0_u32..).map(|(node, number)| {
-        let (client, remote, view) = (&client, &remote, Group::from(view(number)).to_value());
-        let (config, target) = (config.to_value(), Target { sids: vec![node.sid().to_string()], node: node.clone() });
+        let client = &client;
+        let remote = &remote;
+        let view = Group::from(view(number)).to_value();
+        let config = config.to_value();
+        let target = Target { sids: vec![node.sid().to_string()], node: node.clone() };
         async move {
             let answer = client.ask_member(&target.node, remote, vec![config, view]).await;
             (target, answer)
@@ -267,7 +271,8 @@ async fn add(gid: &Gid, node: &str, connect: ConnectArgs) -> Result<(), Failure>
     defer(&client, gid, "admit", &[gid.as_str().into(), node.to_value()]).await?;
     let (newcomer, members): (Vec<Target>, Vec<Target>) =
         cluster::targets(&client, gid).await?.into_iter().partition(|target| target.node.is_same_node(&node));
-    let (put, add) = (Remote::new("groups", "put"), Remote::new("groups", "add"));
+    let put = Remote::new("groups", "put");
+    let add = Remote::new("groups", "add");
     // the newcomer learns the whole group
     let mut outcome = Outcome::of(cluster::ask_each(&client, newcomer, &put, &[gid.as_str().into(), set])).await;
     let added = Outcome::of(cluster::ask_each(&client, members, &add, &[gid.as_str().into(), node.to_value()])).await;
@@ -330,10 +335,12 @@ type Held = [(&'static str, u64); 5];
 
 /// Asks the connected node what a group holds, or else a member.
 async fn held(client: &Client, gid: &Gid) -> Result<Held, Failure> {
-    let (me, members) = (client.stated_address().await?, cluster::targets(client, gid).await?);
+    let me = client.stated_address().await?;
+    let members = cluster::targets(client, gid).await?;
     let other = members.first().filter(|_| !members.iter().any(|member| member.node.is_same_node(&me)));
     let client = client.of(other.map_or(&client.node, |member| &member.node).clone());
-    let ((maps, counters), topics) = (names::values(&client, gid).await?, names::of(&client, gid, "topics").await?);
+    let (maps, counters) = names::values(&client, gid).await?;
+    let topics = names::of(&client, gid, "topics").await?;
     let sum = |of: &[Value], key| of.iter().filter_map(|entry| entry.get(key)?.as_f64()).sum::<f64>() as u64;
     Ok([
         ("maps", maps.len() as u64),
@@ -345,7 +352,9 @@ async fn held(client: &Client, gid: &Gid) -> Result<Held, Failure> {
 }
 
 fn described([(_, maps), (_, keys), (_, counters), (_, bytes), (_, topics)]: Held) -> String {
-    let (maps, keys, counters) = (counted(maps, "map"), counted(keys, "key"), counted(counters, "counter"));
+    let maps = counted(maps, "map");
+    let keys = counted(keys, "key");
+    let counters = counted(counters, "counter");
     format!(
         "{maps} with {keys} and {counters} ({}), and the subscriptions to {}",
         ByteSize(bytes),

@@ -116,7 +116,9 @@ fn show(line: &Value, json: bool) -> Result<(), Failure> {
     let millis = line.get("time").and_then(Value::as_f64).unwrap_or_default();
     let time = UNIX_EPOCH + Duration::try_from_secs_f64(millis / 1_000.0).unwrap_or_default();
     let time = humantime::format_rfc3339_millis(time).to_string();
-    let (level, subsystem, message) = (text("level"), text("subsystem"), text("message"));
+    let level = text("level");
+    let subsystem = text("subsystem");
+    let message = text("message");
     if json {
         let pairs = [("time", time.as_str()), ("level", level), ("subsystem", subsystem), ("message", message)];
         let mut object = Object::from_iter(pairs);

@@ -98,7 +98,8 @@ pub(super) async fn run(args: MapArgs) -> Result<(), Failure> {
         MapVerb::Rem { which, key, write } => (which, "remove", [vec![key.into()], write.options()].concat()),
         MapVerb::Ls { gid, map: Some(map), connect } => return entries(Which { gid, map, connect }).await,
         MapVerb::Ls { gid, map: None, connect } => {
-            let (is_json, (maps, _)) = (connect.json, names::values(&Client::new(connect)?, &gid).await?);
+            let is_json = connect.json;
+            let (maps, _) = names::values(&Client::new(connect)?, &gid).await?;
             return names::print(&maps, [("MAP", "name"), ("KEYS", "entries"), ("BYTES", "bytes")], is_json);
         }
         MapVerb::Watch { which, count } => return watch(which, count).await,
@@ -110,7 +111,9 @@ pub(super) async fn run(args: MapArgs) -> Result<(), Failure> {
 
 /// Prints the entries as one object, page by page.
 async fn entries(Which { gid, map, connect }: Which) -> Result<(), Failure> {
-    let (is_json, client, mut last) = (connect.json, Client::new(connect)?, None);
+    let is_json = connect.json;
+    let client = Client::new(connect)?;
+    let mut last = None;
     let ask = |method, key: Option<&Value>| {
         client.call(Call::new(
             gid.clone(),
@@ -184,21 +187,20 @@ pub(super) async fn count(
     CounterArgs { gid, counter, add, remove, write, connect }: CounterArgs,
 ) -> Result<(), Failure> {
     let Some(counter) = counter else {
-        let (is_json, (_, counters)) = (connect.json, names::values(&Client::new(connect)?, &gid).await?);
+        let is_json = connect.json;
+        let (_, counters) = names::values(&Client::new(connect)?, &gid).await?;
         return names::print(&counters, [("COUNTER", "name"), ("SUM", "sum"), ("BYTES", "bytes")], is_json);
     };
     if remove {
         let arguments = [counter.into()].into_iter().chain(write.options()).collect();
         return Client::new(connect)?.call(Call::new(gid, "counters", "remove", arguments)).await.map(drop);
     }
-    let (is_json, given) = (
-        connect.json,
-        [counter.into()]
-            .into_iter()
-            .chain(add.map(Value::from))
-            .chain(add.iter().flat_map(|_| write.options()))
-            .collect(),
-    );
+    let is_json = connect.json;
+    let given = [counter.into()]
+        .into_iter()
+        .chain(add.map(Value::from))
+        .chain(add.iter().flat_map(|_| write.options()))
+        .collect();
     let sum = Client::new(connect)?
         .call(Call::new(gid, "counters", if add.is_some() { "add" } else { "get" }, given))
         .await?;

@@ -47,7 +47,8 @@ pub(crate) struct MembersArgs {
 
 pub(super) async fn run(args: MembersArgs) -> Result<(), Failure> {
     let MembersArgs { tag, status, watch, versions, connect } = args;
-    let (json, tag) = (connect.json, tag.concat());
+    let json = connect.json;
+    let tag = tag.concat();
     let client = Client::new(connect)?;
     let is_wanted = |member: &Member| {
         member.has(&tag)

@@ -122,8 +122,10 @@ fn print_all(all: &[Times], json: bool) -> Result<(), Failure> {
     let mut listing =
         Listing::new(&[("SID", 0), ("ADDRESS", 0), ("BEST", 2), ("MEDIAN", 0), ("WORST", 1), ("ANSWERED", 1)]);
     for times in all {
-        let (sid, address) = (times.node.sid().to_string(), times.node.to_string());
-        let (best, worst) = (times.answered.first().copied(), times.answered.last().copied());
+        let sid = times.node.sid().to_string();
+        let address = times.node.to_string();
+        let best = times.answered.first().copied();
+        let worst = times.answered.last().copied();
         let median = best.map(|_| times.median());
         let answered = times.answered.len();
         if json {

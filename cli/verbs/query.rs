@@ -38,7 +38,8 @@ pub(crate) struct QueryArgs {
 
 pub(super) async fn run(args: QueryArgs) -> Result<(), Failure> {
     let QueryArgs { service, method, args, tag, group, relay, connect } = args;
-    let (message, json) = (arguments(&args)?, connect.json);
+    let message = arguments(&args)?;
+    let json = connect.json;
     let client = Client::new(connect)?;
     let members = cluster::members(&client).await?;
     let targets = cluster::targets_with(&client, &group, &members, &tag.concat()).await?;

@@ -39,11 +39,13 @@ impl Record<'_> {
 /// that has none.
 pub(super) fn check(text: &str, mut needs_seal: bool) -> Result<Vec<Record<'_>>, Fault> {
     // the line of the open seal, and the number of records before it
-    let (mut records, mut seal) = (Vec::new(), None::<(usize, usize)>);
+    let mut records = Vec::new();
+    let mut seal = None::<(usize, usize)>;
     let cut_off =
         |(line, _)| (line, "the sealed export that begins here has no last line, so it is cut off".to_owned());
     for record in split(text)? {
-        let (value, line) = (record.read()?, record.line);
+        let value = record.read()?;
+        let line = record.line;
         let object = value.as_object().ok_or_else(|| (line, FORMS.to_owned()))?;
         let only = |key| value.get(key).filter(|_| object.len() == 1);
         if only(SEALED).is_some() {
@@ -75,7 +77,9 @@ pub(super) fn check(text: &str, mut needs_seal: bool) -> Result<Vec<Record<'_>>,
 
 /// Splits a text into its values of JSON, and an array among these into its elements.
 fn split(text: &str) -> Result<Vec<Record<'_>>, Fault> {
-    let (mut values, mut rest, mut line) = (Vec::new(), text, 1);
+    let mut values = Vec::new();
+    let mut rest = text;
+    let mut line = 1;
     // the line of the array that is open
     let mut array = None;
     loop {

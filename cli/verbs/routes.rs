@@ -150,7 +150,8 @@ async fn change(
             false => print(&format!("{} {}", client.node, what.replacen("have", "has", 1))),
         };
     };
-    let (targets, remote) = (cluster::targets(&client, &gid).await?, Remote::new("routes", method));
+    let targets = cluster::targets(&client, &gid).await?;
+    let remote = Remote::new("routes", method);
     Outcome::of(cluster::ask_each(&client, targets, &remote, &arguments)).await.report(what, json)
 }
 

@@ -27,12 +27,14 @@ pub(crate) struct TagsArgs {
 }
 
 pub(super) async fn run(TagsArgs { set, rem, connect }: TagsArgs) -> Result<(), Failure> {
-    let (is_json, client) = (connect.json, Client::new(connect)?);
+    let is_json = connect.json;
+    let client = Client::new(connect)?;
     let removals = rem.concat().into_iter().map(|name| vec![name.into()]);
     for change in removals.chain(set.concat().into_iter().map(|(name, value)| vec![name.into(), value])) {
         client.ask("membership", "tag", change).await?;
     }
-    let (me, members) = (client.stated_address().await?, cluster::members(&client).await?);
+    let me = client.stated_address().await?;
+    let members = cluster::members(&client).await?;
     let own = members.into_iter().find(|member| member.node.is_same_node(&me)).map(|member| member.tags);
     print_value(&own.unwrap_or_default().into(), is_json)
 }

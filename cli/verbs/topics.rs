@@ -96,7 +96,8 @@ pub(super) async fn publish(PubArgs { gid, topic, message, lines, connect }: Pub
         Some(_) => return Err(Failure::Misuse("--lines reads standard input; leave out the message".to_owned())),
     }
     for number in 1_u64.. {
-        let (mut bytes, most) = (Vec::new(), Limits::default().bytes);
+        let mut bytes = Vec::new();
+        let most = Limits::default().bytes;
         let read = io::stdin().lock().take(most as u64 + 1).read_until(b'\n', &mut bytes);
         match read.map_err(|why| format!("cannot read line {number} of standard input: {why}"))? {
             0 => break,
@@ -120,7 +121,8 @@ pub(super) async fn publish(PubArgs { gid, topic, message, lines, connect }: Pub
 pub(super) async fn subscribe(
     SubArgs { gid, topic, presence, track, state, when_slow, count, connect }: SubArgs,
 ) -> Result<(), Failure> {
-    let (is_json, state) = (connect.json, arguments(state.as_slice())?.first().map(|state| json(Some(state))));
+    let is_json = connect.json;
+    let state = arguments(state.as_slice())?.first().map(|state| json(Some(state)));
     let given = [
         ("topic", Some(topic.as_str())),
         ("presence", presence.then_some("true")),

@@ -63,13 +63,15 @@ async fn list(client: &Client, json: bool) -> Result<(), Failure> {
 
 async fn trace(client: &Client, mid: &str, json: bool) -> Result<(), Failure> {
     let targets = cluster::targets(client, &Gid::all()).await?;
-    let (remote, arguments) = (Remote::new("status", "get"), ["rumors".into(), mid.into()]);
+    let remote = Remote::new("status", "get");
+    let arguments = ["rumors".into(), mid.into()];
     let outcome = Outcome::of(cluster::ask_each(client, targets, &remote, &arguments)).await;
     let mut heard: BTreeMap<(u64, u64, String), Value> = BTreeMap::new();
     for (target, rumors) in &outcome.done {
         let sid = target.sids.first().cloned().unwrap_or_default();
         if let Some(rumor) = rumors.as_array().and_then(|rumors| rumors.get(0)) {
-            let (hop, after) = (number(rumor, "hop"), number(rumor, "age"));
+            let hop = number(rumor, "hop");
+            let after = number(rumor, "age");
             heard.insert((hop as u64, (after * 1_000.0) as u64, sid), rumor.clone());
         }
     }
@@ -81,8 +83,9 @@ async fn trace(client: &Client, mid: &str, json: bool) -> Result<(), Failure> {
     };
     let mut listing = Listing::new(&[("HOP", 0), ("SID", 0), ("FROM", 0), ("AFTER", 0), ("AGAIN", 1)]);
     for ((hop, _, sid), rumor) in &heard {
-        let (from, after, again) =
-            (rumor.get("from").and_then(Value::as_str), number(rumor, "age"), number(rumor, "again"));
+        let from = rumor.get("from").and_then(Value::as_str);
+        let after = number(rumor, "age");
+        let again = number(rumor, "again");
         match json {
             true => {
                 print_json(&serde_json::json!({"hop": hop, "sid": sid, "from": from, "after": after, "again": again}))?

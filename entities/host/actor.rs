@@ -59,11 +59,12 @@ impl HostActor {
 
     /// Takes one call, message or query. Queries do not count in the rate and the latency of the kind.
     fn take_one(&self, envelope: Envelope) -> Result<ResponseFuture<Reply>, CallError> {
-        let (status, began) = (self.host.setup.status.clone(), Instant::now());
+        let status = self.host.setup.status.clone();
+        let began = Instant::now();
         let end = began + Duration::from_millis(envelope.left).min(MAX_DEADLINE);
         if envelope.is_query() || envelope.method == WAITING {
-            let (room, answering) =
-                (self.admit(&envelope)?, timeout_at(end, queries::answer(self.host.clone(), envelope)));
+            let room = self.admit(&envelope)?;
+            let answering = timeout_at(end, queries::answer(self.host.clone(), envelope));
             let late = |_| Reply::away("the store was busy until the deadline", false);
             return Ok(Box::pin(answering.inspect(|_| drop(room)).map(move |reply| reply.unwrap_or_else(late))));
         }
@@ -84,7 +85,8 @@ impl HostActor {
     fn begin_call(&self, mut envelope: Envelope, room: Room, end: Instant) -> impl Future<Output = Reply> + use<> {
         // one-way messages store the trace, so it must have its usual size
         envelope.trace = envelope.trace.and_then(|trace| trace.read()).map(Trace::new);
-        let (host, envelope) = (&self.host, Rc::new(envelope));
+        let host = &self.host;
+        let envelope = Rc::new(envelope);
         if let Some(stored) = envelope.is_cached.then(|| host.keys.borrow().copy(&envelope.key)).flatten()
             && let Ok(state) = State::of(stored.as_deref())
             && state.as_ref().is_none_or(|state| state.version <= host.setup.version)
@@ -114,7 +116,9 @@ impl Actor for HostActor {
 }
 
 async fn run_batches(host: Rc<Host>) {
-    let (setup, store, kind) = (&host.setup, host.setup.store.backend(), &host.setup.sender.kind);
+    let setup = &host.setup;
+    let store = host.setup.store.backend();
+    let kind = &host.setup.sender.kind;
     let commit = async |writes: &[Write]| {
         count(&setup.status.counts.commits);
         one_for_each(setup.ask(COMMITS, store.commit_with_entries(kind, writes)).await?, writes.len())

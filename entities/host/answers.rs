@@ -44,7 +44,8 @@ impl Answers {
         }
         let name = [call.method.clone(), call.body.clone()];
         let cell = {
-            let (mut keys, empty) = (self.keys.borrow_mut(), OfKey { state, bytes: 0, answers: BTreeMap::new() });
+            let mut keys = self.keys.borrow_mut();
+            let empty = OfKey { state, bytes: 0, answers: BTreeMap::new() };
             keys.entry(call.key.clone()).or_insert(empty).answers.entry(name.clone()).or_default().clone()
         };
         let first = async || {

@@ -80,7 +80,8 @@ impl<R, T> Batches<R, T> {
     }
 
     fn take(&self) -> (Vec<R>, Vec<Waiting<T>>) {
-        let (mut queue, mut total) = (self.queue.borrow_mut(), 0);
+        let mut queue = self.queue.borrow_mut();
+        let mut total = 0;
         let fits = |(_, bytes, _): &&(R, usize, Waiting<T>)| {
             let has_room = total < MOST_BYTES;
             total += bytes;

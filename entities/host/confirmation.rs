@@ -43,8 +43,11 @@ pub(super) async fn confirmed(setup: &Setup, key: &str, marks: Vec<(String, Numb
 }
 
 async fn is_confirmed(setup: &Setup, key: &str, (from, [epoch, count]): &(String, Number)) -> Option<()> {
-    let (own, mut names) = (&setup.sender, from.splitn(3, '/'));
-    let (gid, kind, sender) = (Gid::new(names.next()?).ok()?, names.next()?, names.next()?);
+    let own = &setup.sender;
+    let mut names = from.splitn(3, '/');
+    let gid = Gid::new(names.next()?).ok()?;
+    let kind = names.next()?;
+    let sender = names.next()?;
     let call = Envelope::new(sender, WAITING, &(&own.kind, key)).ok()?;
     let answer = Sender::of(&own.node, &gid, kind).call(call, TIME).await.ok()?;
     let lowest: BTreeMap<u64, u64> = answer::read(&answer).ok()?;

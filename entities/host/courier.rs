@@ -34,8 +34,10 @@ pub(super) async fn carry(host: &Host, lane: Rc<Lane>, report: impl Fn(Job)) {
 
 /// Sends the first messages of a lane, for as long as their receiver is busy. Returns `None` if there are none, or the node stops.
 async fn deliver(host: &Host, lane: &Lane) -> Option<Outcome> {
-    let (own, (from, (kind, key))) = (&host.setup.sender, &lane.route);
-    let (began, mut pauses) = (Instant::now(), Backoff::new(PAUSES[0], PAUSES[1]));
+    let own = &host.setup.sender;
+    let (from, (kind, key)) = &lane.route;
+    let began = Instant::now();
+    let mut pauses = Backoff::new(PAUSES[0], PAUSES[1]);
     loop {
         let mut batch = lane.next_batch();
         let first = batch.first().cloned().filter(|_| !own.node.is_stopping())?;
@@ -77,7 +79,8 @@ async fn deliver(host: &Host, lane: &Lane) -> Option<Outcome> {
 }
 
 async fn send(host: &Host, lane: &Lane, batch: &[Rc<Letter>]) -> Result<Reply, CallError> {
-    let (own, (from, (kind, _))) = (&host.setup.sender, &lane.route);
+    let own = &host.setup.sender;
+    let (from, (kind, _)) = &lane.route;
     let from = format!("{}/{}/{from}", own.gid, own.kind);
     let mut calls = batch.iter().map(|letter| {
         let Letter { key, method, body, number, trace, .. } = Letter::clone(letter);

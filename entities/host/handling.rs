@@ -36,7 +36,8 @@ const ARRIVED: Reply = Reply::Posted(Posted::Arrived(1));
 impl Activation {
     /// Runs a call on the record, unless the record knows it.
     pub(super) async fn handle(&mut self, call: &mut Call) -> Option<Reply> {
-        let (envelope, now) = (call.envelope.clone(), self.now());
+        let envelope = call.envelope.clone();
+        let now = self.now();
         let is_wake = envelope.method == WAKE;
         let alarm = self.record.alarm.filter(|_| is_wake && self.record.alarm_due().is_some_and(|time| time <= now));
         let numbered = numbered(&envelope).filter(|_| self.is_upgraded());
@@ -82,7 +83,8 @@ impl Activation {
             log::warn!("an operator drops the message {id} of the {} {:?}", self.host.setup.sender.kind, self.key);
         }
         self.record.ledger.add(call, &was_there.to_string(), now);
-        (self.is_changed, self.should_deliver) = (true, true);
+        self.is_changed = true;
+        self.should_deliver = true;
         Ok(Reply::Answer(was_there.to_string()))
     }
 
@@ -173,32 +175,39 @@ impl Activation {
         is_wake: bool,
         numbered: Option<(&str, Number)>,
     ) -> Reply {
-        let (now, is_upgraded) = (self.now(), self.is_upgraded());
+        let now = self.now();
+        let is_upgraded = self.is_upgraded();
         if wanted.is_cut_off {
             return Reply::away("the host is stopping", true);
         }
         let has_changed = handled.as_ref().is_ok_and(|handled| changes(handled, &wanted));
         let handled = if has_changed { self.admit(&call.envelope, &mut wanted).and(handled) } else { handled };
-        let (host, record) = (&self.host, &mut self.record);
+        let host = &self.host;
+        let record = &mut self.record;
         let handled = match handled {
             Ok(handled) => handled,
             Err(why) => {
                 // a row that cannot be read is not written
                 if is_wake && !is_unreadable(&why) {
                     host.setup.status.note("entities", format!("the alarm of {:?} has failed: {why}", self.key));
-                    (record.wake_again, self.is_changed) = (Some(now + ALARM_RETRY), true);
+                    record.wake_again = Some(now + ALARM_RETRY);
+                    self.is_changed = true;
                 }
                 return call.failure(why);
             }
         };
         if is_wake {
             count(&host.setup.status.counts.alarms);
-            (record.alarm, record.wake_again, self.is_changed) = (None, None, true);
+            record.alarm = None;
+            record.wake_again = None;
+            self.is_changed = true;
         } else if let Some((from, number)) = numbered {
             record.watermarks.add(from, number);
             self.is_changed = true;
             if is_refusal(&handled.answer) {
-                let (method, kind, answer) = (&call.envelope.method, &host.setup.sender.kind, brief(&handled.answer));
+                let method = &call.envelope.method;
+                let kind = &host.setup.sender.kind;
+                let answer = brief(&handled.answer);
                 log::warn!("the message {method} from {from:?} to the {kind} {:?} was refused: {answer}", self.key);
             }
         } else if has_changed || !call.envelope.is_cached && (call.envelope.is_repeat || call.envelope.id.is_some()) {
@@ -213,10 +222,13 @@ impl Activation {
         if has_changed {
             if let Some(after) = wanted.alarm {
                 let alarm = after.map(|after| host.setup.store.clock().after(after));
-                (record.alarm, record.wake_again) = (alarm, None);
+                record.alarm = alarm;
+                record.wake_again = None;
             }
             if wanted.deletes {
-                (record.state, record.alarm, record.wake_again) = (None, None, None);
+                record.state = None;
+                record.alarm = None;
+                record.wake_again = None;
                 self.has_new_state = true;
             }
             record.outbox.cancel(&wanted.cancelled);

@@ -80,7 +80,8 @@ impl Keys {
     /// Sets the row of a busy key.
     pub(super) fn set_stored(&mut self, key: &str, stored: Stored) {
         if let Some(slot) = self.slots.get_mut(key) {
-            (slot.stored, slot.is_doubted) = (Some(stored), false);
+            slot.stored = Some(stored);
+            slot.is_doubted = false;
         }
     }
 
@@ -130,7 +131,8 @@ impl Keys {
             return drop(self.slots.remove(&key));
         };
         self.last_turn += 1;
-        (slot.activity, slot.ledger) = (Activity::Idle(self.last_turn), ledger.map(Box::new));
+        slot.activity = Activity::Idle(self.last_turn);
+        slot.ledger = ledger.map(Box::new);
         self.bytes += bytes_of(&key, slot);
         self.idle.insert(self.last_turn, (Instant::now(), key));
         self.evict(Duration::MAX, 0);

@@ -132,7 +132,8 @@ impl Lanes {
 impl Lane {
     fn set(&self, letters: Vec<Rc<Letter>>) {
         let sum = |letters: &[Rc<Letter>]| letters.iter().map(|letter| bytes_of(letter)).sum::<usize>();
-        let (added, removed) = (sum(&letters), sum(&self.waiting.replace(letters)));
+        let added = sum(&letters);
+        let removed = sum(&self.waiting.replace(letters));
         self.lanes.bytes.set(self.lanes.bytes.get() + added - removed);
     }
 

@@ -63,7 +63,8 @@ impl Posts {
     fn change<T>(&self, key: &str, change: impl FnOnce(&mut OfKey) -> T) -> T {
         let mut keys = self.0.borrow_mut();
         let of_key = keys.entry(key.to_owned()).or_default();
-        let (result, is_empty) = (change(of_key), of_key.senders.is_empty());
+        let result = change(of_key);
+        let is_empty = of_key.senders.is_empty();
         if is_empty {
             keys.remove(key);
         }
@@ -79,7 +80,8 @@ impl Posts {
         enqueue: Enqueue<'_>,
     ) -> Result<LocalBoxFuture<'static, Reply>, CallError> {
         let later = || Reply::Posted(Posted::Later);
-        let (key, from) = (first.key.clone(), post.from.clone());
+        let key = first.key.clone();
+        let from = post.from.clone();
         let others = post.more.iter().map(|next| (next.id.clone(), next.post.as_ref().and_then(|post| post.number)));
         let names: Vec<Name> = std::iter::once((first.id.clone(), post.number)).chain(others).collect();
         // messages for a few busy keys must leave some room of the host to calls and to other keys
@@ -95,18 +97,22 @@ impl Posts {
         if let Some(reply) = at_once {
             return Ok(Box::pin(async move { reply }));
         }
-        let (more, mut after) = (std::mem::take(&mut post.more), post.number);
+        let more = std::mem::take(&mut post.more);
+        let mut after = post.number;
         first.post = Some(post);
         let mut replies = vec![enqueue(first)?];
         for mut next in more.into_iter().take_while(|_| host.setup.status.is_below(2)) {
             let Some(post) = next.post.as_mut().filter(|_| after.is_some() && next.key == key) else { break };
-            (post.after, after) = (after, post.number);
+            post.after = after;
+            after = post.number;
             let Ok(reply) = enqueue(next) else { break };
             replies.push(reply);
         }
         self.change(&key, |of_key| of_key.senders.insert(from.clone(), None));
 
-        let ((answer, answered), posts, own) = (oneshot::channel(), self.clone(), key.clone());
+        let (answer, answered) = oneshot::channel();
+        let posts = self.clone();
+        let own = key.clone();
         host.tasks.spawn(async move {
             let Err(reply) = answer.send(sum_up(replies).await) else {
                 return posts.change(&own, |of_key| {
@@ -128,7 +134,8 @@ impl Posts {
                 }
             });
         });
-        let (posts, patience) = (self.clone(), if is_busy { PATIENCE / 10 } else { PATIENCE });
+        let posts = self.clone();
+        let patience = if is_busy { PATIENCE / 10 } else { PATIENCE };
         Ok(Box::pin(async move {
             let reply = timeout(patience, answered).await.ok().and_then(Result::ok);
             reply.unwrap_or_else(|| {

@@ -54,7 +54,8 @@ impl Publishing {
 
     /// Publishes a committed publication after the earlier ones of its topic.
     pub(super) fn push(&self, reserved: Reserved) {
-        let (topic, status) = (reserved.0.topic().to_owned(), self.status.clone());
+        let topic = reserved.0.topic().to_owned();
+        let status = self.status.clone();
         let add = |queue: &mut OfTopic| {
             queue.bytes += reserved.0.bytes();
             queue.waiting.push_back(reserved);

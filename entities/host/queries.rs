@@ -68,13 +68,17 @@ fn outbox_of<'a>(host: &Host, key: &str, snapshot: &'a Snapshot) -> Result<&'a O
 }
 
 async fn waiting(host: &Host, call: &Envelope) -> Result<impl Serialize, Fault> {
-    let (receiver, snapshot) = (call.message()?, read(host, &call.key).await?);
+    let receiver = call.message()?;
+    let snapshot = read(host, &call.key).await?;
     Ok(lowest_counts(outbox_of(host, &call.key, &snapshot)?, &receiver))
 }
 
 async fn list_keys(host: &Host, call: &Envelope) -> Result<Page, Fault> {
-    let (setup, kind, ListKeys { prefix, after, most }) = (&host.setup, &host.setup.sender.kind, call.message()?);
-    let (after, most) = (after.unwrap_or_default(), most.unwrap_or(MOST_LISTED));
+    let setup = &host.setup;
+    let kind = &host.setup.sender.kind;
+    let ListKeys { prefix, after, most } = call.message()?;
+    let after = after.unwrap_or_default();
+    let most = most.unwrap_or(MOST_LISTED);
     for (what, text) in [("prefix", &prefix), ("key", &after)].into_iter().filter(|(_, text)| !text.is_empty()) {
         check_name(what, text)?;
     }
@@ -186,18 +190,21 @@ async fn observe(host: &Host, call: Envelope) -> Result<Observed, Fault> {
             host.run(call.clone(), Input { state, ..Input::default() }, Instant::now() + DEFAULT_DEADLINE / 2);
         running.map(|run| run.handled.map(|handled| handled.answer))
     };
-    let (token, state) = (snapshot.row.as_ref().map(|row| row.token), snapshot.hash_of_state());
+    let token = snapshot.row.as_ref().map(|row| row.token);
+    let state = snapshot.hash_of_state();
     // an error can pass without a change of the state, so the watcher gets no token with it, and asks again
     Ok(Observed { token, state, answer: Ok(host.answers.find_or_run(&call, state, run).await?) })
 }
 
 async fn renew(host: &Host, call: &Envelope) -> Result<Vec<Option<i64>>, Fault> {
-    let (setup, Renew { watcher, keys }) = (&host.setup, call.message()?);
+    let setup = &host.setup;
+    let Renew { watcher, keys } = call.message()?;
     keys.iter().try_for_each(|key| check_name("key", key))?;
     if keys.len() > MOST_RENEWED || !keys.is_sorted_by(|one, next| one < next) {
         return Err(bad_argument(format!("a renewal has up to {MOST_RENEWED} keys, in ascending order")).into());
     }
     host.watchers.add(&watcher, keys.iter().map(String::as_str));
-    let (keys, _turn) = (Vec::from_iter(keys.into_iter().map(Arc::from)), host.scans.acquire().await);
+    let keys = Vec::from_iter(keys.into_iter().map(Arc::from));
+    let _turn = host.scans.acquire().await;
     Ok(one_for_each(setup.ask(STORE, setup.store.backend().tokens(&setup.sender.kind, &keys)).await?, keys.len())?)
 }

@@ -68,7 +68,8 @@ impl Setup {
     /// Returns the reply that sends a call to another host, if its state has a later version than the kind has here.
     pub(super) fn refer(&self, key: &str, state: Option<&State>, may_have_run: bool) -> Option<Reply> {
         let later = state.map(|state| state.version).filter(|version| *version > self.version)?;
-        let (kind, own) = (&self.sender.kind, self.version);
+        let kind = &self.sender.kind;
+        let own = self.version;
         let why = format!("the stored {kind} {key:?} has the version {later}, and this host knows only {own}");
         if !self.sender.hosts().can_read(later) {
             self.status.note("entities", format!("{why}, and no other host can read it"));

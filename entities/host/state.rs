@@ -133,7 +133,8 @@ impl Host {
     ) -> impl Future<Output = Run> + use<> {
         let setup = self.setup.clone();
         async move {
-            let (sender, method) = (setup.sender.clone(), setup.methods.get(call.method.as_str()));
+            let sender = setup.sender.clone();
+            let method = setup.methods.get(call.method.as_str());
             let effects = Rc::new(Effects {
                 sender,
                 store: setup.store.clone(),

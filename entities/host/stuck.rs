@@ -39,7 +39,8 @@ impl Stuck {
         self.described -= usize::from(earlier.as_ref().is_some_and(|earlier| earlier.description.is_some()));
         let failing = outbox.letters().filter_map(|letter| Some((letter, letter.failing.as_ref()?)));
         let Some((letter, failing)) = failing.min_by_key(|(_, failing)| failing.since) else { return };
-        let (id, error) = (letter.call_id(), failing.error.clone());
+        let id = letter.call_id();
+        let error = failing.error.clone();
         let message = format!(
             "the message {} with the id {id} from the {kind} {key:?} to the {} {:?}",
             letter.method, letter.kind, letter.key
@@ -86,7 +87,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_keys_beyond_those_with_a_description_are_counted() {
         let letter = r#"[{"id": "1", "kind": "k", "key": "b", "method": "m", "body": "", "failing": {"since": 0, "error": "no"}}]"#;
-        let (outbox, mut stuck) = (Outbox::read(Some(letter)).unwrap(), Stuck::default());
+        let outbox = Outbox::read(Some(letter)).unwrap();
+        let mut stuck = Stuck::default();
         (0..2_003).for_each(|key| stuck.note("k", &key.to_string().into(), &outbox, 60_000));
         assert_eq!(stuck.troubles()[MOST_NAMED..], ["further entities with stuck messages: 2000"]);
     }

@@ -87,7 +87,9 @@ impl Waking {
             return;
         }
         self.allowed.update(|allowed| allowed - advance);
-        let (sender, waking, key) = (host.setup.sender.clone(), self.clone(), key.to_owned());
+        let sender = host.setup.sender.clone();
+        let waking = self.clone();
+        let key = key.to_owned();
         host.tasks.spawn(async move {
             let call = Envelope { key: key.clone(), method: WAKE.to_owned(), ..Envelope::default() };
             // after a failure the row is still due, and its host reports the cause
@@ -113,7 +115,8 @@ impl Waking {
         mut last: Option<DueRow>,
         end: Instant,
     ) -> Option<DueRow> {
-        let (setup, page) = (&host.setup, (host.setup.wakes_per_second / 4).clamp(250, 16_384));
+        let setup = &host.setup;
+        let page = (host.setup.wakes_per_second / 4).clamp(250, 16_384);
         let is_refunded = async || Instant::now() < end && timeout_at(end, self.refunded.notified()).await.is_ok();
         loop {
             let Ok(DueRows { now, rows }) = setup.list_due(last.as_ref(), page).await else { return last };
@@ -143,8 +146,11 @@ impl Waking {
 }
 
 pub(super) async fn run(host: Rc<Host>) {
-    let (setup, sender, waking) = (&host.setup, &host.setup.sender, Rc::<Waking>::default());
-    let (mut first, mut rest) = (None, None);
+    let setup = &host.setup;
+    let sender = &host.setup.sender;
+    let waking = Rc::<Waking>::default();
+    let mut first = None;
+    let mut rest = None;
     let mut end = Instant::now() + PERIOD;
     let mut next_purge = Instant::now() + PURGE_PERIOD;
     loop {

@@ -11,7 +11,8 @@ pub(super) struct Tasks(pub watch::Receiver<()>);
 
 impl Tasks {
     pub(super) fn spawn(&self, task: impl Future<Output = ()> + 'static) {
-        let (mut alive, task): (_, LocalBoxFuture<'static, ()>) = (self.0.clone(), Box::pin(task));
+        let mut alive = self.0.clone();
+        let task: LocalBoxFuture<'static, ()> = Box::pin(task);
         actix::spawn(async move {
             tokio::select! {
                 biased;

@@ -156,7 +156,8 @@ impl Activation {
             let mut keys = host.keys.borrow_mut();
             (keys.stored(&self.key), keys.take_ledger(&self.key))
         };
-        let (is_cached, ledger) = (cached.is_some(), ledger.filter(|_| cached.is_some()));
+        let is_cached = cached.is_some();
+        let ledger = ledger.filter(|_| cached.is_some());
         let stored = match cached {
             Some(stored) => stored,
             None => {
@@ -331,18 +332,22 @@ impl Activation {
         self.has_failed = !matches!(outcome, Ok(Written::Yes | Written::No));
         if let Ok(Written::Yes) = outcome {
             self.should_confirm |= self.is_changed;
-            (self.is_changed, self.is_confirmed) = (false, true);
+            self.is_changed = false;
+            self.is_confirmed = true;
             return self.open_gate();
         }
         self.host.keys.borrow_mut().doubt(&self.key);
-        let (was_changed, waiting) = (self.is_changed, std::mem::take(&mut self.gate));
-        (self.is_loaded, self.is_changed) = (false, false);
+        let was_changed = self.is_changed;
+        let waiting = std::mem::take(&mut self.gate);
+        self.is_loaded = false;
+        self.is_changed = false;
         let unpublished = std::mem::take(&mut self.publications).len();
         let later = std::mem::replace(&mut self.jobs, waiting.into_iter().map(|(job, _)| job).collect());
         match outcome {
             Ok(Written::Refused(_)) if self.jobs.len() > 1 => self.one_by_one = self.jobs.len(),
             Ok(Written::Refused(why)) => {
-                let (kind, key) = (&self.host.setup.sender.kind, &self.key);
+                let kind = &self.host.setup.sender.kind;
+                let key = &self.key;
                 let why = format!("the store refuses the row of the {kind} {key:?}: {}", brief(why));
                 self.host.setup.status.note("entities", why.clone());
                 self.host.hinder(key);
@@ -370,8 +375,10 @@ impl Activation {
 
     /// Commits or checks the record. A check that finds the token counts as written.
     async fn confirm(&mut self) -> Result<Written, Failure> {
-        let (now, is_upgraded) = (self.now(), self.is_upgraded());
-        let (host, key) = (&self.host, self.key.clone());
+        let now = self.now();
+        let is_upgraded = self.is_upgraded();
+        let host = &self.host;
+        let key = self.key.clone();
         if !self.is_changed {
             if self.is_confirmed {
                 return Ok(Written::Yes);
@@ -431,7 +438,8 @@ impl Activation {
         let outbox = &self.record.outbox;
         for lane in self.host.lanes.fill(&self.key, outbox, self.host.setup.quota.is_jammed(contents(outbox.letters())))
         {
-            let (host, key) = (self.host.clone(), self.key.clone());
+            let host = self.host.clone();
+            let key = self.key.clone();
             self.host.tasks.spawn(async move { courier::carry(&host, lane, |job| enqueue(&host, &key, job)).await });
         }
     }
@@ -440,7 +448,9 @@ impl Activation {
         if !self.host.confirming.borrow_mut().insert(self.key.clone()) {
             return;
         }
-        let (host, key, marks) = (self.host.clone(), self.key.clone(), self.record.watermarks.list());
+        let host = self.host.clone();
+        let key = self.key.clone();
+        let marks = self.record.watermarks.list();
         self.host.tasks.spawn(async move {
             let confirmed = confirmation::confirmed(&host.setup, &key, marks).await;
             enqueue(&host, &key, Job::Confirmed(confirmed));

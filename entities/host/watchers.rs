@@ -52,7 +52,8 @@ impl Watchers {
     /// Begins or extends the leases of a node.
     pub(super) fn add<'a>(&self, node: &NodeAddr, keys: impl IntoIterator<Item = &'a str>) {
         let watcher = node.bare();
-        let (mut leases, end) = (self.leases.borrow_mut(), Instant::now() + LEASE);
+        let mut leases = self.leases.borrow_mut();
+        let end = Instant::now() + LEASE;
         for key in keys {
             if let Some(lease) = leases.get_mut(key).into_iter().flatten().find(|(of, _)| of.is_same_node(&watcher)) {
                 lease.1 = end;
@@ -66,7 +67,8 @@ impl Watchers {
     /// Notifies the watchers of a key that has a new state.
     pub(super) fn note_change(&self, key: &Arc<str>, own: &Arc<Sender>) {
         for (watcher, _) in self.leases.borrow().get(&**key).into_iter().flatten() {
-            let (to, own) = (watcher.clone(), own.clone());
+            let to = watcher.clone();
+            let own = own.clone();
             let add = |changed: &mut ChangedKeys| _ = changed.0.insert(key.clone());
             self.changed.push(watcher.key(), add, async move |keys| notify(&own, &to, keys).await);
         }
@@ -74,7 +76,8 @@ impl Watchers {
 
     /// Drops the leases that have ended, and returns how many are left. `unwatched` gets each key that has lost its last one.
     pub(super) fn expire(&self, unwatched: impl Fn(&str)) -> usize {
-        let (now, mut count) = (Instant::now(), 0);
+        let now = Instant::now();
+        let mut count = 0;
         self.leases.borrow_mut().retain(|key, leases| {
             leases.retain(|(_, end)| *end > now);
             count += leases.len();

@@ -62,7 +62,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_late_answer_does_not_move_the_clock_and_a_clock_that_was_set_does() {
-        let (clock, asked) = (Clock::default(), stopwatch());
+        let clock = Clock::default();
+        let asked = stopwatch();
         advance(Duration::from_secs(2)).await;
         clock.note(10_000, asked);
         assert_eq!([clock.now(), clock.latest()], [10_000, 12_001]);

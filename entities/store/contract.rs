@@ -117,7 +117,8 @@ async fn one_of_many_writers_wins(store: &dyn Backend) -> Result<(), StoreError>
 
 async fn rows_are_due_and_expire(store: &dyn Backend) -> Result<(), StoreError> {
     let now = store.due(KIND, None, 1).await?.now;
-    let (past, future) = (now - 1_000, now + 3_600_000);
+    let past = now - 1_000;
+    let future = now + 3_600_000;
     let due = [("due b", past), ("due a", past), ("due Z", past), ("due c", past - 1), ("due later", future)];
     let due =
         due.into_iter().zip(10..).map(|((key, time), token)| change(key, None, Row { due: Some(time), ..row(token) }));
@@ -184,8 +185,8 @@ async fn entries_are_written_and_purged_with_their_row(store: &dyn Backend) -> R
     };
     let first = [(1, Some("1")), (2, Some("2")), (i64::MAX, Some("\"é\""))];
     commit(&[write(change("p", None, row(31)), &first), write(change("q", None, row(32)), &first[..1])]).await?;
-    let (second, expired) =
-        ([(1, None), (2, Some("4")), (3, Some("3")), (9, None)], Row { expires: Some(0), ..row(33) });
+    let second = [(1, None), (2, Some("4")), (3, Some("3")), (9, None)];
+    let expired = Row { expires: Some(0), ..row(33) };
     let written =
         commit(&[write(change("p", Some(31), expired), &second), write(change("q", Some(0), row(34)), &second)])
             .await?;

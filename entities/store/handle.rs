@@ -93,7 +93,9 @@ impl Store {
 
     /// Makes a store of any backend.
     pub fn new(backend: impl Backend) -> Store {
-        let (id, clock, uses) = (backend.id(), Clock::default(), AtomicUsize::new(0));
+        let id = backend.id();
+        let clock = Clock::default();
+        let uses = AtomicUsize::new(0);
         Store(Arc::new(Opened { backend: Box::new(backend), id, clock, uses }))
     }
 

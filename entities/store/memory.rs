@@ -47,7 +47,8 @@ impl MemoryStore {
     /// Creates an empty store that answers at once. Stores with different seeds count as different stores.
     pub fn new(seed: u64) -> MemoryStore {
         let (ahead, latency, kinds, late) = Default::default();
-        let (id, created) = (mix(seed), Instant::now());
+        let id = mix(seed);
+        let created = Instant::now();
         MemoryStore(Arc::new(Mutex::new(Memory {
             id,
             chance: id,
@@ -170,8 +171,8 @@ impl Backend for MemoryStore {
 
     fn load_entries<'a>(&'a self, kind: &'a str, keys: &'a [Arc<str>], bytes: usize) -> Pending<'a, Vec<Vec<Entry>>> {
         self.perform(move |memory| {
-            let (rows, entry) =
-                (memory.rows(kind), |(place, text): (&i64, &String)| Entry { place: *place, text: text.clone() });
+            let rows = memory.rows(kind);
+            let entry = |(place, text): (&i64, &String)| Entry { place: *place, text: text.clone() };
             read_within(keys, bytes, bytes_of_entries, |key| {
                 Ok(rows.get(key).into_iter().flat_map(|(_, entries)| entries).map(entry).collect())
             })
@@ -222,7 +223,8 @@ impl Backend for MemoryStore {
 
     fn purge<'a>(&'a self, kind: &'a str, most: usize) -> Pending<'a, usize> {
         self.perform(move |memory| {
-            let (now, mut count) = (memory.now(), 0);
+            let now = memory.now();
+            let mut count = 0;
             memory.rows(kind).retain(|_, (row, _)| {
                 let is_purged = count < most && row.expires.is_some_and(|time| time <= now);
                 count += usize::from(is_purged);

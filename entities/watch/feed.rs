@@ -110,7 +110,8 @@ mod tests {
 
     #[tokio::test]
     async fn an_answer_without_room_is_busy_until_another_feed_closes() {
-        let (memory, [first, second]) = (Arc::new(Semaphore::new(6)), <[Feed; 2]>::default());
+        let memory = Arc::new(Semaphore::new(6));
+        let [first, second] = <[Feed; 2]>::default();
         let observe = async |feed: &Feed| {
             feed.observe(&memory, async { Ok(Observed { token: None, state: 0, answer: Ok("1234".into()) }) }).await;
             feed.latest.borrow().answer().unwrap().as_ref().err().map(|why| why.kind.clone())

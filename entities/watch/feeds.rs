@@ -60,7 +60,8 @@ impl Feeds {
         let all = sender.node.extension(|_| Mutex::<BTreeMap<(Gid, String), Arc<Feeds>>>::default());
         let start = || {
             let bytes = sender.node.memory().map_or(MOST_ANSWER_BYTES, |bytes| MOST_ANSWER_BYTES.min(bytes / 32));
-            let (turns, memory) = (Semaphore::new(AT_ONCE), Arc::new(Semaphore::new(bytes)));
+            let turns = Semaphore::new(AT_ONCE);
+            let memory = Arc::new(Semaphore::new(bytes));
             let feeds = Arc::new(Feeds { sender: sender.clone(), open: Mutex::default(), turns, memory });
             // an error means that the node has ended, which each watch then finds
             let _ = sender.node.spawn_own_task(feeds.clone().run());
@@ -84,7 +85,8 @@ impl Feeds {
             );
             return Err(CallError::new(ErrorKind::BadArgument, why));
         }
-        let (name, mut open) = ([call.key, call.method, call.body], self.open());
+        let name = [call.key, call.method, call.body];
+        let mut open = self.open();
         if let Some(feed) = open.get(&name) {
             return Ok((feed.clone(), feed.latest.subscribe()));
         }
@@ -101,7 +103,9 @@ impl Feeds {
 
     /// Observes whenever the feed is stale, until it has no watchers or the node stops.
     async fn follow(self: Arc<Feeds>, name: Name, closing: Closing) {
-        let (feed, node, [key, method, body]) = (&closing.0, &self.sender.node, name.clone());
+        let feed = &closing.0;
+        let node = &self.sender.node;
+        let [key, method, body] = name.clone();
         let query = Observe { watcher: node.addr().bare(), method, body };
         loop {
             tokio::select! {
@@ -133,7 +137,8 @@ impl Feeds {
 
     /// Takes the notifications of hosts, and renews the watches.
     async fn run(self: Arc<Feeds>) {
-        let (feeds, Sender { node, gid, kind, .. }) = (Arc::downgrade(&self), &*self.sender);
+        let feeds = Arc::downgrade(&self);
+        let Sender { node, gid, kind, .. } = &*self.sender;
         let offer = AnyOffer::from_fn(watcher_name(kind), [CHANGED], move |incoming| {
             if let Some((feeds, keys)) = feeds.upgrade().zip(incoming.message.deserialize::<Vec<String>>().ok()) {
                 keys.iter().for_each(|key| feeds.each_of(key, |feed| feed.stale.notify_one()));
@@ -152,7 +157,8 @@ impl Feeds {
     fn keys_by_host(&self) -> BTreeMap<Option<Nid>, Vec<String>> {
         let mut keys: Vec<String> = self.open().keys().map(|[key, ..]| key.clone()).collect();
         keys.dedup();
-        let (hosts, mut by_host) = (self.sender.hosts(), BTreeMap::<_, Vec<_>>::new());
+        let hosts = self.sender.hosts();
+        let mut by_host = BTreeMap::<_, Vec<_>>::new();
         for key in keys {
             by_host.entry(hosts.choose_for_query(&key).map(|host| host.key)).or_default().push(key);
         }

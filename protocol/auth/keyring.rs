@@ -344,7 +344,8 @@ mod tests {
 
     #[test]
     fn keys_change_without_a_gap() {
-        let (mut old, new) = (ring(FIRST), Key::new(SECOND, KeyRole::Cluster).unwrap());
+        let mut old = ring(FIRST);
+        let new = Key::new(SECOND, KeyRole::Cluster).unwrap();
         let first = old.signing().unwrap().id();
         let sealed = old.seal(&new, [7; NONCE_BYTES]).unwrap();
         assert!(!sealed.contains(SECOND) && !sealed.contains(&hex::encode(SECOND)));

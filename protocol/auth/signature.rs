@@ -189,7 +189,8 @@ mod tests {
 
     #[test]
     fn a_signature_covers_every_part_of_a_request() {
-        let (stamp, own) = (stamp(), key("the-secret-of-the-kitchen"));
+        let stamp = stamp();
+        let own = key("the-secret-of-the-kitchen");
         assert!(stamp.is_signed_by(&own, &SUBJECT));
         assert!(!stamp.is_signed_by(&key("the-secret-of-the-cellar"), &SUBJECT));
         let [deadline, depth, request, rights] = SUBJECT.headers;

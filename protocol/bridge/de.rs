@@ -102,7 +102,8 @@ impl<'de> Deserializer<'de> for Node<'_, '_> {
             Value::Date(date) => visitor.visit_string(date.to_string()),
             Value::Function(function) => visitor.visit_str(function.source()),
             Value::Error(error) => {
-                let (texts, cause) = (error_texts(error), self.walk.cause(&error.cause));
+                let texts = error_texts(error);
+                let cause = self.walk.cause(&error.cause);
                 let root = Value::from(texts.clone());
                 let has_cause = !matches!(error.cause, Value::Undefined);
                 let read =
@@ -318,7 +319,8 @@ where
         let Some(left) = self.left.checked_sub(1) else {
             return Ok(None);
         };
-        (self.left, self.next) = (left, self.members.next());
+        self.left = left;
+        self.next = self.members.next();
         seed.deserialize(Key(self.next.map_or("cause", |(key, _)| key))).map(Some)
     }
 

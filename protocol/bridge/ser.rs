@@ -122,7 +122,8 @@ impl ser::Serializer for ToValue {
                     Some(Value::String(text)) => text.into(),
                     _ => String::new(),
                 };
-                let (name, message) = (text("name"), text("message"));
+                let name = text("name");
+                let message = text("message");
                 let cause = fields.remove("cause").unwrap_or_default();
                 Ok(ErrorValue { name, message, cause }.into())
             }

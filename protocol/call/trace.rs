@@ -179,7 +179,8 @@ mod tests {
 
     #[test]
     fn a_long_state_loses_whole_entries() {
-        let (long, fitting) = (format!("long={}", "x".repeat(600)), format!("b={}", "x".repeat(506)));
+        let long = format!("long={}", "x".repeat(600));
+        let fitting = format!("b={}", "x".repeat(506));
         let state = TraceState::of_headers(["a=1", &long, &fitting, "c=3"]).unwrap();
         assert_eq!(state.as_str(), format!("a=1,{fitting}"));
     }

@@ -179,7 +179,8 @@ impl Entry {
             }
             "seen/" => {
                 let mut parts = rest.split('/');
-                let (gid, origin) = (Gid::new(parts.next()?).ok()?, parts.next()?.parse().ok()?);
+                let gid = Gid::new(parts.next()?).ok()?;
+                let origin = parts.next()?.parse().ok()?;
                 let incarnation = parts.next()?.parse().ok()?;
                 Entry::Seen(gid, SeenChange::Life { origin, incarnation, seen: Some(life_of_text(value)?) })
             }
@@ -222,7 +223,8 @@ fn life_to_text(SeenLife { watermark, stretches, youngest, horizon }: &SeenLife)
 
 fn life_of_text(text: &str) -> Option<SeenLife> {
     let mut parts = text.split_ascii_whitespace();
-    let (watermark, youngest) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+    let watermark = parts.next()?.parse().ok()?;
+    let youngest = parts.next()?.parse().ok()?;
     let horizon = time(parts.next()?)?;
     let mut stretches: Vec<SeenStretch> = Vec::new();
     let mut below: u64 = watermark;

@@ -136,7 +136,8 @@ pub fn read(file: &[u8]) -> Result<Contents, FileError> {
         return Err(FileError::TooNew { version });
     }
     let first = MAGIC.len() + line + 1;
-    let (mut at, mut entries) = (first, BTreeMap::new());
+    let mut at = first;
+    let mut entries = BTreeMap::new();
     while at < file.len() {
         let damaged = FileError::Damaged { at: at as u64 };
         let Some(body) = batch_at(file, at) else {

@@ -76,7 +76,8 @@ impl Recorder {
             let mut state = InGroup { entered: remembered.entered, numbered: i64::MIN, opaque: i64::MIN };
             for change in &remembered.seen {
                 if let SeenChange::Horizons { numbered, opaque } = change {
-                    (state.numbered, state.opaque) = (*numbered, *opaque);
+                    state.numbered = *numbered;
+                    state.opaque = *opaque;
                 }
             }
             (gid.clone(), state)

@@ -53,7 +53,8 @@ pub fn read_values(entries: &Entries) -> Result<BTreeMap<Gid, Saved>, FileError>
 fn read(key: &str, value: &str, groups: &mut BTreeMap<Gid, Saved>) -> Option<()> {
     let (kind, rest) = key.split_once('/')?;
     let (gid, name) = rest.split_once('/')?;
-    let (saved, mut parts) = (groups.entry(Gid::new(gid).ok()?).or_default(), value.split(' '));
+    let saved = groups.entry(Gid::new(gid).ok()?).or_default();
+    let mut parts = value.split(' ');
     if kind == "writer" {
         let range =
             |part: &str| part.split_once('-').and_then(|(first, last)| first.parse().ok().zip(last.parse().ok()));
@@ -61,7 +62,8 @@ fn read(key: &str, value: &str, groups: &mut BTreeMap<Gid, Saved>) -> Option<()>
         return Some(());
     }
     let mut number = || parts.next()?.parse().ok();
-    let (dot, stamp) = (Dot { writer: number()?, number: number()? }, number()?);
+    let dot = Dot { writer: number()?, number: number()? };
+    let stamp = number()?;
     let value = bytes::Bytes::from(BASE64_STANDARD.decode(parts.next()?).ok()?).into();
     saved.entries.push((serde_json::from_str(name).ok()?, Entry { dot, stamp, value }));
     Some(())

@@ -142,7 +142,8 @@ impl FactStore {
 
     /// Returns the facts of the first of these nodes, as many as fit into one message, and how many nodes that covers.
     fn page(&self, nodes: &[Nid]) -> (Vec<Changes>, usize) {
-        let (mut page, mut bytes) = (Vec::new(), 0);
+        let mut page = Vec::new();
+        let mut bytes = 0;
         for (place, nid) in nodes.iter().enumerate() {
             let Some((facts, size)) = self.all_of(nid) else { continue };
             if bytes > 0 && bytes + size > PAGE_BYTES {
@@ -181,7 +182,8 @@ impl FactStore {
         let mut next = Compare { wanted, news, ..Compare::default() };
         if next.wanted.is_empty() && next.news.is_empty() {
             let Some(first) = comparison.next.take() else { return (None, learned) };
-            (next.parts, next.first) = (self.digest(comparison.parts).hashes, first);
+            next.parts = self.digest(comparison.parts).hashes;
+            next.first = first;
         }
         (Some(next), learned)
     }

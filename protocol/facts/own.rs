@@ -142,7 +142,8 @@ impl Own {
     fn forget_changes(&mut self) {
         self.changed.clear();
         self.sent.clear();
-        (self.removed_bytes, self.settled) = (0, 0);
+        self.removed_bytes = 0;
+        self.settled = 0;
     }
 
     /// Returns when the next message is due, if there is one to send.
@@ -163,7 +164,9 @@ impl Own {
             return None;
         }
         // The first message has all facts, so the node needs no introduction after it.
-        (self.pending, self.due, self.awaited) = (false, None, None);
+        self.pending = false;
+        self.due = None;
+        self.awaited = None;
         while let Some((at, change)) = self.sent.front()
             && now.saturating_sub(*at) >= OVERLAP
         {
@@ -183,6 +186,8 @@ impl Own {
     /// Drops the message that would be sent, because there is nobody to send it to. The next message has all facts.
     pub(super) fn keep_to_itself(&mut self) {
         self.forget_changes();
-        (self.pending, self.due, self.awaited) = (false, None, None);
+        self.pending = false;
+        self.due = None;
+        self.awaited = None;
     }
 }

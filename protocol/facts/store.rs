@@ -202,7 +202,8 @@ impl FactStore {
 
     /// Takes in facts of any node, from gossip or a comparison.
     pub fn learn(&mut self, now: Duration, changes: Changes, view: View<'_>) -> Learned {
-        let (nid, version) = (changes.node.key(), changes.version);
+        let nid = changes.node.key();
+        let version = changes.version;
         if nid == self.me {
             return self.learn_of_own(version);
         }
@@ -245,7 +246,8 @@ impl FactStore {
         let too_large = held.bytes > NODE_BYTES + 2 * MAX_NODE_BYTES;
         if too_large || self.bytes + held.bytes > self.most_bytes {
             entries.clear();
-            (held.bytes, held.omitted) = (NODE_BYTES, true);
+            held.bytes = NODE_BYTES;
+            held.omitted = true;
         }
         held.version = version;
         held.stranger_since = if life.is_some() { None } else { held.stranger_since.or(Some(now)) };

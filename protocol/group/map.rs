@@ -380,7 +380,8 @@ impl Groups {
         if digits < SID_DIGITS || *sid != held.node.nid().sid_of(digits) {
             return false;
         }
-        let (sid, node) = (sid.clone(), held.node.spelled_like(node));
+        let sid = sid.clone();
+        let node = held.node.spelled_like(node);
         let members = Arc::make_mut(&mut all.members);
         members.remove(sid.as_str());
         members.add(node);

@@ -335,7 +335,8 @@ impl Group {
         if self.by_key.get(nid).is_some_and(|found| found.is(named)) {
             self.by_key.remove(nid);
             self.keys.remove(&node.nid());
-            (self.digest, self.ring) = (self.digest.wrapping_sub(nid.bits()), OnceLock::new());
+            self.digest = self.digest.wrapping_sub(nid.bits());
+            self.ring = OnceLock::new();
             let aliases = if self.by_key.len() < self.len() { &self.members[..] } else { &[] };
             if let Some(alias) = aliases.iter().find(|other| other.member.nid == *nid).cloned() {
                 self.index(&alias);

@@ -88,7 +88,8 @@ impl Sharing {
         }
         let mut after = (**members).clone();
         make(&mut after);
-        let (before, after) = (members.clone(), Arc::new(after));
+        let before = members.clone();
+        let after = Arc::new(after);
         *members = after.clone();
         if remembered.len() >= REMEMBERED {
             remembered.pop_front();

@@ -95,7 +95,8 @@ impl Nid {
 
     /// Returns the first `digits` digits, or all 64 if that is more.
     pub fn sid_of(&self, digits: usize) -> Sid {
-        let (mut text, digits) = ([0; 64], digits.min(64));
+        let mut text = [0; 64];
+        let digits = digits.min(64);
         let bytes = digits.div_ceil(2);
         // the lengths match, and digits are ASCII
         let _ = hex::encode_to_slice(&self.0[..bytes], &mut text[..2 * bytes]);

@@ -56,7 +56,8 @@ pub fn check_newcomer(
     if swim.relation(stated, merges) == Relation::Stranger {
         return Err(other_cluster(me));
     }
-    let (limits, known) = (swim.life_limits(now), swim.incarnation_of(&newcomer.key()));
+    let limits = swim.life_limits(now);
+    let known = swim.incarnation_of(&newcomer.key());
     // A member that had to contradict others has a later life, and may be restarted and join again.
     let latest = if known.is_some_and(|known| known.life > limits.claimed) { limits.stated } else { limits.claimed };
     if stated.incarnation.life > latest {

@@ -179,7 +179,8 @@ impl Joining {
         if list.len() <= SAMPLE {
             return list.to_vec();
         }
-        let (mut nodes, promising) = (Vec::from_iter(list), self.table.promising());
+        let mut nodes = Vec::from_iter(list);
+        let promising = self.table.promising();
         nodes.shuffle(chance);
         nodes.sort_by_cached_key(|node| match describe(node) {
             (_, true) => 0,
@@ -227,7 +228,8 @@ impl Joining {
     /// Begins a round.
     pub fn begin_round(&mut self, now: Duration) {
         self.table.retain(now, |_, _| true);
-        (self.rounds, self.unsettled.round) = (self.rounds + 1, Round { began: now, ..Round::default() });
+        self.rounds = self.rounds + 1;
+        self.unsettled.round = Round { began: now, ..Round::default() };
     }
 
     /// Returns whether a lead is to be looked up or asked, because this round has not done so.
@@ -242,7 +244,8 @@ impl Joining {
 
     /// Takes the number of nodes or addresses that a name stands for.
     pub fn looked_up(&mut self, now: Duration, name: &Lead, found: Result<usize, &CallError>) {
-        let (row, failed) = (self.table.row(now, name), &mut self.unsettled.round.failed);
+        let row = self.table.row(now, name);
+        let failed = &mut self.unsettled.round.failed;
         row.round = self.rounds;
         match found {
             Err(why) if why.kind != ErrorKind::Unreachable => {
@@ -291,7 +294,8 @@ impl Joining {
                 (SeedState::Silent, ", which is still looking for its former members".into(), seeds)
             }
         };
-        let (has_changed, is_seed) = (self.table.row(now, lead).set(state, details), matches!(lead, Lead::Address(..)));
+        let has_changed = self.table.row(now, lead).set(state, details);
+        let is_seed = matches!(lead, Lead::Address(..));
         self.table.row(now, lead).is_mute = is_mute;
         if state == SeedState::Settled {
             return Heard::Settled;
@@ -356,7 +360,8 @@ impl Joining {
     /// Notes that the node is settled.
     pub fn settle(&mut self, now: Duration) {
         self.settling.settle(now);
-        (*self.unsettled, self.has_attempted) = (Unsettled::default(), true);
+        *self.unsettled = Unsettled::default();
+        self.has_attempted = true;
         let is_alone = !self.steps.is_welcomed();
         let matters = |state: SeedState| state.is_wrong() || is_alone && state == SeedState::Refused;
         self.table.retain(now, |lead, state| !matches!(lead, Lead::Member(_)) && matters(state));
@@ -442,8 +447,10 @@ mod tests {
 
     #[test]
     fn a_silent_address_keeps_a_node_waiting_unless_its_name_answers_in_the_other_family() {
-        let (refusal, new) = (|| Err(CallError::refused("nobody")), || report(Stage::New, "10.0.0.2:1"));
-        let (v6, v4) = (|| lead("::2", "a"), || lead("10.0.0.2", "a"));
+        let refusal = || Err(CallError::refused("nobody"));
+        let new = || report(Stage::New, "10.0.0.2:1");
+        let v6 = || lead("::2", "a");
+        let v4 = || lead("10.0.0.2", "a");
         assert!(starts_cluster(vec![(v6(), silence()), (v4(), new())], true));
         for answers in [
             vec![(v6(), silence()), (lead("10.0.0.2", "b"), new())],
@@ -467,7 +474,8 @@ mod tests {
 
     #[test]
     fn an_address_that_leads_to_the_node_itself_is_asked_again_and_not_for_ever() {
-        let ((mut joining, me), balancer) = (newcomer(), lead("10.0.0.9", "seeds"));
+        let (mut joining, me) = newcomer();
+        let balancer = lead("10.0.0.9", "seeds");
         joining.begin_round(LATE);
         let mut hear = || joining.hear(LATE, &balancer, report(Stage::New, "me.test:1"), (&me, ""));
         assert!((1..REFLECTIONS).all(|_| hear() == Heard::Myself(Some(REFLECTION_PAUSE))));
@@ -476,9 +484,11 @@ mod tests {
 
     #[test]
     fn a_sample_of_a_long_list_has_the_seeds_that_answer_and_in_time_all_others() {
-        let ((mut joining, me), mut chance) = (newcomer(), Chance::new(1));
+        let (mut joining, me) = newcomer();
+        let mut chance = Chance::new(1);
         joining.hear(LATE, &lead("10.0.0.2", "7"), report(Stage::New, "10.0.0.2:1"), (&me, ""));
-        let (list, mut tried) = (Vec::from_iter(0..200), BTreeSet::new());
+        let list = Vec::from_iter(0..200);
+        let mut tried = BTreeSet::new();
         for _ in 0..200 {
             let sample = joining.sample(&list, |node| (node.to_string(), *node == 9), &mut chance);
             assert!(sample.len() == SAMPLE && sample.contains(&7) && sample.contains(&9), "{sample:?}");
@@ -489,7 +499,9 @@ mod tests {
 
     #[test]
     fn a_settled_node_says_once_that_a_seed_has_gone_bad_and_lists_it_until_it_works() {
-        let ((mut joining, _), file, why) = (newcomer(), Lead::Name("file a".into()), CallError::other("bad line"));
+        let (mut joining, _) = newcomer();
+        let file = Lead::Name("file a".into());
+        let why = CallError::other("bad line");
         joining.settle(LATE);
         let said = [(); 2].map(|()| joining.observe(LATE, &file, Err(&why)).map(|row| row.state));
         assert_eq!(said, [Some(SeedState::Unresolved), None]);

@@ -131,13 +131,15 @@ impl Settling {
 
     /// Notes that other nodes can reach this one from now on, so that lingering counts.
     pub fn begin(&mut self, now: Duration) {
-        (self.since, self.rounds) = (now, 0);
+        self.since = now;
+        self.rounds = 0;
     }
 
     /// Notes that the node has joined through a settled member, or that an operator has declared it ready.
     pub fn settle(&mut self, now: Duration) {
         if self.stage != Stage::Settled {
-            (self.stage, self.since) = (Stage::Settled, now);
+            self.stage = Stage::Settled;
+            self.since = now;
         }
     }
 

@@ -258,7 +258,9 @@ impl<P: Clone + PartialEq> Join<P> {
         // random, so that nodes do not try in step
         let pause =
             MIN_PAUSE.saturating_mul(1 << self.failed.min(16)).min(MAX_PAUSE).mul_f64(chance.random_range(0.75..1.25));
-        (self.failed, self.next_round, self.next_asking) = (self.failed.saturating_add(1), now + pause, now);
+        self.failed = self.failed.saturating_add(1);
+        self.next_round = now + pause;
+        self.next_asking = now;
         let failure = match self.goal {
             Goal::Start(Start::Seeds { has_names, .. }) => {
                 // if no process listens at the seeds' addresses, there is no cluster to wait for
@@ -285,7 +287,9 @@ impl<P: Clone + PartialEq> Join<P> {
             (Step::Groups(_), Outcome::Silent) => {}
             (Step::Groups(member), _) => self.welcoming.retain(|other| other != member),
             (Step::Member(..), Outcome::Answered) if has_seeds => {
-                (self.is_member, self.is_welcomed, self.has_joined) = (true, true, true);
+                self.is_member = true;
+                self.is_welcomed = true;
+                self.has_joined = true;
                 self.plan.retain(|step| matches!(step, Step::Seed(_)));
             }
             (Step::Member(..), _) if has_seeds => {}
@@ -295,7 +299,9 @@ impl<P: Clone + PartialEq> Join<P> {
                 {
                     self.welcoming.push(by.clone());
                 }
-                (self.waits_for_seeds, self.is_welcomed, self.has_joined) = (false, true, true);
+                self.waits_for_seeds = false;
+                self.is_welcomed = true;
+                self.has_joined = true;
                 self.set_goal(Goal::Groups);
             }
             (_, failed) => {
@@ -331,7 +337,10 @@ impl<P: Clone + PartialEq> Join<P> {
 
     fn set_goal(&mut self, goal: Goal<P>) {
         self.plan.clear();
-        (self.goal, self.round, self.failed, self.next_round) = (goal, None, 0, Duration::ZERO);
+        self.goal = goal;
+        self.round = None;
+        self.failed = 0;
+        self.next_round = Duration::ZERO;
     }
 }
 
@@ -346,7 +355,9 @@ mod tests {
         members: &[u8],
         mut outcome: impl FnMut(&Step<u8>) -> Outcome,
     ) -> Vec<Step<u8>> {
-        let (mut now, mut chance, mut asked) = (Duration::ZERO, Chance::new(1), Vec::new());
+        let mut now = Duration::ZERO;
+        let mut chance = Chance::new(1);
+        let mut asked = Vec::new();
         while now < Duration::from_secs(seconds) {
             match join.next(now, members.iter().copied(), &mut chance) {
                 Step::Done => break,
@@ -409,7 +420,8 @@ mod tests {
 
     #[test]
     fn a_welcomed_node_that_joins_through_another_member_still_asks_the_first_for_groups() {
-        let (mut join, mut silences) = (Join::new(Start::Members(Vec::new())), 2);
+        let mut join = Join::new(Start::Members(Vec::new()));
+        let mut silences = 2;
         join.welcome(1, true);
         let asked = run(&mut join, 60, &[2], |step| match step {
             Step::Member(1, _) | Step::Groups(1) if silences > 0 => {

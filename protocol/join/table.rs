@@ -132,7 +132,8 @@ pub(super) struct Row {
 impl Row {
     /// Takes an answer. Returns whether the state is another one than before.
     pub(super) fn set(&mut self, state: SeedState, details: impl Into<String>) -> bool {
-        (self.details, self.is_mute) = (details.into(), false);
+        self.details = details.into();
+        self.is_mute = false;
         std::mem::replace(&mut self.state, state) != state
     }
 
@@ -158,7 +159,8 @@ pub(super) struct Table(BTreeMap<Key, Row>);
 impl Table {
     /// Returns the row of a lead that is asked, or answers, at `now`.
     pub(super) fn row(&mut self, now: Duration, lead: &Lead) -> &mut Row {
-        let (state, details) = (SeedState::Untried, ", which has not answered yet".to_owned());
+        let state = SeedState::Untried;
+        let details = ", which has not answered yet".to_owned();
         let row = self.0.entry(lead.key());
         let row = row.or_insert_with(|| Row {
             lead: lead.clone(),
@@ -194,7 +196,9 @@ impl Table {
     /// other. Such addresses do not count if their name has as many of the other family, because they are then those of the same hosts.
     pub(super) fn gravest(&self, round: u32) -> Option<&Row> {
         let rows = || self.0.values().filter(|row| row.round == round);
-        let (mut addresses, mut is_heard, mut has_node) = (BTreeMap::<_, usize>::new(), [false; 2], [false; 2]);
+        let mut addresses = BTreeMap::<_, usize>::new();
+        let mut is_heard = [false; 2];
+        let mut has_node = [false; 2];
         for ((name, is_v6), row) in rows().filter_map(|row| Some((row.family()?, row))) {
             *addresses.entry((name, is_v6)).or_default() += 1;
             is_heard[usize::from(is_v6)] |= !row.is_mute;

@@ -283,7 +283,8 @@ impl Lifecycle {
             (_, Input::End) => self.enter(Ended, &mut out),
             (Starting | Left, Input::Start) => {
                 self.enter(Starting, &mut out);
-                (self.knows_members, self.is_outside) = (false, false);
+                self.knows_members = false;
+                self.is_outside = false;
                 self.run(Task::Join, &mut out);
             }
             (phase, Input::Add(part)) => {
@@ -299,7 +300,8 @@ impl Lifecycle {
             (_, Input::Done(task, failure)) => self.done(task, failure, &mut out),
             (Starting | CatchingUp | Ready, Input::Override) => {
                 self.enter(Ready, &mut out);
-                (self.knows_members, self.overrides) = (true, self.overrides + 1);
+                self.knows_members = true;
+                self.overrides = self.overrides + 1;
             }
             (Starting | CatchingUp | Ready, Input::Leave) => {
                 self.depart(Left, now, LEAVE_TIME, &mut out);
@@ -335,7 +337,8 @@ impl Lifecycle {
 
     /// Changes the phase, and drops the tasks of the last one.
     fn enter(&mut self, phase: Phase, out: &mut Vec<Output>) {
-        (self.phase, self.departure) = (phase, None);
+        self.phase = phase;
+        self.departure = None;
         out.extend(std::mem::take(&mut self.running).into_keys().map(Output::Cancel));
     }
 
@@ -379,7 +382,8 @@ impl Lifecycle {
         self.running.remove(&task);
         match task {
             Task::Join => {
-                (self.phase, self.knows_members) = (Phase::CatchingUp, true);
+                self.phase = Phase::CatchingUp;
+                self.knows_members = true;
                 self.run_parts(Task::CatchUp, out);
             }
             Task::Delay => self.begin_drain(out),

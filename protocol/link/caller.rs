@@ -141,7 +141,8 @@ impl<T> CallerEnd<T> {
         self.round_trip = now.saturating_sub(self.last_heard);
         self.proof_time = self.round_trip.saturating_mul(2).clamp(PROOF, DOUBT);
         self.note_pace(self.round_trip);
-        (self.last_heard, self.last_progress) = (now, now);
+        self.last_heard = now;
+        self.last_progress = now;
         if let Some(succession) = succession {
             self.frames.push(Lane::own(NOTICE), NOTICE, &Head::Follows(succession), Bytes::new());
         }
@@ -166,7 +167,9 @@ impl<T> CallerEnd<T> {
     pub fn admits(&mut self, now: Duration, is_repeatable: bool) -> bool {
         if self.is_stale(now) {
             self.is_trusted = false;
-            (self.is_unproven, self.silent_since, self.next_sweep) = (true, Some(now), Some(now + SWEEP));
+            self.is_unproven = true;
+            self.silent_since = Some(now);
+            self.next_sweep = Some(now + SWEEP);
             self.ping();
         }
         (is_repeatable || !self.is_unproven) && self.is_in_use(now)
@@ -230,14 +233,17 @@ impl<T> CallerEnd<T> {
         (time_left, is_transfer): (Duration, bool),
         ended: Ended<T>,
     ) -> (u32, Lane) {
-        let (id, is_ordered, deadline) = (self.next_id(), lane.is_some(), now + time_left);
+        let id = self.next_id();
+        let is_ordered = lane.is_some();
+        let deadline = now + time_left;
         let lane = lane.unwrap_or(Lane::own(id));
         if self.pending.is_empty() {
             self.last_progress = now;
         }
         let transfer = is_transfer.then_some((time_left, now + MAX_DEADLINE));
         self.pending.push_back(Pending { id, ended, lane, is_ordered, began: now, deadline, transfer });
-        (self.is_hot, self.last_call) = (now.saturating_sub(self.last_call) < HOT, now);
+        self.is_hot = now.saturating_sub(self.last_call) < HOT;
+        self.last_call = now;
         self.silent_since.get_or_insert(now);
         self.next_sweep = Some(self.next_sweep.unwrap_or(now + SWEEP).min(deadline));
         (id, lane)
@@ -263,7 +269,8 @@ impl<T> CallerEnd<T> {
         batch: Bytes,
         mut answer: impl FnMut(T, Result<Bytes, CallError>),
     ) -> Result<(), Malformed> {
-        let (mut has_moved, unfinished) = (batch.is_empty(), self.frames.unfinished());
+        let mut has_moved = batch.is_empty();
+        let unfinished = self.frames.unfinished();
         self.frames.receive(batch);
         while let Some(message) = self.frames.next_message()? {
             let (id, reply) = read_answer(&message, self.frames.last_length())?;
@@ -280,11 +287,15 @@ impl<T> CallerEnd<T> {
             self.last_progress = now;
         }
         self.note_pace(self.silent_since.map_or(Duration::ZERO, |since| now.saturating_sub(since)));
-        (self.silent_since, self.last_heard) = ((!self.pending.is_empty()).then_some(now), now);
-        (self.is_pinged, self.is_unproven, self.is_trusted) = (false, false, false);
+        self.silent_since = (!self.pending.is_empty()).then_some(now);
+        self.last_heard = now;
+        self.is_pinged = false;
+        self.is_unproven = false;
+        self.is_trusted = false;
         // a timer for nothing wakes the process, and one that moves with every call costs a busy link more
         if self.pending.is_empty() && !self.is_hot {
-            (self.next_sweep, self.pending) = (None, VecDeque::new());
+            self.next_sweep = None;
+            self.pending = VecDeque::new();
         }
         Ok(())
     }

@@ -190,7 +190,8 @@ impl Frames {
         self.turn = lane;
         let Some(queue) = self.lanes.get_mut(&lane) else { return false };
         let Some(unsent) = queue.front_mut() else { return false };
-        let (length, is_last) = (unsent.rest.remaining().min(FRAME), unsent.rest.remaining() <= FRAME);
+        let length = unsent.rest.remaining().min(FRAME);
+        let is_last = unsent.rest.remaining() <= FRAME;
         unsent.slot = unsent.slot.or(free.filter(|_| !is_last));
         if let Some(slot) = unsent.slot {
             self.is_taken[slot] = !is_last;
@@ -223,7 +224,9 @@ impl Frames {
     pub fn next_message(&mut self) -> Result<Option<Received>, Malformed> {
         while !self.arrived.is_empty() {
             let head = self.arrived.try_get_u32().map_err(|_| Malformed)?;
-            let (slot, is_last, length) = ((head >> 25) as usize, head >> 24 & 1 == 1, (head & 0xff_ffff) as usize);
+            let slot = (head >> 25) as usize;
+            let is_last = head >> 24 & 1 == 1;
+            let length = (head & 0xff_ffff) as usize;
             if length > FRAME.min(self.arrived.len()) || slot > SLOTS || (slot == 0 && !is_last) {
                 return Err(Malformed);
             }

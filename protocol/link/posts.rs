@@ -102,7 +102,8 @@ impl LetterRun {
     /// Removes the first letter. Returns false, and changes nothing, if it is the only one.
     pub fn advance(&mut self) -> bool {
         let Ok(([_, message], rest)) = read_letter(&self.further) else { return false };
-        let (message, taken) = (Bytes::copy_from_slice(message), self.further.len() - rest.len());
+        let message = Bytes::copy_from_slice(message);
+        let taken = self.further.len() - rest.len();
         self.bytes -= std::mem::replace(&mut self.first.message, message.into()).bytes().len();
         self.count -= 1;
         self.further.drain(..taken);
@@ -141,7 +142,8 @@ pub(crate) fn write_runs(runs: &[&LetterRun], mut bytes: Vec<u8>) -> Vec<u8> {
 
 /// Reads letters, which share the bytes.
 pub(crate) fn read_letters(bytes: &Bytes) -> Result<Vec<Letter>, Malformed> {
-    let (mut letters, mut rest) = (Vec::<Letter>::new(), &bytes[..]);
+    let mut letters = Vec::<Letter>::new();
+    let mut rest = &bytes[..];
     while !rest.is_empty() && letters.len() < MOST_LETTERS {
         let ([method, message], after) = read_letter(rest)?;
         let method = match letters.last() {

@@ -57,7 +57,8 @@ pub struct Collecting {
 
 /// Returns whether news makes other news needless. Each accuser counts, so a suspicion does not stand for that of another.
 fn covers(said: &Update<Nid>, other: &Update<Nid>) -> bool {
-    let (new, old) = ((said.incarnation, said.claim), (other.incarnation, other.claim));
+    let new = (said.incarnation, said.claim);
+    let old = (other.incarnation, other.claim);
     said.peer == other.peer
         && (supersedes(new, old) || new == old && (said.claim != Claim::Suspect || said.by == other.by))
 }
@@ -140,7 +141,8 @@ impl Collecting {
             return false;
         }
         if now >= self.last.0 + self.step * QUIET {
-            (self.flurry, self.last.1) = (0, Vec::new());
+            self.flurry = 0;
+            self.last.1 = Vec::new();
         }
         for piece in news {
             let mut said = self.last.1.iter().chain(self.gathered.iter().map(|held| &held.update));
@@ -185,7 +187,8 @@ impl Collecting {
         news.extend(self.entrusted.extract_if(.., |_| overdue).map(|(piece, _)| piece));
         news.extend(self.unsent.extract_if(.., |_| leaves));
         self.flurry = self.flurry.saturating_add(news.len() as u32);
-        (self.due, self.last) = (None, (now, news.iter().map(|piece| piece.update).collect()));
+        self.due = None;
+        self.last = (now, news.iter().map(|piece| piece.update).collect());
         news
     }
 }

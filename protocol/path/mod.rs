@@ -132,8 +132,10 @@ impl<P: PeerId> Paths<P> {
 
     /// Notes an answer that took no work. It may have been held up for as long as `excused`, for example while its link opened.
     pub fn note_round_trip(&self, now: Duration, peer: P, sent: Duration, excused: Duration) {
-        let (mut table, took) = (self.table(), now.saturating_sub(sent));
-        let (patience, place) = (table.patience(Some(peer)), table.note_answer(now, peer));
+        let mut table = self.table();
+        let took = now.saturating_sub(sent);
+        let patience = table.patience(Some(peer));
+        let place = table.note_answer(now, peer);
         if sent < table.resumed {
             return;
         }
@@ -318,7 +320,8 @@ impl<P: PeerId> Table<P> {
     fn note_answer(&mut self, now: Duration, peer: P) -> usize {
         self.end_stall(peer);
         let zone = self.zone_mut(peer);
-        (zone.answered, zone.unanswered) = (now, None);
+        zone.answered = now;
+        zone.unanswered = None;
         let place = self.paths.binary_search_by_key(&peer.bits(), |path| path.peer).unwrap_or_else(|place| {
             let new = Path { peer: peer.bits(), round_trips: Samples::default(), sampled: 0, answered: 0 };
             if self.paths.len() < MAX_PATHS {

@@ -99,7 +99,8 @@ impl<const COUNT: usize> Samples<COUNT> {
     }
 
     pub(super) fn median(&self) -> Option<Duration> {
-        let (mut sorted, count) = (self.0, self.all().count());
+        let mut sorted = self.0;
+        let count = self.all().count();
         sorted[..count].sort_unstable();
         Some(duration(sorted[count.checked_sub(1)? / 2]))
     }

@@ -52,7 +52,8 @@ impl Bundle {
     /// Returns the message of a bundle with the letters of some runs, or `None` if there are none.
     #[doc(hidden)]
     pub fn message_of(actor: &Text, runs: &[&LetterRun], options: Option<Value>) -> Option<Message> {
-        let (method, bytes) = (&runs.first()?.first().method, write_runs(runs, Vec::new()).into());
+        let method = &runs.first()?.first().method;
+        let bytes = write_runs(runs, Vec::new()).into();
         if options.is_some() {
             return Some(Bundle { actor: actor.clone(), letters: read_letters(&bytes).ok()?, options }.to_message());
         }
@@ -94,7 +95,8 @@ impl Message {
 
     /// Returns the actor, the first method and the count, if the message is such a bundle.
     pub(super) fn short_bundle(&self) -> Option<(&str, &str, u32)> {
-        let ((actor, method, count), arguments) = (head(self)?, self.arguments.as_array()?);
+        let (actor, method, count) = head(self)?;
+        let arguments = self.arguments.as_array()?;
         let is_usual = arguments.len() == 4 && self.remote.node.is_none() && arguments.get(2) == Some(&count.into());
         (is_usual && arguments.get(3)?.as_str().is_some()).then_some((actor, method, count as u32))
     }

@@ -33,7 +33,8 @@ impl Differences {
 
     /// Returns the answer with these groups.
     pub fn write(groups: impl Iterator<Item = Differences>) -> Value {
-        let (mut written, mut count) = (Vec::<Value>::new(), 0);
+        let mut written = Vec::<Value>::new();
+        let mut count = 0;
         let lives = |lives: BTreeMap<Nid, u64>| {
             Object::from_iter(lives.iter().map(|(nid, life)| (nid.to_string(), *life as f64)))
         };

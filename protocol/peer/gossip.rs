@@ -339,7 +339,8 @@ impl Gossip {
             let ours = what.get("chinwag");
             let stated = ours.map(stated_by).unwrap_or_default();
             let ours = ours.map(part_of_object::<Ours>).transpose().map_err(read)?;
-            let (direct, ours) = (ours.is_none(), ours.unwrap_or_default());
+            let direct = ours.is_none();
+            let ours = ours.unwrap_or_default();
             let from = ours.from.as_ref().and_then(|from| from.parse().ok());
             let quiet = ours.quiet;
             let request = Request::Push(rumor(argument, ours)?);

@@ -96,8 +96,10 @@ struct EntryForm {
 impl From<Entry> for EntryForm {
     fn from(Entry { update, node, groups, remembered }: Entry) -> EntryForm {
         let Update { incarnation, claim, by, .. } = update;
-        let ((groups, more_groups), (remembered, more_remembered)) = (divide(groups), divide(remembered));
-        let (life, turn) = (Whole(incarnation.life), incarnation.turn);
+        let (groups, more_groups) = divide(groups);
+        let (remembered, more_remembered) = divide(remembered);
+        let life = Whole(incarnation.life);
+        let turn = incarnation.turn;
         EntryForm { peer: node, life, turn, claim, by, groups, remembered, more_groups, more_remembered }
     }
 }
@@ -105,7 +107,8 @@ impl From<Entry> for EntryForm {
 impl From<EntryForm> for Entry {
     fn from(form: EntryForm) -> Entry {
         let EntryForm { peer: node, life, turn, claim, by, groups, remembered, more_groups, more_remembered } = form;
-        let (groups, remembered) = (unite(groups, more_groups), unite(remembered, more_remembered));
+        let groups = unite(groups, more_groups);
+        let remembered = unite(remembered, more_remembered);
         let incarnation = Incarnation { life: life.0, turn };
         Entry { update: Update { peer: node.key(), incarnation, claim, by }, node, groups, remembered }
     }
@@ -243,7 +246,8 @@ struct SyncForm {
 
 impl From<Sync> for SyncForm {
     fn from(Sync { parts, first, news, merge, joining, groups, remembered }: Sync) -> SyncForm {
-        let ((groups, more_groups), (remembered, more_remembered)) = (divide(groups), divide(remembered));
+        let (groups, more_groups) = divide(groups);
+        let (remembered, more_remembered) = divide(remembered);
         SyncForm { parts, first, news, merge, joining, groups, remembered, more_groups, more_remembered }
     }
 }
@@ -251,7 +255,8 @@ impl From<Sync> for SyncForm {
 impl From<SyncForm> for Sync {
     fn from(form: SyncForm) -> Sync {
         let SyncForm { parts, first, news, merge, joining, groups, remembered, more_groups, more_remembered } = form;
-        let (groups, remembered) = (unite(groups, more_groups), unite(remembered, more_remembered));
+        let groups = unite(groups, more_groups);
+        let remembered = unite(remembered, more_remembered);
         Sync { parts, first, news, merge, joining, groups, remembered }
     }
 }

@@ -43,8 +43,11 @@ fn short(rumor: &Rumor<Nid, Shared>) -> Option<RumorForm<Text>> {
         return None;
     };
     let (actor, method, count) = message.short_bundle().filter(|_| id.origin().is_some())?;
-    let (actor, method, letters) = (actor.into(), method.into(), message.letters_as_text()?);
-    let (age, place) = (u64::try_from(age.as_micros()).ok()?, message.place().map(|place| place.to_string()));
+    let actor = actor.into();
+    let method = method.into();
+    let letters = message.letters_as_text()?;
+    let age = u64::try_from(age.as_micros()).ok()?;
+    let place = message.place().map(|place| place.to_string());
     Some(RumorForm::Bundle(id.clone(), *hop, age, message.rights.bits(), place, actor, method, count, letters))
 }
 
@@ -59,7 +62,9 @@ impl RumorForm<String> {
         };
         let message = Message::of_bundle(&actor, &method, count, &letters);
         let message = message.with_rights(Rights::from_bits(rights)).at(place.and_then(|place| place.parse().ok()));
-        let (hop, age, size) = (hop.max(1), Duration::from_micros(age), message.size()?);
+        let hop = hop.max(1);
+        let age = Duration::from_micros(age);
+        let size = message.size()?;
         Ok(Rumor {
             id,
             hop,
@@ -102,10 +107,8 @@ impl Request {
             (Some(Method::Pull), None) => rumor::Request::Pull(ids.into()),
             _ => return Err(bad("this request of gossip has no packed form")),
         };
-        let (from, stated) = (
-            Member::from(from.parse::<NodeAddr>()?),
-            if stated.statement.is_passive() { Stated::default() } else { stated },
-        );
+        let from = Member::from(from.parse::<NodeAddr>()?);
+        let stated = if stated.statement.is_passive() { Stated::default() } else { stated };
         Ok(Request { from: Some(from), stated, body: Body::Gossip(Gossip { gid, quiet, direct: false, request }) })
     }
 }
@@ -165,12 +168,14 @@ mod tests {
 
     #[test]
     fn a_request_and_an_answer_mean_the_same_in_both_forms() {
-        let (me, gid) = (NodeAddr::new("127.0.0.1", 8080), Gid::all());
+        let me = NodeAddr::new("127.0.0.1", 8080);
+        let gid = Gid::all();
         let letters = vec![Letter { method: "take".into(), message: Packed::new(&7).unwrap() }];
         let rumor = |options| {
             let message = Bundle { actor: "a".into(), letters: letters.clone(), options }.to_message();
             let message = message.with_rights(Rights::TOOL).at(Some(Place { life: 1, previous: 1, number: 9 }));
-            let (id, age) = (Id::Numbered { origin: me.key(), incarnation: 1, sequence: 2 }, Duration::from_millis(5));
+            let id = Id::Numbered { origin: me.key(), incarnation: 1, sequence: 2 };
+            let age = Duration::from_millis(5);
             Rumor {
                 id,
                 hop: 2,

@@ -124,7 +124,8 @@ mod tests {
 
     fn member(node: &str, groups: Option<Vec<Gid>>, tag: Value) -> (Entry, Changes) {
         let node: NodeAddr = node.parse().unwrap();
-        let (peer, incarnation) = (node.key(), Incarnation { life: 1_700_000_000_000, turn: 2 });
+        let peer = node.key();
+        let incarnation = Incarnation { life: 1_700_000_000_000, turn: 2 };
         let version = Version { life: incarnation.life, change: 3 };
         let facts = Changes { node: node.clone(), version, since: 0, entries: [("tag/a".into(), Some(tag))].into() };
         let update = Update { peer, incarnation, claim: Claim::Alive, by: peer };

@@ -70,7 +70,8 @@ impl Handover {
     pub(crate) fn read(text: &str) -> Option<Handover> {
         let mut numbers = text.split('/').map(|number| u64::from_str_radix(number, 16).ok());
         let [first, last, view, repeats] = [(); 4].map(|()| numbers.next().flatten());
-        let (skipped, repeats) = (numbers.take(MOST_SKIPPED).collect::<Option<_>>()?, repeats?.try_into().ok()?);
+        let skipped = numbers.take(MOST_SKIPPED).collect::<Option<_>>()?;
+        let repeats = repeats?.try_into().ok()?;
         Some(Handover { first: first?, last: last?, skipped, view: view?, repeats })
     }
 
@@ -94,7 +95,8 @@ impl Handover {
 
     /// Returns whether this arc is a part of the one from `first` to `last`.
     pub(super) const fn is_within(&self, (first, last): (u64, u64)) -> bool {
-        let (start, end) = (self.first.wrapping_sub(first), self.last.wrapping_sub(first));
+        let start = self.first.wrapping_sub(first);
+        let end = self.last.wrapping_sub(first);
         start <= end && end <= last.wrapping_sub(first)
     }
 
@@ -155,7 +157,8 @@ impl Handover {
             Vec::from_iter(zones.into_iter().map(|(zone, is_own)| (zone, if is_own { None } else { numbers.next() })));
         let mut parts = Vec::new();
         for sharing in zones.chunk_by(|(_, one), (_, next)| one.is_some() && one == next) {
-            let ((first, number), (last, _)) = (&sharing[0], &sharing[sharing.len() - 1]);
+            let (first, number) = &sharing[0];
+            let (last, _) = &sharing[sharing.len() - 1];
             if number.is_none() {
                 parts.extend(first.divide(view, (fanout.saturating_sub(far_parts).max(1), joins), unfit, chance));
                 continue;
@@ -172,7 +175,8 @@ impl Handover {
         let is_fit = |peer: &P| !unfit.contains(peer) && self.serves(ring.position_of(*peer));
         let places = ring.zones_in(ring.places(self.first, self.last));
         let mut fit = places.filter_map(|zone| zone.map(|place| ring.at(place)).find(is_fit)).peekable();
-        let (mut zones, mut first) = (Vec::new(), self.first);
+        let mut zones = Vec::new();
+        let mut first = self.first;
         while let Some(member) = fit.next() {
             let next = fit.peek().map_or(self.last.wrapping_add(1), |next| zone_around(ring.position_of(*next)).0);
             zones.push((self.part(first, next.wrapping_sub(1)), !ring.separates(me, member)));
@@ -189,7 +193,8 @@ impl Handover {
         unfit: &[P],
         chance: &mut Chance,
     ) -> Vec<Part<P>> {
-        let (ring, places) = (view.members, view.members.places(self.first, self.last));
+        let ring = view.members;
+        let places = view.members.places(self.first, self.last);
         let passed_over = self.skipped.iter().copied().chain(unfit.iter().map(|peer| ring.position_of(*peer)));
         let holes =
             passed_over.filter(|position| self.contains(*position)).filter_map(|position| ring.place_of(position));
@@ -203,10 +208,12 @@ impl Handover {
         let is_fit =
             |peer: P| !unfit.contains(&peer) && !self.skipped.contains(&ring.position_of(peer)) && ring.contains(peer);
         let count = places.len() - holes.len();
-        let (wanted, joins) = (fanout.min(count), joins && count > fanout);
+        let wanted = fanout.min(count);
+        let joins = joins && count > fanout;
         let mut parts: Vec<(Part<P>, bool)> = Vec::with_capacity(wanted);
         for number in 0..wanted {
-            let (start, end) = (number * count / wanted, (number + 1) * count / wanted);
+            let start = number * count / wanted;
+            let end = (number + 1) * count / wanted;
             let first = if start == 0 { self.first } else { ring.position_of(fit(start)) };
             let last = if end == count { self.last } else { ring.position_of(fit(end)).wrapping_sub(1) };
             let linked = view.linked.and_then(|linked| linked.draw(linked.places(first, last), chance, is_fit));

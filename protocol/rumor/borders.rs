@@ -30,7 +30,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             return self.offer(turn, to, ids, REPLACEMENTS);
         }
         let longest = ids.iter().filter_map(|id| self.crossing_time(turn, id)).max().unwrap_or_default();
-        let (due, most) = (micros(turn.now + self.arrival_time() + longest), self.config.queue_count);
+        let due = micros(turn.now + self.arrival_time() + longest);
+        let most = self.config.queue_count;
         let traffic = self.traffic_mut();
         if traffic.far_offers.len() < most {
             traffic.far_offers.push((due, to, ids.clone()));
@@ -59,8 +60,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let Some(ring) = self.ring(turn).filter(|ring| ring.members.separates(self.me, holder)) else {
             return vec![holder];
         };
-        let (zone, behind) =
-            (ring.members.zone_of(self.me), self.traffic.as_deref().map(Traffic::behind).unwrap_or_default());
+        let zone = ring.members.zone_of(self.me);
+        let behind = self.traffic.as_deref().map(Traffic::behind).unwrap_or_default();
         let first = mix(self.me.bits().wrapping_add(turn.now.as_secs())) % zone.len().max(1) as u64;
         let near = zone.clone().cycle().skip(first as usize).take(zone.len()).map(|place| ring.members.at(place));
         let near = near.filter(|peer| *peer != self.me && !ring.silent.contains(peer) && !behind.contains(peer));

@@ -69,7 +69,8 @@ pub(super) fn choose_around<P: Copy + Eq>(
 
 /// Returns up to `count` peers that come after `me` on the [ring](View::around) of all members, the next one first.
 pub(super) fn following<P: Copy + Eq>(view: &dyn View<P>, me: P, count: usize, avoid: Option<P>) -> Vec<P> {
-    let (mut chosen, mut last) = (Vec::new(), me);
+    let mut chosen = Vec::new();
+    let mut last = me;
     while chosen.len() < count
         && let Some([_, next]) = view.around(last)
         && next != me

@@ -113,7 +113,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Makes the next comparison begin after a random part of a tick, unless it begins within a tick anyway.
     fn tick_within(&mut self, turn: &mut Turn<'_, P, M>, part: Range<f64>) {
-        let (now, tick) = (micros(turn.now), self.tick_length());
+        let now = micros(turn.now);
+        let tick = self.tick_length();
         if self.schedule.is_late(now + micros(tick.mul_f64(1.1))) {
             let after = tick.mul_f64(turn.chance.random_range(part));
             self.set_tick(turn, after);
@@ -137,7 +138,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 }
             }
             Answer::Same => {
-                let (sent, paths) = (Duration::from_micros(self.schedule.compared.max(0).unsigned_abs()), self.paths());
+                let sent = Duration::from_micros(self.schedule.compared.max(0).unsigned_abs());
+                let paths = self.paths();
                 // the peer was drawn from all, and may have had no link
                 let has_links = turn.view.ring().is_some_and(|ring| ring.linked.is_some());
                 paths.note_round_trip(turn.now, from, sent, paths.patience(Some(from)).opening() * has_links.into());
@@ -175,7 +177,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if let Some(Stretch::Numbered { incarnation, last, .. }) = held.iter().rev().find(own) {
             self.note_own(turn, *incarnation, *last);
         }
-        let (mut lacking, since) = (Vec::new(), self.arriving_since(turn.now));
+        let mut lacking = Vec::new();
+        let since = self.arriving_since(turn.now);
         let mut room = self.config.wanted;
         {
             let mut theirs = held.iter().peekable();

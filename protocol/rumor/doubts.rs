@@ -72,13 +72,15 @@ impl<P: Copy + Ord> Doubts<P> {
         let origin = first.origin()?;
         let of_origin = self.open.range(first..).map(|(id, _)| id).take_while(|id| id.origin() == Some(origin));
         let ids: Arc<[Id<P>]> = of_origin.take(batch.max(1)).cloned().collect();
-        (self.last, self.is_asking) = (ids.last().cloned(), true);
+        self.last = ids.last().cloned();
+        self.is_asking = true;
         Some((origin, ids))
     }
 
     /// Notes the end of the request. If it has settled nothing, the next one waits for a tick.
     pub(super) fn end_request(&mut self, has_settled: bool) {
-        (self.is_asking, self.is_paused) = (false, !has_settled);
+        self.is_asking = false;
+        self.is_paused = !has_settled;
     }
 
     /// Ends a pause, and drops the doubts that no origin can settle any more.

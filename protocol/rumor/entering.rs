@@ -149,10 +149,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Drops the part of the history that is of no more use.
     pub(super) fn expire_history(&mut self, turn: &Turn<'_, P, M>) {
-        let (now, lasts) = (micros(turn.now), micros(self.memory_lasts()));
+        let now = micros(turn.now);
+        let lasts = micros(self.memory_lasts());
         let keeps = |origin, incarnation, sequence| {
-            let (highest, last) =
-                (self.seen.highest(origin, incarnation), Id::Numbered { origin, incarnation, sequence });
+            let highest = self.seen.highest(origin, incarnation);
+            let last = Id::Numbered { origin, incarnation, sequence };
             // a lower number that has come may show that the history was made up
             turn.view.life(origin) == Some(incarnation)
                 && (highest == 0 || highest > sequence && !self.seen.is_marked(&last))
@@ -237,7 +238,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let Some(candidate) = entering.candidates.get(at) else { return };
         self.number += 1;
         entering.open.push(Open { number: self.number, to: at, page: candidate.pages });
-        let (to, after) = (candidate.peer, candidate.after.clone());
+        let to = candidate.peer;
+        let after = candidate.after.clone();
         out.push(Output::Send { token: Token { number: self.number }, to, request: Request::Enter { after } });
     }
 
@@ -270,7 +272,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if goes_on {
             candidate.after = last;
         }
-        let (done, waits) = (candidate.done, entering.candidates.iter().take(entering.asked).any(|other| !other.done));
+        let done = candidate.done;
+        let waits = entering.candidates.iter().take(entering.asked).any(|other| !other.done);
         // in a group that has just been formed, further members would only tell that nothing has happened
         let has_past = entering.alive || entering.earlier.size() != (0, 0) || self.store.len() > 0;
         if let Some(life) = incarnation {
@@ -301,7 +304,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         // peers were not silent while this process was paused
         let paused = self.entry.as_ref().map_or(0, |entry| entry.paused);
         if paused > entering.paused.max(micros(PAUSED)) {
-            (entering.begun, entering.paused) = (micros(turn.now).min(entering.begun + paused), paused);
+            entering.begun = micros(turn.now).min(entering.begun + paused);
+            entering.paused = paused;
         }
         let spent = Duration::from_micros((micros(turn.now) - entering.begun).unsigned_abs());
         if spent >= limit && !entering.is_overdue {
@@ -344,7 +348,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Takes in a history, and performs, pulls and compares from now on.
     fn take_part(&mut self, turn: &mut Turn<'_, P, M>, history: Earlier<P>) {
-        let (now, until) = (micros(turn.now), micros(turn.now + self.memory_lasts()));
+        let now = micros(turn.now);
+        let until = micros(turn.now + self.memory_lasts());
         if let Some(entry) = self.entry.as_mut().filter(|_| history.size() != (0, 0)) {
             let is_belated = entry.promised < now;
             if !is_belated {

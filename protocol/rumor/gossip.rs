@@ -335,7 +335,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         self.reissue_earlier(turn);
         self.sequence += 1;
-        let (origin, incarnation, sequence) = (self.me, self.incarnation, self.sequence);
+        let origin = self.me;
+        let incarnation = self.incarnation;
+        let sequence = self.sequence;
         let id = Id::Numbered { origin, incarnation, sequence };
         let born = micros(turn.now);
         self.traffic_mut().own.insert((incarnation, sequence), 0);

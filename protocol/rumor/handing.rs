@@ -100,13 +100,15 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         };
         if arc.view != ring.members.digest() {
             // The epidemic brings the rumor to these members, too. Two views can each see the other's node in the arc, so it has to end.
-            (arc.view, arc.repeats) = (ring.members.digest(), arc.repeats.saturating_add(1));
+            arc.view = ring.members.digest();
+            arc.repeats = arc.repeats.saturating_add(1);
             if arc.repeats >= TRIES {
                 return true;
             }
         }
         let position = ring.members.position_of(self.me);
-        let (is_own, is_first) = (arc.contains(position), arc.repeats == 0);
+        let is_own = arc.contains(position);
+        let is_first = arc.repeats == 0;
         // A first arc has come here through the relay whose receipt is missing. That relay therefore has the rumor, and serves the others.
         if is_own && served.is_some_and(|served| arc.is_within(served.arc) || served.is_first && !is_first) {
             return true;
@@ -228,7 +230,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     fn helper(&self, turn: &mut Turn<'_, P, M>, ring: &RingView<'_, P>, peer: P, unfit: &[P]) -> Option<P> {
         /// How many members without a link are drawn at most. A guess: enough for one of a third zone.
         const DRAWN: usize = 12;
-        let (members, paths) = (ring.members, self.paths());
+        let members = ring.members;
+        let paths = self.paths();
         let is_fit = |other: P| other != self.me && other != peer && !unfit.contains(&other) && members.contains(other);
         let is_well_placed = |other: P| match members.separates(self.me, peer) {
             true => {

@@ -43,7 +43,8 @@ impl Intake {
 
     /// Notes that a message has ended after this time, and whether others wait for room.
     pub fn ended(&mut self, took: Duration, others_wait: bool) {
-        (self.running, self.quickest) = (self.running.saturating_sub(1), self.quickest.min(took));
+        self.running = self.running.saturating_sub(1);
+        self.quickest = self.quickest.min(took);
         if took > SOON.max(self.quickest + self.quickest / 2) {
             self.limit = (self.limit / 2).max(LEAST);
         } else if others_wait {
@@ -60,7 +61,10 @@ mod tests {
 
     /// Gives 200 messages to a service, and returns the most that it has at once.
     fn most_at_once(each: Duration, is_serial: bool) -> usize {
-        let (mut intake, mut running, mut now, mut most) = (Intake::default(), VecDeque::new(), Duration::ZERO, 0);
+        let mut intake = Intake::default();
+        let mut running = VecDeque::new();
+        let mut now = Duration::ZERO;
+        let mut most = 0;
         for _ in 0..200 {
             while intake.room() == 0 {
                 let (began, ends) = running.pop_front().unwrap();

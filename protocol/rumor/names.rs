@@ -26,8 +26,11 @@ impl<P: FromStr> Id<P> {
     /// Parses a numbered id.
     pub fn numbered(text: &str) -> Option<Self> {
         let mut parts = text.split('/');
-        let (origin, incarnation, sequence) = (parts.next()?, parts.next()?, parts.next()?);
-        let (incarnation, sequence) = (number(incarnation)?, number(sequence)?);
+        let origin = parts.next()?;
+        let incarnation = parts.next()?;
+        let sequence = parts.next()?;
+        let incarnation = number(incarnation)?;
+        let sequence = number(sequence)?;
         let id = Id::Numbered { origin: origin.parse().ok()?, incarnation, sequence };
         parts.next().is_none().then_some(id)
     }

@@ -188,11 +188,14 @@ impl<P: Copy + Ord, T> Order<P, T> {
             return;
         }
         if held.rumors.first_key_value().is_some_and(|(first, _)| key < *first) {
-            (held.since, held.denials) = (now, 0);
+            held.since = now;
+            held.denials = 0;
         }
-        (self.count, self.bytes) = (self.count + 1, self.bytes + arrival.bytes);
+        self.count = self.count + 1;
+        self.bytes = self.bytes + arrival.bytes;
         if let Some(replaced) = held.rumors.insert(key, arrival) {
-            (self.count, self.bytes) = (self.count - 1, self.bytes - replaced.bytes);
+            self.count = self.count - 1;
+            self.bytes = self.bytes - replaced.bytes;
         }
     }
 
@@ -283,12 +286,14 @@ impl<P: Copy + Ord, T> Order<P, T> {
         loop {
             let held = self.held.get_mut(&origin)?;
             let mut first = held.rumors.first_entry()?;
-            let ((life, sequence), Place { mut previous, number, .. }) = (*first.key(), first.get().place);
+            let (life, sequence) = *first.key();
+            let Place { mut previous, number, .. } = first.get().place;
             let id = |sequence| Id::Numbered { origin, incarnation: life, sequence };
             let mut known = self.done.get_mut(&(origin, life));
             if let Some(due) = (previous > 0).then(|| past.spared(&id(previous))).flatten() {
                 // the numbers also count the messages that this process is spared
-                (previous, first.get_mut().place.previous) = (due, due);
+                previous = due;
+                first.get_mut().place.previous = due;
                 known.iter_mut().for_each(|done| done.number = None);
             }
             let mut done = known.as_deref().copied().unwrap_or_default();
@@ -312,13 +317,17 @@ impl<P: Copy + Ord, T> Order<P, T> {
             };
             let mut step = None;
             if is_missing || lost > 0 {
-                (done.lost, done.number) = (if is_missing { previous } else { done.lost }, Some(number));
+                done.lost = if is_missing { previous } else { done.lost };
+                done.number = Some(number);
                 first.get_mut().place.previous = 0;
                 step = (lost > 0 && (!is_missing || past.was_due(&id(previous)))).then_some(Step::Gap(lost));
                 past.pass((origin, life), done.lost);
             } else {
                 let Arrival { messages, bytes, rumor, .. } = first.remove();
-                (self.count, self.bytes, held.since, held.denials) = (self.count - 1, self.bytes - bytes, now, 0);
+                self.count = self.count - 1;
+                self.bytes = self.bytes - bytes;
+                held.since = now;
+                held.denials = 0;
                 if held.rumors.is_empty() {
                     self.held.remove(&origin);
                     crate::release_if_empty(&mut self.held);
@@ -505,7 +514,8 @@ mod tests {
 
     #[test]
     fn a_full_member_still_takes_the_rumor_that_the_others_wait_for() {
-        let (mut member, config) = (Member::default(), GossipConfig { queue_count: 2, ..GossipConfig::default() });
+        let mut member = Member::default();
+        let config = GossipConfig { queue_count: 2, ..GossipConfig::default() };
         (1..5).for_each(|index| drop(member.receive(index)));
         let refuses = |sequence| member.order.refuses(&Id::Numbered { origin: 0, incarnation: 1, sequence }, &config);
         assert_eq!([2, 12].map(refuses), [false, true]);

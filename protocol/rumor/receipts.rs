@@ -98,7 +98,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             true => [2 * self.lateness(), self.long_crossing_time()],
             false => [Duration::ZERO; 2],
         };
-        let (comparable, me) = (answered.bytes.max(self.config.eager_bytes).saturating_mul(2), self.me);
+        let comparable = answered.bytes.max(self.config.eager_bytes).saturating_mul(2);
+        let me = self.me;
         for (_, sent) in &mut self.traffic_mut().sent {
             if sent.to != answered.to && sent.at <= answered.at && sent.bytes <= comparable {
                 let is_apart = ring.members.separates(sent.to, me) && ring.members.separates(sent.to, answered.to);
@@ -118,7 +119,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Goes on with the requests that are late, and sets the timer for the next one.
     pub(super) fn check_receipts(&mut self, turn: &mut Turn<'_, P, M>) {
         let Some(ring) = self.ring(turn) else { return };
-        let (now, paths) = (turn.now, self.paths().into_owned());
+        let now = turn.now;
+        let paths = self.paths().into_owned();
         let Some(traffic) = self.traffic.as_deref_mut() else { return };
         let mut behind = traffic.behind();
         let is_question = |sent: &&Sent<P>| sent.arc.is_some() && matches!(sent.what, Sending::Offer { .. });
@@ -128,7 +130,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let recent = paths.patience(None).stall();
         let sending =
             time_for(traffic.sent.iter().filter(|(_, sent)| now < sent.at + recent).map(|(_, sent)| sent.bytes).sum());
-        let (mut late, mut slow, mut next) = (Vec::new(), Vec::new(), None::<Duration>);
+        let mut late = Vec::new();
+        let mut slow = Vec::new();
+        let mut next = None::<Duration>;
         for (number, sent) in traffic.sent.iter_mut().filter(|(_, sent)| !sent.is_late) {
             let Some(from) = sent.waits_from else { continue };
             let patience = paths.patience(Some(sent.to));

@@ -37,7 +37,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         rumor: Rumor<P, M>,
         is_covered: bool,
     ) -> Answer<P, M> {
-        let (id, &Rumor { hop, age, urgency, replay, former, size, .. }) = (rumor.id.clone(), &rumor);
+        let id = rumor.id.clone();
+        let &Rumor { hop, age, urgency, replay, former, size, .. } = &rumor;
         let now = micros(turn.now);
         let born = now - micros(age);
         if let Id::Numbered { origin, incarnation, sequence } = id {
@@ -193,7 +194,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     pub(super) fn offered(&mut self, turn: &Turn<'_, P, M>, from: Option<P>, ids: &[Id<P>]) -> Answer<P, M> {
         let Some(from) = from else { return Answer::Noted };
-        let (mut stale, mut sources) = (None, None);
+        let mut stale = None;
+        let mut sources = None;
         for id in ids {
             // the members of this node's zone have what is older than this node, and may not have what is new
             if self.is_far(turn, from)
@@ -283,7 +285,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let Some(held) = self.store.remove(id) else { return };
         let size = held.size;
         self.sequence += 1;
-        let (origin, incarnation, sequence_now) = (self.me, self.incarnation, self.sequence);
+        let origin = self.me;
+        let incarnation = self.incarnation;
+        let sequence_now = self.sequence;
         let to = Id::Numbered { origin, incarnation, sequence: sequence_now };
         self.traffic_mut().own.insert((incarnation, sequence_now), 0);
         let former = held.former.or(Some((life, sequence)));

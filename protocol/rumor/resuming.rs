@@ -113,7 +113,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Holds a rumor again that a former process of this node started, and that no other member may have. Comparisons spread it.
     pub fn hold_again(&mut self, now: Duration, rumor: Rumor<P, M>) {
-        let (id, born) = (rumor.id.clone(), micros(now) - micros(rumor.age));
+        let id = rumor.id.clone();
+        let born = micros(now) - micros(rumor.age);
         let is_useful = rumor.age <= self.config.age_limit(rumor.urgency) && self.started_formerly(&id);
         if let Some(former) = self.former.as_deref_mut().and_then(Former::performed_mut).filter(|_| is_useful) {
             former.regained.mark(&id, born, micros(now), &self.config);
@@ -175,7 +176,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Holds a rumor for others that the former process has performed.
     pub(super) fn regain(&mut self, turn: &mut Turn<'_, P, M>, rumor: Rumor<P, M>) -> Answer<P, M> {
-        let (id, &Rumor { hop, age, urgency, .. }) = (rumor.id.clone(), &rumor);
+        let id = rumor.id.clone();
+        let &Rumor { hop, age, urgency, .. } = &rumor;
         self.arrived(&id, turn.out);
         let now = micros(turn.now);
         let born = now - micros(age);

@@ -26,7 +26,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Pushes all young rumors to the same peers, if a round is due.
     pub(super) fn spread_young(&mut self, turn: &mut Turn<'_, P, M>) {
         let Some(traffic) = self.traffic.as_deref_mut().filter(|traffic| !traffic.young.is_empty()) else { return };
-        let (now, fanout) = (micros(turn.now), turn.fanout.max(1));
+        let now = micros(turn.now);
+        let fanout = turn.fanout.max(1);
         if now >= traffic.next_round {
             traffic.next_round = now + micros(self.config.round.unwrap_or(self.config.tick));
             // comparisons make up for a round that finds no room

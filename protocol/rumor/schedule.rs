@@ -99,7 +99,8 @@ impl ComparisonSchedule {
 
     /// Notes that the node has taken an arc.
     pub(super) fn note_arc(&mut self, now: Duration) {
-        (self.last_arc, self.has_had_arcs) = (now.as_millis() as u32, true);
+        self.last_arc = now.as_millis() as u32;
+        self.has_had_arcs = true;
     }
 
     /// Returns whether the node has taken an arc within this time.
@@ -148,7 +149,8 @@ mod tests {
 
     #[test]
     fn a_late_timer_delays_the_next_comparison_up_to_the_interval_at_rest() {
-        let (mut schedule, config) = (ComparisonSchedule::default(), GossipConfig::default());
+        let mut schedule = ComparisonSchedule::default();
+        let config = GossipConfig::default();
         schedule.set(1_000_000);
         let relief = [900, 1_000, 1_102, 60_000].map(|ms| schedule.relief(1_000 * ms, 100, &config).as_millis());
         assert_eq!(relief, [0, 0, 1_600, 3_200]);

@@ -341,7 +341,8 @@ impl<P: Copy + Ord> Seen<P> {
             changes.push(SeenChange::Opaque { id, born: born.map(|born| shifted(born, epoch)) });
         }
         if std::mem::take(horizons) {
-            let (numbered, opaque) = (shifted(self.horizon, epoch), shifted(self.opaque_horizon, epoch));
+            let numbered = shifted(self.horizon, epoch);
+            let opaque = shifted(self.opaque_horizon, epoch);
             changes.push(SeenChange::Horizons { numbered, opaque });
         }
         changes

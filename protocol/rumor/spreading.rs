@@ -139,7 +139,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Returns the peers to which this node relays calm rumors. A random one stays for some turns, because each new one costs two links:
     /// one for the offer, and one for the pull.
     fn calm_peers(&self, turn: &mut Turn<'_, P, M>, from: Option<P>) -> Vec<P> {
-        let (count, now) = (self.calm_count(turn.fanout), micros(turn.now));
+        let count = self.calm_count(turn.fanout);
+        let now = micros(turn.now);
         let mut peers = choose_around(turn.view, self.me, neighbours_among(count), count, from, turn.chance);
         if let Some(ring) = turn.view.ring().filter(|ring| ring.linked.is_some() && ring.members.len() > count + 1) {
             // a point on the ring keeps its member while others come and go
@@ -186,7 +187,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             return;
         };
         held.waiting = false;
-        let (own, calm) = (held.source == Source::Own, held.urgency.is_calm());
+        let own = held.source == Source::Own;
+        let calm = held.urgency.is_calm();
         if let Some(arc) = arc {
             return self.serve(turn, &id, arc, from);
         }
@@ -329,7 +331,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         what: Sending<P>,
     ) -> Option<&mut Sent<P>> {
         self.number += 1;
-        let (number, at) = (self.number, turn.now);
+        let number = self.number;
+        let at = turn.now;
         let bytes = if let Request::Push(rumor) = &request { rumor.size.wire } else { 0 };
         turn.out.push(Output::Send { token: Token { number }, to, request });
         let lacks_link = turn.view.ring().and_then(|ring| ring.linked).is_some_and(|linked| !linked.contains(to));

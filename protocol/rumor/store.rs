@@ -234,7 +234,8 @@ impl<P: PeerId, M: Content> Store<P, M> {
 
     /// Returns the ids in those parts of a peer's page that are held here completely, and with another hash.
     pub(super) fn differing(&self, page: &Page<P>) -> Vec<Id<P>> {
-        let (mut differing, mut visited) = (Vec::new(), 0);
+        let mut differing = Vec::new();
+        let mut visited = 0;
         for ((ids, length), peer_hash) in page.held.iter().flat_map(Stretch::thirds).zip(&page.hashes) {
             let (hash, count) = self.sum(ids.clone());
             visited += count;

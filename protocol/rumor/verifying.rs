@@ -28,7 +28,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Notes that the origin has to be asked about an id.
     pub(super) fn doubt(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, marked_for: MarkedFor) {
         if id.origin().is_some_and(|origin| origin != self.me && turn.view.can_ask(origin)) {
-            let (until, limit) = (micros(turn.now) + micros(self.config.retained_age), self.config.wanted.max(1));
+            let until = micros(turn.now) + micros(self.config.retained_age);
+            let limit = self.config.wanted.max(1);
             self.traffic_mut().doubts.get_or_insert_default().add(id, Doubt { marked_for, until }, limit);
         }
     }
@@ -110,8 +111,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Performs and holds the origin's own version of a rumor, if this node had another one.
     fn correct(&mut self, turn: &mut Turn<'_, P, M>, real: &Rumor<P, M>, doubt: Doubt) {
-        let (id, born) = (&real.id, micros(turn.now) - micros(real.age));
-        let (hash, held) = (stable_hash(id, &real.message), self.store.get(id));
+        let id = &real.id;
+        let born = micros(turn.now) - micros(real.age);
+        let hash = stable_hash(id, &real.message);
+        let held = self.store.get(id);
         let is_missed = match doubt.marked_for {
             // A message without a digest may have been changed by an honest relay, so it may have been performed.
             MarkedFor::Message(had) => had != hash && real.message.digest().is_some(),

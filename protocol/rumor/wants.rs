@@ -197,8 +197,8 @@ mod tests {
 
     #[test]
     fn a_peer_that_has_ended_is_not_asked_again() {
-        let (mut wants, [lost, held]) =
-            (Wants::default(), [1, 2].map(|sequence| Id::Numbered { origin: 1, incarnation: 1, sequence }));
+        let mut wants = Wants::default();
+        let [lost, held] = [1, 2].map(|sequence| Id::Numbered { origin: 1, incarnation: 1, sequence });
         [(&lost, 1), (&held, 1), (&held, 2)].into_iter().for_each(|(id, from)| wants.note(id, from, false, 100));
         let (_, asked) = wants.next(1, 64).unwrap();
         wants.forget_offerer(1);

@@ -82,9 +82,12 @@ impl Asked {
     /// This happens once without progress, so that questions that always take long cannot hold the origin for good.
     fn note(&mut self, now: Duration, progress: Option<u64>, stall_time: Duration) {
         if progress.is_some() && progress != self.progress {
-            (self.progress, self.progressed, self.ended) = (progress, now, Some(now));
+            self.progress = progress;
+            self.progressed = now;
+            self.ended = Some(now);
         } else if self.ended.is_some_and(|ended| now.saturating_sub(ended) > stall_time.max(STANDSTILL)) {
-            (self.progressed, self.ended) = (now, None);
+            self.progressed = now;
+            self.ended = None;
         } else {
             self.ended = self.ended.and(Some(now));
         }
@@ -151,7 +154,8 @@ impl<P: Copy + Ord> Window<P> {
     ) -> bool {
         if now.saturating_sub(self.last_start) > config.retained_age {
             // No member can still get an own rumor, and one that has entered since would take the question for a gap.
-            (self.since, self.round) = (None, None);
+            self.since = None;
+            self.round = None;
         }
         if self.round.is_none() && self.has_used(4, config) {
             let asked = Asked { progress: None, progressed: now, due: Some(now), ended: Some(now) };

@@ -89,7 +89,8 @@ impl<P: PeerId> Swim<P> {
         let Some(member) = self.find(&peer) else {
             return;
         };
-        let (incarnation, by) = (member.incarnation, self.me);
+        let incarnation = member.incarnation;
+        let by = self.me;
         if member.status().is_known() {
             // The others notice by themselves, or hear the verdict.
             self.merge(now, Update { peer, incarnation, claim: Claim::Suspect, by });
@@ -229,9 +230,10 @@ impl<P: PeerId> Swim<P> {
         if !self.suspicions.get(&peer).is_some_and(|suspicion| suspicion.mine) {
             return;
         }
-        let (needed, group) = (self.accusers_needed(&peer), 1 + self.known);
-        let (at_last, longest) =
-            (self.accusers_needed_at_last(&peer), self.config.suspicion_time(group, 0, usize::MAX));
+        let needed = self.accusers_needed(&peer);
+        let group = 1 + self.known;
+        let at_last = self.accusers_needed_at_last(&peer);
+        let longest = self.config.suspicion_time(group, 0, usize::MAX);
         let Some(suspicion) = self.suspicions.get_mut(&peer) else { return };
         let confirmed = suspicion.accusers.len().saturating_sub(1);
         let due = suspicion.since + self.config.suspicion_time(group, confirmed, needed - 1);
@@ -247,7 +249,9 @@ impl<P: PeerId> Swim<P> {
             // This is checked again with each confirmation and each failed retry.
             return;
         }
-        let (incarnation, time, probes) = (suspicion.incarnation, now - suspicion.since, suspicion.failures + 1);
+        let incarnation = suspicion.incarnation;
+        let time = now - suspicion.since;
+        let probes = suspicion.failures + 1;
         let confirmed_by = suspicion.accusers.iter().filter(|accuser| **accuser != self.me).copied().collect();
         self.give_verdict(now, peer, incarnation, Evidence::Silent { time, probes, confirmed_by });
     }

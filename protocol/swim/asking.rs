@@ -82,7 +82,9 @@ impl<P: PeerId> Swim<P> {
     /// Makes a peer that was just put wait for this node's turn.
     pub(super) fn await_turn(&mut self, now: Duration, at: usize) {
         if self.asking.waiting == 0 {
-            (self.asking.quiet_since, self.asking.most, self.asking.slowest) = (now, 0, Duration::ZERO);
+            self.asking.quiet_since = now;
+            self.asking.most = 0;
+            self.asking.slowest = Duration::ZERO;
         }
         let former = std::mem::replace(&mut self.members[at].introduction, Introduction::Waiting);
         self.asking.waiting += usize::from(former != Introduction::Waiting);

@@ -86,12 +86,14 @@ impl<T> Bulletin<T> {
         if self.waiting.is_empty() || !(full || urgent || now >= self.due) {
             return None;
         }
-        let (mut count, mut bytes) = (0, 0);
+        let mut count = 0;
+        let mut bytes = 0;
         for (_, piece) in self.waiting.iter().take(MOST_NEWS) {
             if count > 0 && bytes + piece > MOST_BYTES {
                 break;
             }
-            (count, bytes) = (count + 1, bytes + piece);
+            count = count + 1;
+            bytes = bytes + piece;
         }
         self.bytes -= bytes;
         self.began = Some(now);

@@ -215,7 +215,8 @@ mod tests {
 
     #[test]
     fn a_node_of_another_cluster_is_a_stranger_until_a_merge_is_requested() {
-        let (mut low, mut high) = (node(3), node(8));
+        let mut low = node(3);
+        let mut high = node(8);
         assert_eq!(relate(&mut low, &high, false), Relation::Stranger);
         assert_eq!(relate(&mut high, &low, false), Relation::Stranger);
         assert_eq!((low.cluster(), high.cluster()), (ClusterId::new(3), ClusterId::new(8)));
@@ -257,7 +258,8 @@ mod tests {
             Input::Update(Update { peer, incarnation, claim: Claim::Alive, by: 5 })
         };
         let fresh = |me| Swim::new(me, 1, SwimConfig::default()).unwrap();
-        let (mut one, mut other): (Swim<u32>, Swim<u32>) = (fresh(1), fresh(2));
+        let mut one: Swim<u32> = fresh(1);
+        let mut other: Swim<u32> = fresh(2);
         // node 5 has told them of each other, and is gone
         let _ = one.handle(Duration::ZERO, claim(2), &mut chance);
         let _ = other.handle(Duration::ZERO, claim(1), &mut chance);
@@ -271,7 +273,8 @@ mod tests {
 
     #[test]
     fn a_restarted_node_asks_the_lives_that_it_remembers_to_merge() {
-        let (mut returning, mut chance) = (node(3), Chance::new(1));
+        let mut returning = node(3);
+        let mut chance = Chance::new(1);
         let _ = returning.handle(Duration::ZERO, Input::Know(8, Incarnation::of_life(1)), &mut chance);
         assert_eq!(returning.asks_to_merge(&8), Some(1));
         let mut other = node(8);
@@ -281,7 +284,8 @@ mod tests {
 
     #[test]
     fn the_lower_id_wins_when_a_merge_is_requested() {
-        let (low, mut high) = (node(3), node(8));
+        let low = node(3);
+        let mut high = node(8);
         assert_eq!(relate(&mut high, &low, true), Relation::Member);
         assert_eq!(high.cluster(), ClusterId::new(3));
         let mut other = node(8);
@@ -291,7 +295,9 @@ mod tests {
 
     #[test]
     fn a_node_that_has_lost_its_members_keeps_its_cluster() {
-        let (mut lone, mut chance, incarnation) = (node(3), Chance::new(1), Incarnation::of_life(1));
+        let mut lone = node(3);
+        let mut chance = Chance::new(1);
+        let incarnation = Incarnation::of_life(1);
         let _ = lone.handle(Duration::ZERO, Input::Know(4, incarnation), &mut chance);
         let verdict = Update { peer: 4, incarnation, claim: Claim::Dead, by: 3 };
         let _ = lone.handle(Duration::ZERO, Input::Update(verdict), &mut chance);
@@ -304,7 +310,8 @@ mod tests {
 
     #[test]
     fn a_node_that_is_about_to_join_takes_no_id_without_a_request() {
-        let (mut newcomer, [seed, other]) = (node(3), [node(8), node(9)]);
+        let mut newcomer = node(3);
+        let [seed, other] = [node(8), node(9)];
         newcomer.cluster = Cluster::default();
         newcomer.expect_to_join(true);
         assert_eq!(relate(&mut newcomer, &other, false), Relation::Stranger);

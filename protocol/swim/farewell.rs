@@ -56,7 +56,8 @@ impl<P: PeerId> Swim<P> {
     /// Handles a farewell that a peer has sent to this node alone.
     pub(super) fn pass_on_farewell(&mut self, now: Duration, update: Update<P>, chance: &mut Chance) {
         let is_doubted = |swim: &Self| swim.leaving.farewells.contains_key(&update.peer);
-        let (was_doubted, before) = (is_doubted(self), self.status(&update.peer));
+        let was_doubted = is_doubted(self);
+        let before = self.status(&update.peer);
         let is_taken = self.learn(now, update, chance) || self.status(&update.peer) != before;
         if update.peer != self.me && !was_doubted && (is_taken || is_doubted(self)) {
             self.note_announced(now, &update.peer);

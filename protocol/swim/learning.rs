@@ -135,7 +135,8 @@ impl<P: PeerId> Swim<P> {
             Ok(at) => {
                 let standing = self.standing(at);
                 let member = &mut self.members[at];
-                let (before, life) = (member.status(), member.incarnation.life);
+                let before = member.status();
+                let life = member.incarnation.life;
                 if before == Status::Expelled {
                     return false;
                 }
@@ -149,7 +150,8 @@ impl<P: PeerId> Swim<P> {
                 (standing, Some(before), life, at)
             }
             Err(_) if !self.has_room_for(claim) => {
-                (self.turned_away, self.vouching.lacks_some) = (self.turned_away + 1, true);
+                self.turned_away = self.turned_away + 1;
+                self.vouching.lacks_some = true;
                 return false;
             }
             Err(at) => {
@@ -167,7 +169,9 @@ impl<P: PeerId> Swim<P> {
         }
         member.errands.inquire |=
             (before.is_none() || member.incarnation.life != life) && !member.incarnation.is_passive();
-        let (after, incarnation, claim) = (member.status(), member.incarnation, member.claim);
+        let after = member.status();
+        let incarnation = member.incarnation;
+        let claim = member.claim;
         if before == Some(Status::Failed) && after.is_known() && incarnation.life == life {
             member.believed_from = second(now + self.config.probe_interval * RETURNING).saturating_add(1);
         }
@@ -281,7 +285,8 @@ impl<P: PeerId> Swim<P> {
         if !self.running || !contradicted {
             return false;
         }
-        let (own, claimed) = (self.incarnation, update.incarnation);
+        let own = self.incarnation;
+        let claimed = update.incarnation;
         // No node believes a claim that this one does not answer.
         let next = if claimed.life == own.life {
             (claimed.turn.saturating_sub(own.turn) <= 2 * TURNS_AHEAD).then(|| claimed.next())
@@ -307,7 +312,9 @@ impl<P: PeerId> Swim<P> {
             Claim::Suspect => self.worsen(1),
             // Nodes that removed this node may no longer accept its gossip, so it tells one of them directly.
             Claim::Dead if update.by != self.me => {
-                let (by, peer, incarnation) = (update.by, self.me, self.incarnation);
+                let by = update.by;
+                let peer = self.me;
+                let incarnation = self.incarnation;
                 let update = Update { peer, incarnation, claim: Claim::Alive, by: peer };
                 self.tell(by, update);
             }
@@ -335,11 +342,13 @@ impl<P: PeerId> Swim<P> {
         if answers {
             self.compare_clocks(now, &peer, stated);
         }
-        let (before, life) = (self.members[at].status(), self.members[at].incarnation.life);
+        let before = self.members[at].status();
+        let life = self.members[at].incarnation.life;
         if before == Status::Expelled {
             return;
         }
-        let (limits, incarnation) = (self.lives.limits(now), stated.incarnation);
+        let limits = self.lives.limits(now);
+        let incarnation = stated.incarnation;
         let update = Update { peer, incarnation, claim: Claim::Alive, by: self.me };
         // Anybody can send a request in the name of the peer, but only the peer answers at its address.
         let believed = if answers {

@@ -168,7 +168,8 @@ impl<P: PeerId> Swim<P> {
 
     /// Returns this node's farewell once it has left. Its answers carry it, because other nodes believe no other source.
     pub fn farewell(&self) -> Option<Update<P>> {
-        let (peer, incarnation) = (self.me, self.incarnation);
+        let peer = self.me;
+        let incarnation = self.incarnation;
         self.left.then_some(Update { peer, incarnation, claim: Claim::Left, by: peer })
     }
 
@@ -380,7 +381,8 @@ impl<P: PeerId> Swim<P> {
         self.leaving.farewells.clear();
         self.comparing.comparison = None;
         self.asking.timer = None;
-        let (peer, incarnation) = (self.me, self.incarnation);
+        let peer = self.me;
+        let incarnation = self.incarnation;
         self.outbox.push(Output::Broadcast(Update { peer, incarnation, claim: Claim::Left, by: peer }));
     }
 
@@ -523,7 +525,8 @@ impl<P: PeerId> Swim<P> {
             }
             self.unheard -= usize::from(unheard(status));
         }
-        let (status, incarnation) = (self.members[at].status(), self.members[at].incarnation);
+        let status = self.members[at].status();
+        let incarnation = self.members[at].incarnation;
         if status.is_known() {
             self.known += 1;
             self.most_known = self.most_known.max(self.known);
@@ -560,7 +563,8 @@ impl<P: PeerId> Swim<P> {
     }
 
     fn announce(&mut self) {
-        let (peer, incarnation) = (self.me, self.incarnation);
+        let peer = self.me;
+        let incarnation = self.incarnation;
         self.broadcast(Update { peer, incarnation, claim: Claim::Alive, by: peer });
     }
 }

@@ -106,7 +106,8 @@ impl<P> Member<P> {
 
     /// Notes that it is removed or unreachable from this second on.
     pub(super) const fn date(&mut self, second: u32) {
-        (self.since, self.nudged) = (second, second);
+        self.since = second;
+        self.nudged = second;
     }
 
     /// Returns whether something may be sent to it out of turn in this second, and notes that it is.
@@ -119,7 +120,9 @@ impl<P> Member<P> {
         if let Contact::Reported | Contact::Answered = self.contact {
             self.contact = Contact::Pending(Past::Member);
         }
-        (self.expelled, self.errands.merge, self.visited) = (false, true, false);
+        self.expelled = false;
+        self.errands.merge = true;
+        self.visited = false;
     }
 
     pub(super) const fn status(&self) -> Status {
@@ -144,7 +147,8 @@ impl<P> Member<P> {
             self.contact = Contact::Reported;
         }
         if wins {
-            (self.incarnation, self.claim) = (incarnation, claim);
+            self.incarnation = incarnation;
+            self.claim = claim;
         }
         self.errands.merge &= incarnation.is_passive();
         wins || is_first

@@ -124,8 +124,10 @@ fn normalize(node: &mut Swim<u32>) {
     }
     node.sweeping.found = 0;
     node.probing.retries.clear();
-    (node.drift.changed, node.drift.differs_since, node.comparing.comparison, node.comparing.company) =
-        (START, None, None, false);
+    node.drift.changed = START;
+    node.drift.differs_since = None;
+    node.comparing.comparison = None;
+    node.comparing.company = false;
 }
 
 fn boot(me: u32, life: u64) -> Swim<u32> {
@@ -205,7 +207,8 @@ impl Model for Group {
             Action::Crash { at } => state.down = Some(at),
             Action::Restart { at, seed } => {
                 state.nodes[at as usize] = Arc::new(boot(at, LIFE + 1));
-                let (peer, incarnation) = (at, Incarnation::of_life(LIFE + 1));
+                let peer = at;
+                let incarnation = Incarnation::of_life(LIFE + 1);
                 state.said.insert(Update { peer, incarnation, claim: Claim::Alive, by: peer });
                 state.down = None;
                 state.restarted = true;

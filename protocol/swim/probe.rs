@@ -165,7 +165,9 @@ impl<P: PeerId> Swim<P> {
         let Some(member) = self.find(&peer) else {
             return;
         };
-        let (incarnation, welcome, inquire) = (member.incarnation, member.errands.welcome, member.errands.inquire);
+        let incarnation = member.incarnation;
+        let welcome = member.errands.welcome;
+        let inquire = member.errands.inquire;
         if !self.running || self.flights.values().any(|flight| flight.peer == peer) {
             return;
         }
@@ -219,7 +221,8 @@ impl<P: PeerId> Swim<P> {
         if flight.asked {
             return;
         }
-        let (peer, refused) = (flight.peer, flight.refused);
+        let peer = flight.peer;
+        let refused = flight.refused;
         // A peer that was removed, or that no member has heard from, is asked but not judged, so it needs no relays.
         // Nor would relays help on an overloaded machine.
         let judged = self.is_member(&peer) && (refused || !flight.hasty);
@@ -277,7 +280,10 @@ impl<P: PeerId> Swim<P> {
         flight.open = flight.open.saturating_sub(1);
         let is_refused_now = via.is_none() && outcome == Outcome::Refused && !flight.refused;
         flight.refused |= is_refused_now;
-        let (open, asked, refused, token) = (flight.open, flight.asked, flight.refused, Token(probe << REQUESTS));
+        let open = flight.open;
+        let asked = flight.asked;
+        let refused = flight.refused;
+        let token = Token(probe << REQUESTS);
         let walks_on = is_refused_now && flight.scheduled;
         let asked_about_farewell = flight.farewell;
         if !matches!(outcome, Outcome::Lost | Outcome::Refused) {
@@ -287,7 +293,8 @@ impl<P: PeerId> Swim<P> {
             (Outcome::Left(stated), _) => {
                 self.succeed(now, probe, number == 0);
                 let is_reported = self.leaving.farewells.remove(&peer).is_some();
-                let (incarnation, claim) = (stated.incarnation, Claim::Left);
+                let incarnation = stated.incarnation;
+                let claim = Claim::Left;
                 self.merge(now, Update { peer, incarnation, claim, by: peer });
                 if is_reported {
                     self.count_confirmation(now);

@@ -115,7 +115,8 @@ fn take<P: PeerId>(draw: Draw, failed: &mut Vec<&Member<P>>, chance: &mut Chance
     let last = failed.len().checked_sub(1)?;
     let mut preferring = |key: fn(&Member<P>) -> i128| {
         // equal peers have equal chances
-        let (rank, salt) = (last.min(chance.random::<u32>().trailing_zeros() as usize), chance.random::<u64>());
+        let rank = last.min(chance.random::<u32>().trailing_zeros() as usize);
+        let salt = chance.random::<u64>();
         failed.select_nth_unstable_by_key(rank, |member| (Reverse(key(member)), mix(member.peer.bits() ^ salt)));
         rank
     };
@@ -141,7 +142,8 @@ mod tests {
     /// Returns the probes of a node in 60 reconnect intervals from a second on. Two hundred peers have lived for a second each, from
     /// second 100 to second 300, and another one from the start until it was cut off.
     fn probes(cut_off: u64, from: u64) -> Vec<u32> {
-        let (mut swim, mut chance) = (Swim::new(0, 1, SwimConfig::default()).unwrap(), Chance::new(1));
+        let mut swim = Swim::new(0, 1, SwimConfig::default()).unwrap();
+        let mut chance = Chance::new(1);
         let mut deaths: Vec<_> = (100..300).map(|second| (second + 1, second as u32, second * 1_000)).collect();
         deaths.push((cut_off, CUT_OFF, 1));
         deaths.sort_unstable();

@@ -57,7 +57,8 @@ impl<P: PeerId> Suspicion<P> {
 
     /// Withdraws the suspicion of `me`.
     pub(super) fn withdraw(&mut self, me: P) {
-        (self.mine, self.leads) = (false, false);
+        self.mine = false;
+        self.leads = false;
         self.failures = 0;
         self.refused_since = None;
         self.accusers.retain(|accuser| *accuser != me);

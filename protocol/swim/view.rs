@@ -120,14 +120,17 @@ impl<P: PeerId> Swim<P> {
     fn correction(&self, told: &Update<P>) -> Option<Update<P>> {
         let member = self.find(&told.peer)?;
         let gone = matches!(member.status(), Status::Failed | Status::Left);
-        let (peer, incarnation, claim) = (member.peer, member.incarnation, member.claim);
+        let peer = member.peer;
+        let incarnation = member.incarnation;
+        let claim = member.claim;
         (gone && incarnation >= told.incarnation).then_some(Update { peer, incarnation, claim, by: self.me })
     }
 
     /// Returns what this node knows of a peer that some node has heard from: the answer to an inquiry.
     pub fn known_of(&self, peer: &P) -> Option<Update<P>> {
         let member = self.find(peer)?;
-        let (incarnation, claim) = (member.incarnation, member.claim);
+        let incarnation = member.incarnation;
+        let claim = member.claim;
         let heard = matches!(member.status(), Status::Alive | Status::Suspect | Status::Failed | Status::Left);
         // A suspicion counts only from the node that has it.
         let claim = if claim == Claim::Suspect { Claim::Alive } else { claim };
@@ -137,7 +140,8 @@ impl<P: PeerId> Swim<P> {
     /// Returns the suspicion or removal of a peer that this node knows, so that the peer can contradict it.
     pub fn held_against(&self, peer: &P) -> Option<Update<P>> {
         let member = self.find(peer)?;
-        let (incarnation, claim) = (member.incarnation, member.claim);
+        let incarnation = member.incarnation;
+        let claim = member.claim;
         let held = matches!(member.status(), Status::Suspect | Status::Failed | Status::Left);
         (held && !incarnation.is_passive()).then_some(Update { peer: *peer, incarnation, claim, by: self.me })
     }
@@ -228,7 +232,8 @@ impl<P: PeerId> Swim<P> {
             self.drift.differs_since = None;
             return;
         }
-        let (rest, patience) = (self.config.settle_time(), 5 * self.config.probe_interval);
+        let rest = self.config.settle_time();
+        let patience = 5 * self.config.probe_interval;
         if self.drift.is_lasting(now, rest, patience) && !self.expects_news(now) {
             self.begin_comparison(now, peer);
         }

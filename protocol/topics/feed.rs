@@ -210,7 +210,8 @@ impl Feed {
 
     /// Makes a request soon, even if there is nothing to say.
     pub(super) fn contact(&mut self) {
-        (self.wants_contact, self.due) = (true, Duration::ZERO);
+        self.wants_contact = true;
+        self.due = Duration::ZERO;
     }
 
     /// Notes a sign of life of the member, which ends a pause.
@@ -281,7 +282,8 @@ impl Feed {
     fn take_items(&mut self, now: Duration) -> Vec<Item> {
         self.wants_contact = false;
         self.report_losses();
-        let (mut items, mut bytes) = (Vec::new(), 0);
+        let mut items = Vec::new();
+        let mut bytes = 0;
         while bytes < BATCH_BYTES
             && let Some(item) = self.queue.pop_front()
         {
@@ -339,7 +341,8 @@ impl Feed {
         if !self.has_requests() {
             self.pause = (2 * self.pause).clamp(RETRY[0], RETRY[1]);
         }
-        (self.failure, self.due) = (Some(failure), now + self.pause);
+        self.failure = Some(failure);
+        self.due = now + self.pause;
         // every other failure is tried again
         self.wants_contact = failure != Failure::Unable;
     }

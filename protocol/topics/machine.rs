@@ -212,7 +212,8 @@ impl Topics {
     /// Makes a new machine share its bounds with those of the node's other groups.
     #[must_use]
     pub fn within(mut self, of_node: &TopicAllowances) -> Topics {
-        (self.own_of_node, self.members_of_node) = (of_node.own.share(), of_node.members.share());
+        self.own_of_node = of_node.own.share();
+        self.members_of_node = of_node.members.share();
         self.queues.of_node = of_node.queued.share();
         self.sent_of_node = of_node.queued.share();
         self
@@ -287,7 +288,8 @@ impl Topics {
 
     /// Returns what the node holds and has counted.
     pub fn figures(&self) -> TopicFigures {
-        let (topics, subscribers) = (self.directory.topics.len() as u64, self.queues.len() as u64);
+        let topics = self.directory.topics.len() as u64;
+        let subscribers = self.queues.len() as u64;
         TopicFigures { topics, subscribers, queued_bytes: self.queues.bytes as u64, ..self.figures }
     }
 
@@ -362,12 +364,14 @@ impl Topics {
 
     /// Removes a subscriber, a watcher or an entry.
     pub fn remove(&mut self, name: &Text, id: u64) {
-        let (me, woken) = (self.me, &mut self.queues.woken);
+        let me = self.me;
+        let woken = &mut self.queues.woken;
         let (bytes, withdrawn) = self.directory.change(name, |topic| {
             if let Ok(place) = topic.subscribers.binary_search(&id) {
                 topic.subscribers.remove(place);
                 if topic.subscribers.is_empty() {
-                    (topic.is_established, topic.publishers) = (false, Vec::new());
+                    topic.is_established = false;
+                    topic.publishers = Vec::new();
                 }
                 return (ITEM_BYTES + name.len(), topic.subscribers.is_empty().then_some(0));
             }
@@ -500,7 +504,8 @@ impl Topics {
                 }
                 self.busy.0.insert(*member);
                 if *introduction != Introduction::Taken {
-                    (*introduction, is_first) = (Introduction::Sent, true);
+                    *introduction = Introduction::Sent;
+                    is_first = true;
                 }
             }
             self.figures.sent += topic.audience.len() as u64;

@@ -134,7 +134,8 @@ impl Queues {
 
     pub(super) fn describe(&mut self, id: u64, name: Text, when_slow: WhenSlow) {
         if let Some(queue) = self.queues.get_mut(&id) {
-            (queue.name, queue.when_slow) = (name, when_slow);
+            queue.name = name;
+            queue.when_slow = when_slow;
         }
     }
 
@@ -151,7 +152,8 @@ impl Queues {
 
     pub(super) fn set_away(&mut self, id: u64, is_away: bool) {
         if let Some(queue) = self.queues.get_mut(&id) {
-            (queue.is_away, queue.full_since) = (is_away, None);
+            queue.is_away = is_away;
+            queue.full_since = None;
         }
     }
 
@@ -174,7 +176,9 @@ impl Queues {
 
     /// Gives subscribers a message, or a gap if they have no room. Returns whether publishers have to wait for one of them.
     pub(super) fn push(&mut self, now: Duration, subscribers: &[u64], publisher: Nid, mut message: Packed) -> bool {
-        let (limit, length, mut holds_up) = (self.limit(), message.bytes().len(), false);
+        let limit = self.limit();
+        let length = message.bytes().len();
+        let mut holds_up = false;
         let has_room = self.of_node.held() < self.of_node.most();
         for id in subscribers {
             let Some(queue) = self.queues.get_mut(id) else { continue };
@@ -186,7 +190,8 @@ impl Queues {
                 let is_last = subscribers.last() == Some(id);
                 let message = if is_last { std::mem::replace(&mut message, Packed::NOTHING) } else { message.clone() };
                 queue.waiting.push_back((Delivery::Message(message), share));
-                (queue.bytes, self.bytes) = (queue.bytes + ITEM_BYTES + length, self.bytes + share);
+                queue.bytes = queue.bytes + ITEM_BYTES + length;
+                self.bytes = self.bytes + share;
             } else {
                 queue.missed += 1;
                 queue.push_gap(Gap { publisher: Some(publisher), missed: Some(1) });
@@ -211,7 +216,8 @@ impl Queues {
         if let Delivery::Message(message) = &delivery {
             let left = queue.bytes - ITEM_BYTES - message.bytes().len();
             self.woken.extend((left < BEHIND / 2 && queue.bytes >= BEHIND / 2).then_some(0));
-            (queue.bytes, self.bytes) = (left, self.bytes - share);
+            queue.bytes = left;
+            self.bytes = self.bytes - share;
             self.of_node.set(self.bytes);
         }
         if queue.waiting.is_empty() {

@@ -88,7 +88,8 @@ impl Asking {
     fn send(&mut self, form: Form) -> Step {
         self.sent += 1;
         if form != Form::Question {
-            (self.form, self.latest) = (form, self.sent);
+            self.form = form;
+            self.latest = self.sent;
         }
         Step::Send(self.sent, form)
     }
@@ -119,7 +120,8 @@ impl Asking {
             Ok(Answer::Done(gathered)) => Step::End(Verdict::Done(gathered)),
             Ok(_) if number < self.latest => Step::Wait,
             Ok(Answer::Working) => {
-                (self.was_working, self.latest) = (true, number);
+                self.was_working = true;
+                self.latest = number;
                 // a relay answers after seven eighths of the time at the latest, and that answer may get lost
                 self.due = (now + self.time / 8).min(self.time * 7 / 8).max(now + self.pause());
                 Step::Wait

@@ -58,7 +58,8 @@ pub struct Part {
 
 /// Cuts places into parts of nearly the same size, and into no more than `width`.
 pub fn cut(places: Range<usize>, width: usize, is_repeated: bool) -> impl Iterator<Item = Part> {
-    let (first, count) = (places.start, places.len());
+    let first = places.start;
+    let count = places.len();
     let parts = width.min(count);
     let border = move |part: usize| first + count * part / parts;
     (0..parts).map(move |part| Part { places: border(part)..border(part + 1), is_repeated })
@@ -68,7 +69,8 @@ impl Part {
     /// Returns what a verdict settles, and the parts that have to be asked instead. `members` are all that this node answers for.
     pub fn after(self, verdict: Verdict, members: &[NodeAddr]) -> (Gathered, Vec<Part>) {
         let Part { places, is_repeated } = self;
-        let (relay, mut settled) = (places.start, Gathered::default());
+        let relay = places.start;
+        let mut settled = Gathered::default();
         let (asks_relay, is_repeated) = match verdict {
             Verdict::Done(gathered) => return (gathered.moved_by(relay), Vec::new()),
             Verdict::Late => {

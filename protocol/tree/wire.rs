@@ -100,7 +100,9 @@ impl Request {
                 Members::Hashed(hash) => (format!("{hash:x}"), Vec::new()),
                 Members::Listed(members) => (String::new(), members.iter().map(NodeAddr::to_string).collect()),
             };
-            let (gid, remote, lasts) = (task.gid.to_string(), task.remote.to_value(), task.lasts.as_millis() as u32);
+            let gid = task.gid.to_string();
+            let remote = task.remote.to_value();
+            let lasts = task.lasts.as_millis() as u32;
             let header = Header { gid, remote, reduce: task.reduce, lasts, again: is_repeated, hash, members };
             arguments.push(Value::from_serialize(&header)?);
             arguments.extend(task.arguments);

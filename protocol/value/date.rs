@@ -73,7 +73,10 @@ impl Date {
         }
         let number = |from: usize, to: usize| rest.get(from..to)?.parse::<i64>().ok();
         let civil = (year.parse().ok()?, number(1, 3)?, number(4, 6)?);
-        let (hour, minute, second, millisecond) = (number(7, 9)?, number(10, 12)?, number(13, 15)?, number(16, 19)?);
+        let hour = number(7, 9)?;
+        let minute = number(10, 12)?;
+        let second = number(13, 15)?;
+        let millisecond = number(16, 19)?;
         let day = day_of(civil);
         // a day that does not exist, such as the 30th of February, is the number of another one
         if civil_of(day) != civil || hour > 23 || minute > 59 || second > 59 {
@@ -95,7 +98,9 @@ impl fmt::Display for Date {
             _ => write!(f, "{year:+07}")?,
         }
         let clock = milliseconds.rem_euclid(DAY);
-        let (hour, minute, second) = (clock / 3_600_000, clock / 60_000 % 60, clock / 1000 % 60);
+        let hour = clock / 3_600_000;
+        let minute = clock / 60_000 % 60;
+        let second = clock / 1000 % 60;
         write!(f, "-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:03}Z", clock % 1000)
     }
 }
@@ -112,7 +117,8 @@ const EPOCH: i64 = 719_468;
 /// Algorithms](https://howardhinnant.github.io/date_algorithms.html), and [`day_of`] is `days_from_civil`. A year begins with March
 /// there, so that a leap day is the last day of a year.
 fn civil_of(day: i64) -> (i64, i64, i64) {
-    let (era, day) = ((day + EPOCH).div_euclid(ERA), (day + EPOCH).rem_euclid(ERA));
+    let era = (day + EPOCH).div_euclid(ERA);
+    let day = (day + EPOCH).rem_euclid(ERA);
     let year = (day - day / 1_460 + day / 36_524 - day / 146_096) / 365;
     let day = day - (365 * year + year / 4 - year / 100);
     let month = (5 * day + 2) / 153;
@@ -124,7 +130,8 @@ fn civil_of(day: i64) -> (i64, i64, i64) {
 /// Returns the number of a day, counted from the beginning of 1970. It is the inverse of [`civil_of`].
 fn day_of((year, month, day): (i64, i64, i64)) -> i64 {
     let year = year - i64::from(month <= 2);
-    let (era, year) = (year.div_euclid(400), year.rem_euclid(400));
+    let era = year.div_euclid(400);
+    let year = year.rem_euclid(400);
     let month = if month > 2 { month - 3 } else { month + 9 };
     let day = (153 * month + 2) / 5 + day - 1;
     ERA * era + 365 * year + year / 4 - year / 100 + day - EPOCH

@@ -304,7 +304,8 @@ impl Object {
 
     /// Sets the value at `key` and returns the previous one. A key that exists keeps its place in the order.
     pub fn insert(&mut self, key: impl Into<Text>, value: impl Into<Value>) -> Option<Value> {
-        let (key, value) = (key.into(), value.into());
+        let key = key.into();
+        let value = value.into();
         let members = Arc::make_mut(&mut self.0);
         match array_index(&key) {
             Some(index) => members.indexed.insert(index, (key, value)).map(|(_, value)| value),
@@ -399,7 +400,8 @@ impl Object {
     /// Iterates over keys and values in JavaScript's order, for changing the values in place.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = (&str, &mut Value)> {
         let Members { indexed, named } = Arc::make_mut(&mut self.0);
-        let (indexed, named) = (indexed.values_mut(), named.iter_mut());
+        let indexed = indexed.values_mut();
+        let named = named.iter_mut();
         indexed.map(|(key, value)| (key.as_str(), value)).chain(named.map(|(key, value)| (key.as_str(), value)))
     }
 

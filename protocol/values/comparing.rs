@@ -110,7 +110,9 @@ impl Replica {
     }
 
     fn page(&self, buckets: Vec<(u16, Vec<Dot>)>) -> Told {
-        let (mut entries, mut dead, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let mut entries = Vec::new();
+        let mut dead = Vec::new();
+        let mut bytes = 0;
         for (bucket, theirs) in buckets {
             let mut theirs: BTreeSet<Dot> = theirs.into_iter().collect();
             for (key, entry) in self.entries_of(bucket).filter(|(_, entry)| !theirs.remove(&entry.dot)) {
@@ -185,8 +187,8 @@ impl Comparison {
             Told::Same => {}
             Told::Summary(seen, theirs) => {
                 let parts = (0..).zip(replica.hashes_of_parts().into_iter().zip(theirs));
-                (self.seen, self.parts) =
-                    (seen, parts.filter(|(_, (own, theirs))| own != theirs).map(|(part, _)| part).collect());
+                self.seen = seen;
+                self.parts = parts.filter(|(_, (own, theirs))| own != theirs).map(|(part, _)| part).collect();
                 if !self.parts.is_empty() {
                     return Ok(Step::Ask(Question(Asked::Parts(self.parts.clone()))));
                 }
@@ -246,7 +248,8 @@ impl Comparison {
     }
 
     fn next_page(&self, replica: &Replica) -> Question {
-        let (mut asked, mut dots) = (Vec::new(), 0);
+        let mut asked = Vec::new();
+        let mut dots = 0;
         for bucket in &self.buckets {
             let brought = self.brought.iter().copied().filter(|_| asked.is_empty());
             let held: Vec<Dot> = replica.entries_of(*bucket).map(|(_, entry)| entry.dot).chain(brought).collect();

@@ -226,7 +226,9 @@ impl Replica {
     pub fn clear(&mut self, writer: u64) {
         self.drop_if(None, |_, _| true);
         self.dropped.clear();
-        (self.writer, self.written, self.seen) = (writer, 0, Seen::default());
+        self.writer = writer;
+        self.written = 0;
+        self.seen = Seen::default();
         self.unsaved.iter_mut().for_each(|unsaved| *unsaved = Unsaved { is_cleared: true, ..Unsaved::default() });
     }
 
@@ -295,7 +297,8 @@ impl Replica {
     /// Iterates over the values of all maps and counters after a key, in an order that depends only on their keys. A counter comes once,
     /// without a value and with the highest slot.
     pub fn after<'a>(&'a self, last: Option<&'a Key>) -> impl Iterator<Item = (Key, Option<&'a Packed>)> + use<'a> {
-        let (first, mut counter) = (last.map_or(0, Key::bucket), None);
+        let first = last.map_or(0, Key::bucket);
+        let mut counter = None;
         let entries = self.buckets.range(first..).flat_map(move |(index, bucket)| {
             bucket.entries.range((last.filter(|_| *index == first).map_or(Unbounded, Excluded), Unbounded))
         });
@@ -310,7 +313,8 @@ impl Replica {
 
     /// Iterates over what each writer has added to a counter.
     pub fn shares(&self, counter: &Text) -> impl Iterator<Item = (&Key, i64)> + use<'_> {
-        let (first, last) = (Key(counter.clone(), Slot::Writer(0)), Key(counter.clone(), Slot::Writer(u64::MAX)));
+        let first = Key(counter.clone(), Slot::Writer(0));
+        let last = Key(counter.clone(), Slot::Writer(u64::MAX));
         let entries = self.buckets.get(&first.bucket()).map(|bucket| bucket.entries.range(first..=last));
         entries.into_iter().flatten().filter_map(|(key, (entry, _))| Some((key, entry.live()?.read().ok()?)))
     }
@@ -375,7 +379,8 @@ impl Replica {
             why.message += &self.advice(now);
             return Err(why);
         }
-        (self.written, self.figures.writes) = (dot.number, self.figures.writes + 1);
+        self.written = dot.number;
+        self.figures.writes = self.figures.writes + 1;
         self.apply(now, key.clone(), entry.clone());
         Ok((key, entry))
     }
@@ -477,7 +482,8 @@ impl Replica {
         if let Some(unsaved) = &mut self.unsaved {
             unsaved.keys.insert(key.clone());
         }
-        let (index, figures) = (key.bucket(), &mut self.figures);
+        let index = key.bucket();
+        let figures = &mut self.figures;
         let bucket = self.buckets.entry(index).or_default();
         let former = bucket.entries.remove(&key);
         for (entry, sign) in

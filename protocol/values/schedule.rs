@@ -114,7 +114,9 @@ impl Schedule {
 
     /// Notes that the replica has been whole before, as one from a disk has. It catches up with one round of attempts.
     pub fn resume(&mut self) {
-        (self.search, self.due, self.pause) = (Some(Search::brief()), Duration::ZERO, Duration::ZERO);
+        self.search = Some(Search::brief());
+        self.due = Duration::ZERO;
+        self.pause = Duration::ZERO;
     }
 
     /// Takes the replica for caught up, because an operator says so.
@@ -167,7 +169,8 @@ impl Schedule {
 
     /// Notes that a member holds other values.
     pub fn differs(&mut self, member: Nid) {
-        (self.preferred, self.is_told) = (Some(member), true);
+        self.preferred = Some(member);
+        self.is_told = true;
         self.hurry();
     }
 
@@ -192,7 +195,8 @@ impl Schedule {
     /// Begins a comparison if one is due, and returns the peer. Call this after every other method, until it returns `None`.
     pub fn next(&mut self, now: Duration, me: &Nid, members: &Group, draw: u64) -> Option<Nid> {
         self.conclude(members.len().saturating_sub(1));
-        let (is_due, is_free) = (self.due <= now, |member: &Nid| !self.asking.contains(member));
+        let is_due = self.due <= now;
+        let is_free = |member: &Nid| !self.asking.contains(member);
         let random = members.member((draw % members.len().max(1) as u64) as usize).map(|(_, member)| member.nid);
         let random = random.filter(|nid| nid != me).or(self.successor);
         let urging = if self.urging.1 <= now { self.urging.0.take_if(|member| is_free(member)) } else { None };
@@ -264,14 +268,16 @@ impl Schedule {
         self.asking.remove(&peer);
         self.source.take_if(|source| *source == peer);
         if matches!(outcome, Outcome::Pulled { has_caught_up: true, .. }) {
-            (self.search, self.has_doubts) = (None, false);
+            self.search = None;
+            self.has_doubts = false;
         }
         if let Some(search) = &mut self.search {
             return search.note(peer, outcome);
         }
         let is_wanted = self.preferred.is_some() || matches!(outcome, Outcome::Pulled { differed: true, .. });
         self.pause = if is_wanted { PAUSE[0] } else { (2 * self.pause).clamp(PAUSE[0], PAUSE[1]) };
-        (self.due, self.ended) = (now + self.pause, Some(now));
+        self.due = now + self.pause;
+        self.ended = Some(now);
     }
 
     fn conclude(&mut self, peers: usize) {

@@ -132,7 +132,8 @@ impl Search {
         let unasked = others.find(|member| !self.has_asked(member));
         match leader.filter(|leader| unasked.is_none_or(|unasked| **leader < unasked)) {
             Some(leader) if is_due && !asking.contains(leader) => {
-                (self.credit, self.doubts_leader) = (0, draw.is_multiple_of(4));
+                self.credit = 0;
+                self.doubts_leader = draw.is_multiple_of(4);
                 Some(*leader)
             }
             // the leader may be unable to finish

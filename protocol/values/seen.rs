@@ -64,7 +64,8 @@ impl Seen {
                 return false;
             }
             ranges.remove(&from);
-            (first, last) = (first.min(from), last.max(to));
+            first = first.min(from);
+            last = last.max(to);
         }
         ranges.insert(first, last);
         true

@@ -326,7 +326,8 @@ pub fn decode_pair(bytes: &[u8], limits: &Limits) -> Result<(Value, Value), Deco
 /// Returns the message as text, if it is UTF-8 and not too long.
 fn checked<'t>(bytes: &'t [u8], limits: &Limits) -> Result<&'t str, DecodeError> {
     if bytes.len() > limits.bytes {
-        let (length, limit) = (bytes.len(), limits.bytes);
+        let length = bytes.len();
+        let limit = limits.bytes;
         return Err(DecodeError::new(Reason::TooLong { length, limit }, None));
     }
     std::str::from_utf8(bytes).map_err(|wrong| DecodeError::new(Reason::NotText, Some(wrong.valid_up_to())))
@@ -346,7 +347,8 @@ struct Message {
 
 fn read(text: &str, form: Form, limits: &Limits) -> Result<Message, DecodeError> {
     let context = Context::new(text, limits);
-    let (context, depth) = (&context, 0);
+    let context = &context;
+    let depth = 0;
     let read = match form {
         Form::Typed => context.read(text, typed::Typed { context, depth }),
         Form::Plain => context.read(text, plain::Read { context, depth }),
@@ -376,7 +378,8 @@ fn elements(message: Message, most: usize, limits: &Limits) -> Result<Vec<Value>
         return Ok(values);
     }
     // settling has bounded what all references of the message cost, in proportion to its length
-    let (bytes, steps) = (limits.bytes, AMPLE.max(limits.bytes.saturating_mul(8)));
+    let bytes = limits.bytes;
+    let steps = AMPLE.max(limits.bytes.saturating_mul(8));
     let mut bounds = Bounds { depth: limits.depth, values: limits.values, bytes, steps };
     let mut values = Vec::with_capacity(array.len().min(most));
     for (index, slot) in (0..).zip(array.iter()).take(most) {

@@ -8,7 +8,8 @@ pub(super) fn is_wide(number: f64) -> bool {
 /// Returns the next number of a JSON text that serde_json reads as a [wide](is_wide) double, and the text after it. The text begins outside
 /// of a string.
 pub(super) fn next(text: &str) -> Option<(&str, &str)> {
-    let (bytes, mut at) = (text.as_bytes(), 0);
+    let bytes = text.as_bytes();
+    let mut at = 0;
     loop {
         match bytes.get(at)? {
             b'"' => {

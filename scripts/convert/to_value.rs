@@ -41,7 +41,9 @@ fn read_root<'js>(
     base: String,
     value: &Js<'js>,
 ) -> Result<Value> {
-    let (seen, containers, copies) = (HashMap::new(), Vec::new(), Vec::new());
+    let seen = HashMap::new();
+    let containers = Vec::new();
+    let copies = Vec::new();
     let mut reader = Reader { prelude, budget, held_by, home: None, seen, containers, copies, depth, base };
     reader.read(value, None)
 }
@@ -91,7 +93,8 @@ impl<'js> Reader<'_, '_, 'js> {
         let Budget { values: values_left, bytes: bytes_left, settings } = &mut *self.budget;
         let refused = match (values_left.checked_sub(values), bytes_left.checked_sub(bytes)) {
             (Some(values), Some(bytes)) => {
-                (*values_left, *bytes_left) = (values, bytes);
+                *values_left = values;
+                *bytes_left = bytes;
                 return Ok(());
             }
             (None, _) => format!("more than {} values and steps of references", settings.values),
@@ -360,11 +363,13 @@ impl<'js> Reader<'_, '_, 'js> {
     fn refer(&mut self, target: usize, at: Slot) -> Result<Value> {
         self.spend(0, self.containers[target].path_bytes)?;
         let mut path = Vec::new();
-        let (mut here, mut there) = (at.map_or(target, |(parent, _)| parent), target);
+        let mut here = at.map_or(target, |(parent, _)| parent);
+        let mut there = target;
         let mut up = 1;
         // climbs from both ends to the innermost container that holds both
         while here != there {
-            let (from, to) = (&self.containers[here], &self.containers[there]);
+            let from = &self.containers[here];
+            let to = &self.containers[there];
             let levels = (from.level, to.level);
             if levels.0 >= levels.1 {
                 up += 1;

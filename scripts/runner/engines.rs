@@ -39,7 +39,8 @@ impl Runner {
         let number = self.engine.borrow().as_ref().map(|engine| engine.number);
         let since = self.turn.borrow().as_ref().map(|turn| turn.since);
         if let (Some(number), Some(since)) = (number, since) {
-            let (runner, grace) = (Rc::downgrade(self), self.settings.grace);
+            let runner = Rc::downgrade(self);
+            let grace = self.settings.grace;
             chinwag_actors::scripts::spawn(async move {
                 tokio::time::sleep(grace).await;
                 let Some(runner) = runner.upgrade() else { return };

@@ -156,7 +156,8 @@ pub(super) async fn handle_outputs(runner: Weak<Runner>, engine: u64, mut output
                         None => break,
                     }
                 }
-                let (console, is_inline) = (runner.settings.console.clone(), runner.settings.inline.is_some());
+                let console = runner.settings.console.clone();
+                let is_inline = runner.settings.inline.is_some();
                 drop(runner);
                 print(console, lines, is_inline).await;
             }

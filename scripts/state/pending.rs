@@ -28,7 +28,9 @@ impl EngineState {
         let busy = |why| CallError::new(ErrorKind::Busy, why);
         self.call_quota.borrow_mut().take(task.account).map_err(busy)?;
         let number = self.next_number();
-        let (id, account, continues) = (task.id, task.account, task.answered_by_code.get());
+        let id = task.id;
+        let account = task.account;
+        let continues = task.answered_by_code.get();
         self.calls.borrow_mut().insert(number, PendingCall { task, realm, callback });
         let [gid, service, method] = names;
         (self.emit)(Output::Call { number, task: id, account, continues, gid, service, method, arguments });

@@ -93,7 +93,8 @@ pub(super) fn views<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
         if history.exempts(Exemption::ClustersMayHaveMerged, history.clusters_may_have_joined(net)) {
             return None;
         }
-        let (everyone, mut excuses) = (everyone(net), Excuses::new(net, history));
+        let everyone = everyone(net);
+        let mut excuses = Excuses::new(net, history);
         for node in (0..net.len()).filter(|&node| net.is_up(node)) {
             // other checks cover nodes that joined, which began with an empty view
             let joined = |node: usize| history.joined(net, node).is_some();
@@ -110,7 +111,8 @@ pub(super) fn views<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
                     return Some(format!("node {node} no longer knows its group {gid}"));
                 };
                 for (other, nid) in &everyone {
-                    let (held, up) = (view.contains(nid), net.is_up(*other));
+                    let held = view.contains(nid);
+                    let up = net.is_up(*other);
                     let missed = up && !held && (known.contains(other) || *other == node);
                     if missed && (gid == "all" || *other == node || !has_left_by_a_lie(net, *other)) {
                         return Some(format!("in {gid}, node {node} misses node {other}, which is alive"));
@@ -131,14 +133,17 @@ pub(super) fn views<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
 /// A group that an operator put on a node keeps its members for as long as the node lives, without the dead.
 pub(super) fn puts<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
-        let (everyone, mut excuses) = (everyone(net), Excuses::new(net, history));
+        let everyone = everyone(net);
+        let mut excuses = Excuses::new(net, history);
         for put in history.puts().filter(|put| net.is_up(put.on) && net.life(put.on) == put.life) {
-            let (gid, on) = (&put.group, put.on);
+            let gid = &put.group;
+            let on = put.on;
             let Ok(view) = net.node(on).group(gid).members().await else {
                 return Some(format!("node {on} does not know the group {gid}, which was put there"));
             };
             for (other, nid) in &everyone {
-                let (held, named) = (view.contains(nid), put.members.contains(other));
+                let held = view.contains(nid);
+                let named = put.members.contains(other);
                 let stays =
                     net.is_up(*other) && history.same_cluster(net, *other, on) && !has_left_by_a_lie(net, *other);
                 if held && !named {

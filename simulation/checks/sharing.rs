@@ -36,8 +36,8 @@ fn follow(net: &Net, ledger: &Ledger, subscriber: &Subscriber) -> Result<BTreeMa
         ledger.publishers.keys().filter(|(topic, _)| *topic == subscriber.topic).map(|(_, publisher)| *publisher);
     let mut next: BTreeMap<_, _> =
         publishers.map(|of| (of, Some(subscriber.begun.get(&of).copied().unwrap_or(0)))).collect();
-    let (mut last, who) =
-        (BTreeMap::new(), format!("a subscriber of {} on node {}", subscriber.topic, subscriber.process.0));
+    let mut last = BTreeMap::new();
+    let who = format!("a subscriber of {} on node {}", subscriber.topic, subscriber.process.0);
     for (_, item) in &subscriber.got {
         match item {
             Err(gap) => {
@@ -48,8 +48,8 @@ fn follow(net: &Net, ledger: &Ledger, subscriber: &Subscriber) -> Result<BTreeMa
                 if last.insert(publisher, number) >= Some(number) {
                     return Err(format!("{who} has got message {number} of {publisher:?} twice or too late"));
                 }
-                let (next, first) =
-                    (next.entry(*publisher).or_default(), subscriber.begun.get(publisher).copied().unwrap_or(0));
+                let next = next.entry(*publisher).or_default();
+                let first = subscriber.begun.get(publisher).copied().unwrap_or(0);
                 if let Some(missed) = next.filter(|next| next < number) {
                     return Err(format!("{who} has missed message {missed} of {publisher:?} without a gap"));
                 }
@@ -146,8 +146,8 @@ pub(super) fn diverged_values<'a>(net: &'a Net, history: &'a History) -> CheckFu
             if let Some((by, value)) = ledger.replaced.iter().find(is_back) {
                 return Some(format!("node {node} has the value {value}, which {by:?} has read and then replaced"));
             }
-            let (least, most) =
-                (ledger.added.iter().filter(|by| is_together(by)).count() as i64, ledger.additions as i64);
+            let least = ledger.added.iter().filter(|by| is_together(by)).count() as i64;
+            let most = ledger.additions as i64;
             (!(least..=most).contains(count)).then(|| format!("node {node} counts {count}, and not {least} to {most}"))
         })
     })

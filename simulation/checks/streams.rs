@@ -41,7 +41,8 @@ pub(super) fn lagging_members<'a>(net: &'a Net, history: &'a History) -> CheckFu
         let has_third = !(0..net.len()).all(is_cut_off) && faults.iter().all(|fault| matches!(fault, Fault::Cut(..)));
         net.present().find_map(|node| {
             let process = (node, net.life(node));
-            let (lacking, last) = (streams.lacking(entry.number, process), streams.last_at(entry.number, process));
+            let lacking = streams.lacking(entry.number, process);
+            let last = streams.last_at(entry.number, process);
             let was_ready = timeline.lives.get(&process)?.ready < entry.start;
             let is_late = (lacking > 0 || last > due)
                 && !history.exempts(Exemption::BeforeEntry, !was_ready)

@@ -184,7 +184,8 @@ struct Cluster {
 
 impl Cluster {
     fn new(drill: &Drill, net: Net) -> Rc<Cluster> {
-        let (nodes, incident) = (drill.nodes, drill.incident);
+        let nodes = drill.nodes;
+        let incident = drill.incident;
         let keys: Vec<Nid> = (0..nodes).map(|node| net.addr(node).key()).collect();
         let mut drawn: Vec<usize> = (0..nodes).collect();
         drawn.shuffle(&mut generator(drill.seed, SCENARIO, VICTIMS));
@@ -209,7 +210,8 @@ impl Cluster {
     }
 
     async fn go_through(self: Rc<Self>) -> Recovery {
-        let (net, mut rumor_at_rest_ms) = (&self.net, None);
+        let net = &self.net;
+        let mut rumor_at_rest_ms = None;
         if self.incident != Incident::Start {
             self.recover(Duration::ZERO, &mut Vec::new()).await;
             net.advance(REST).await;
@@ -223,7 +225,9 @@ impl Cluster {
         for node in 0..net.len() {
             self.subscribe(node).await;
         }
-        let (start, before, mut curve) = (net.now(), net.counts(), Vec::new());
+        let start = net.now();
+        let before = net.counts();
+        let mut curve = Vec::new();
         let looking = async {
             loop {
                 curve.push(self.look(start).await);
@@ -237,7 +241,8 @@ impl Cluster {
         }
         let began = net.now();
         let is_right = self.recover(start, &mut curve).await;
-        let (seconds, counts) = (is_right.then(|| (net.now() - began).as_secs_f64()), net.counts().since(before));
+        let seconds = is_right.then(|| (net.now() - began).as_secs_f64());
+        let counts = net.counts().since(before);
         let living = (0..net.len()).filter(|node| net.lives(*node)).count() as f64;
         let times = self.rumor_times().await;
         Recovery {
@@ -258,7 +263,8 @@ impl Cluster {
 
     /// Makes the incident happen. Returns when the recovery begins.
     async fn happen(self: &Rc<Self>) {
-        let (net, cluster) = (&self.net, self.clone());
+        let net = &self.net;
+        let cluster = self.clone();
         match self.incident {
             Incident::Start => drop(runtime::spawn(async move {
                 // a rumor is due to the nodes that are ready when it is sent
@@ -326,7 +332,8 @@ impl Cluster {
 
     /// Waits up to a minute for the rumors. Returns the milliseconds that each took to reach all nodes that have run all the time.
     async fn rumor_times(&self) -> Vec<Option<f64>> {
-        let (net, last) = (&self.net, self.net.now() + MINUTE);
+        let net = &self.net;
+        let last = self.net.now() + MINUTE;
         loop {
             let stayed = (0..net.len()).filter(|node| net.lives(*node) && net.life(*node) == 0);
             let heard: Vec<_> = stayed.map(|node| net.heard(node)).collect();
@@ -360,7 +367,9 @@ impl Cluster {
     async fn look(&self, start: Duration) -> Views {
         let net = &self.net;
         let living: Vec<usize> = (0..net.len()).filter(|node| net.lives(*node)).collect();
-        let (mut listed, mut right, whole) = (0, 0, Ring::from_iter(living.iter().map(|node| self.keys[*node])));
+        let mut listed = 0;
+        let mut right = 0;
+        let whole = Ring::from_iter(living.iter().map(|node| self.keys[*node]));
         for &node in &living {
             let handle = net.node(node);
             let view = handle.group(net.group()).members().await.unwrap_or_default();

@@ -269,7 +269,8 @@ impl Experiment {
                 }
             });
             let mut rng = generator(self.seed, SCENARIO, KILLS);
-            let (mut removals, mut dead) = (Vec::new(), Duration::ZERO);
+            let mut removals = Vec::new();
+            let mut dead = Duration::ZERO;
             for _ in 0..self.kills {
                 let (removal, absence) = self.kill(&observer, &mut rng, &progress).await;
                 removals.push(removal);

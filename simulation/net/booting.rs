@@ -67,7 +67,9 @@ impl Net {
             self.0.network.start_process(index, begin);
         let entered = Rc::new(Cell::new(entered));
         if entered.get().is_none() && !is_seeded {
-            let (net, node, noted) = (self.clone(), node.clone(), entered.clone());
+            let net = self.clone();
+            let node = node.clone();
+            let noted = entered.clone();
             self.0.network.spawn(async move {
                 // a node that ends before has not entered
                 if node.group(net.group()).gossip().entered().await.is_ok() {
@@ -75,7 +77,8 @@ impl Net {
                 }
             });
         }
-        let (state, has_stopped) = (NodeState::Up, false);
+        let state = NodeState::Up;
+        let has_stopped = false;
         NodeSlot { node, process, server, clock, state, has_stopped, life, incarnation, entered, past }
     }
 
@@ -98,7 +101,8 @@ impl Net {
     fn blueprint(&self, index: usize) -> Blueprint {
         let Some(build) = &self.0.setup.build else {
             let (services, distributed, parts) = Default::default();
-            let (settings, offers) = (self.0.settings.clone(), FirstOffers::new(Vec::new()).0);
+            let settings = self.0.settings.clone();
+            let offers = FirstOffers::new(Vec::new()).0;
             return Blueprint {
                 settings,
                 limits: Limits::default(),
@@ -128,7 +132,8 @@ impl Net {
         let own_groups = settings.membership.first_groups().to_vec();
         let skew = self.skew(index);
         let transport = self.node_transport(index, life, &limits);
-        let (seeds, own_group) = (self.timeline().seeds.clone(), [self.0.group.gid.clone()]);
+        let seeds = self.timeline().seeds.clone();
+        let own_group = [self.0.group.gid.clone()];
         let (through, groups) = if is_seeded { (&seeds[..], &own_group[..]) } else { (through, groups) };
         let view = match &self.0.views {
             Views::Shared(view) => Some(view),
@@ -201,7 +206,8 @@ impl Net {
         environment.acquainted = (environment.founding && self.0.acquainted).then_some(incarnation);
         let server = Rc::new(Server::new(limits));
         let clock = Arc::new(WallClock::new(skew, self.0.network.started));
-        let (told, shown) = (server.clone(), clock.clone());
+        let told = server.clone();
+        let shown = clock.clone();
         environment.on_stop = Box::new(move || told.told_to_stop.notify_one());
         environment.time_of_day = Some(Arc::new(move || shown.microseconds()));
         // The groups of seeded and realistic nodes soon differ. Sharing would then copy a group at each change.
@@ -229,7 +235,8 @@ impl Net {
             return;
         }
         node.set_being_built(is_built);
-        let (net, node) = (self.clone(), node.clone());
+        let net = self.clone();
+        let node = node.clone();
         let starting = async move {
             enter_groups(&node, &groups).await;
             if let Err(why) = offers.offer(&node).await

@@ -75,7 +75,8 @@ impl Net {
 
     /// Tells a node that has left to take part again. This returns at once.
     pub fn rejoin(&self, index: usize) {
-        let (net, node) = (self.clone(), self.node(index));
+        let net = self.clone();
+        let node = self.node(index);
         self.spawn_on(index, async move {
             if node.membership().rejoin().await.is_ok() && net.timeline().has(Fault::Left(index)) {
                 net.note(Fault::Down(index), true);

@@ -123,7 +123,8 @@ impl Peer<'_> {
 
     /// Returns so many different random neighbours, or all if there are fewer.
     pub fn sample(&mut self, count: usize) -> Vec<u32> {
-        let (degree, me) = (self.degree(), self.number);
+        let degree = self.degree();
+        let me = self.number;
         let drawn = index::sample(&mut self.world.rng, degree, count.min(degree)).into_iter();
         match &self.world.neighbours {
             Neighbours::Everyone(_) => drawn.map(|index| index as u32 + u32::from(index as u32 >= me)).collect(),
@@ -201,7 +202,8 @@ impl World {
     /// Notes that a node has the rumor for the first time.
     fn reach(&mut self, node: u32, hops: u32) {
         self.arrivals.get_mut(node as usize).into_iter().for_each(|slot| *slot = Some(Arrival { at: self.now, hops }));
-        (self.run.reached, self.run.last_hop) = (self.run.reached + 1, self.run.last_hop.max(hops));
+        self.run.reached += 1;
+        self.run.last_hop = self.run.last_hop.max(hops);
         let now = Duration::from_millis(self.now);
         self.run.curve.pop_if(|(at, _)| *at == now);
         self.run.curve.push((now, self.run.reached));
@@ -216,7 +218,8 @@ impl Spread {
     /// A [`SimulationError`] if the settings are invalid, or more than [`MOST_MESSAGES`] are under way.
     pub fn run_protocol<P: Protocol>(&self, protocol: &P, run: u64) -> Result<Run, SimulationError> {
         self.check()?;
-        let (seed, nodes) = (self.seed.wrapping_add(run), self.nodes);
+        let seed = self.seed.wrapping_add(run);
+        let nodes = self.nodes;
         let origin = generator(seed, SCENARIO, 0).random_range(0..nodes) as u32;
         let (curve, trace) = Default::default();
         let mut world = World {

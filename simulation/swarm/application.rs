@@ -308,7 +308,8 @@ impl Swarm {
 
     /// The scenario of a seed.
     pub fn scenario(&self, seed: u64) -> Scenario {
-        let (application, sizes) = (&self.application, self.min_nodes..=self.nodes.max(self.min_nodes));
+        let application = &self.application;
+        let sizes = self.min_nodes..=self.nodes.max(self.min_nodes);
         let mut kinds = self.kinds.clone();
         if application.has_code() {
             // an application relies on its group, which edits would take away

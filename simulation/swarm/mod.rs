@@ -119,7 +119,8 @@ impl Scenario {
         let clocks = clocks.into_iter().map(|node| Skew::drawn(node, &mut rng)).collect();
         // half of the networks lose nothing, and half repeat nothing
         let mut share = |most: f64| if rng.random() { rng.random_range(0.0..most) } else { 0.0 };
-        let (loss, duplication) = (share(0.4), share(0.3));
+        let loss = share(0.4);
+        let duplication = share(0.3);
         // in a quarter of the networks, some links differ from the others
         let odd = if rng.random_range(0..4) == 0 { rng.random_range(1..=4) } else { 0 };
         let links = (0..odd).map(|_| Link::drawn(nodes, &mut rng)).collect();
@@ -252,7 +253,9 @@ impl Report {
         shrink: impl Fn(Scenario, Vec<Violation>) -> Result<Failure, SimulationError>,
     ) -> Result<Report, SimulationError> {
         let sum = |of: fn(&Outcome) -> u64| tried.iter().map(|(_, outcome)| of(outcome)).sum();
-        let (seeds, checked, told) = (tried.len() as u64, sum(|outcome| outcome.checked), sum(|outcome| outcome.told));
+        let seeds = tried.len() as u64;
+        let checked = sum(|outcome| outcome.checked);
+        let told = sum(|outcome| outcome.told);
         let mut exemptions = BTreeMap::new();
         for name in tried.iter().flat_map(|(_, outcome)| &outcome.exemptions) {
             *exemptions.entry(name.clone()).or_default() += 1;

@@ -111,10 +111,13 @@ impl Folder {
 
     /// Replaces the file by one with these entries.
     pub(super) fn replace(&mut self, entries: &Entries) -> io::Result<()> {
-        let (new, bytes) = (self.path.join("state.new"), durable::create(entries));
+        let new = self.path.join("state.new");
+        let bytes = durable::create(entries);
         let options = OpenOptions::new().read(true).write(true).create(true).truncate(true).clone();
         let file = replace_file(&self.state(), &new, &options, &bytes)?;
-        (self.file, self.length, self.compact) = (Some(file), bytes.len() as u64, bytes.len() as u64);
+        self.file = Some(file);
+        self.length = bytes.len() as u64;
+        self.compact = bytes.len() as u64;
         Ok(())
     }
 

@@ -67,7 +67,8 @@ impl Storage for Writer {
 pub(crate) fn open(folder: &Path, me: &NodeAddr) -> Result<(Durable, u64), DataError> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let now_in_millis = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
-    let (folder, me) = (folder.to_owned(), me.clone());
+    let folder = folder.to_owned();
+    let me = me.clone();
     let path = folder.clone();
     let failed = |why| DataError::Folder { folder: path.clone(), why };
     let (say, opened) = mpsc::channel();
@@ -141,16 +142,18 @@ struct Found {
 fn begin(path: &Path, me: &NodeAddr, now: u64) -> Result<(Folder, Found), DataError> {
     let (mut folder, mut entries) = Folder::open(path)?;
     let unreadable = |why| DataError::Unreadable { file: folder.state(), why };
-    let (mut memory, values) =
-        (Memory::read(&entries).map_err(unreadable)?, read_values(&entries).map_err(unreadable)?);
+    let mut memory = Memory::read(&entries).map_err(unreadable)?;
+    let values = read_values(&entries).map_err(unreadable)?;
     let rosters = read_rosters(&entries).map_err(unreadable)?;
     let rumors = read_rumors(&entries).map_err(unreadable)?;
     if let Some(owner) = memory.node.as_ref().filter(|owner| !owner.is_same_node(me)) {
-        let (owner, me) = (Box::new(owner.clone()), Box::new(me.bare()));
+        let owner = Box::new(owner.clone());
+        let me = Box::new(me.bare());
         return Err(DataError::OfAnother { file: folder.state(), owner, me });
     }
     let written_at = modification_time(&folder.state());
-    let (is_new, reserved) = (memory.node.is_none(), memory.life);
+    let is_new = memory.node.is_none();
+    let reserved = memory.life;
     let life = memory.begin(&mut entries, me, now);
     let first_life = read_first_life(&entries);
     if let Err(why) = folder.replace(&entries) {

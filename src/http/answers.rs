@@ -102,7 +102,8 @@ impl AnswerBytes {
             Some(decoded) => decoded,
             None => {
                 let charge = charge.unwrap_or_else(|| bounds.charge(from));
-                let (limits, dropped) = (bounds.limits.clone(), || CallError::no_room_for_answer(from));
+                let limits = bounds.limits.clone();
+                let dropped = || CallError::no_room_for_answer(from);
                 charge.settle(bytes_while_waiting(bytes.len(), &limits)).map_err(|_| dropped())?;
                 // in a box, because most calls do not need the memory
                 Box::pin(charge.decode(move |_held| wire::decode_pair(&bytes, &limits))).await.ok_or_else(dropped)?

@@ -89,7 +89,8 @@ impl HttpTransport {
     /// # });
     /// ```
     pub fn new(limits: Limits) -> HttpTransport {
-        let (requests, met) = (Requests::new(limits), Rc::new(RefCell::new(LruCache::unbounded())));
+        let requests = Requests::new(limits);
+        let met = Rc::new(RefCell::new(LruCache::unbounded()));
         HttpTransport {
             requests,
             links: Rc::default(),
@@ -255,9 +256,11 @@ impl HttpTransport {
     /// Makes a call with values.
     fn make(&self, to: &NodeAddr, call: Call, is_kept: bool) -> TransportFuture<Reply> {
         let deadline = Instant::now() + call.context.time_left;
-        let (transport, to) = (self.clone(), to.clone());
+        let transport = self.clone();
+        let to = to.clone();
         Box::pin(async move {
-            let (links, (body, _held)) = (transport.links(), transport.requests.body(&to, &call)?);
+            let links = transport.links();
+            let (body, _held) = transport.requests.body(&to, &call)?;
             if transport.is_eager || links.is_usable(&to) {
                 let write = |_| Ok(Parcel::of_values(&call, body.clone()));
                 let manner = if call.is_repeatable() { Manner::Repeatable } else { Manner::Once };
@@ -274,7 +277,8 @@ impl HttpTransport {
 
     /// Makes a call as a plain request. A tool opens a link beside it, if the peer is watched or was called a moment ago.
     async fn request(&self, to: &NodeAddr, (call, body): (&Call, &Bytes), deadline: Instant, is_kept: bool) -> Reply {
-        let (peer, may_open) = ((Text::from(to.ip()), to.port()), !self.is_eager && !call.is_protocol());
+        let peer = (Text::from(to.ip()), to.port());
+        let may_open = !self.is_eager && !call.is_protocol();
         if may_open && self.met.borrow().peek(&peer).is_some_and(|met| met.elapsed() < SOON_AGAIN) {
             self.links().open(to);
         }
@@ -297,7 +301,9 @@ impl HttpTransport {
     async fn tell(self, to: NodeAddr, request: Outgoing, time_left: Duration, manner: Manner) -> Option<peer::Reply> {
         let began = Instant::now();
         let deadline = began + time_left;
-        let (method, links, mut held) = (request.request().method(), self.links(), None);
+        let method = request.request().method();
+        let links = self.links();
+        let mut held = None;
         if self.is_eager || links.is_usable(&to) {
             let write = |version| {
                 let request = request.after(began.elapsed());
@@ -353,7 +359,8 @@ impl HttpTransport {
 
 impl Transport for HttpTransport {
     fn resolve(&self, host: &str, port: u16) -> TransportFuture<Result<Vec<NodeAddr>, CallError>> {
-        let (host, transport) = (host.to_owned(), self.clone());
+        let host = host.to_owned();
+        let transport = self.clone();
         async move {
             let failed =
                 |why: &dyn std::fmt::Display| CallError::other(format!("the name {host} cannot be looked up: {why}"));
@@ -412,7 +419,8 @@ impl Transport for HttpTransport {
     }
 
     fn send(&self, to: &NodeAddr, typed: Typed, replier: Replier) {
-        let (length, most) = (typed.message.bytes().len(), self.requests.bounds.limits.written);
+        let length = typed.message.bytes().len();
+        let most = self.requests.bounds.limits.written;
         if length > most {
             let why = format!(
                 "{} of {to}: the message has {length} bytes, and a node writes at most {most} (--max-message)",

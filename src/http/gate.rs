@@ -489,7 +489,9 @@ mod tests {
     fn each_switch_gives_callers_on_other_machines_one_right() {
         for (spawn, stop, code) in [(true, false, false), (false, true, false), (false, false, true)] {
             let mut config = crate::Config::default();
-            (config.remote_spawn, config.remote_stop, config.remote_code) = (spawn, stop, code);
+            config.remote_spawn = spawn;
+            config.remote_stop = stop;
+            config.remote_code = code;
             let open = Entry { keys: None, admitted: Vec::new(), remote: config.remote_rights() };
             let held = rights(&open, "192.0.2.1:9", None).unwrap();
             assert_eq!([Rights::SPAWN, Rights::STOP, Rights::CODE].map(|right| held.has(right)), [spawn, stop, code]);
@@ -518,7 +520,8 @@ mod tests {
     #[test]
     fn a_node_that_binds_every_address_refuses_what_was_signed_for_another_machine() {
         let entry = Entry { keys: None, admitted: Vec::new(), remote: Rights::ALL };
-        let (gate, dialled) = (Gate::new(entry, &NodeAddr::new("192.0.2.1", 80), 80), "198.51.100.1".parse().ok());
+        let gate = Gate::new(entry, &NodeAddr::new("192.0.2.1", 80), 80);
+        let dialled = "198.51.100.1".parse().ok();
         for own in ["192.0.2.1:80", "198.51.100.1", "[::ffff:198.51.100.1]:80", "localhost:80"] {
             assert!(gate.is_own_machine(own.as_bytes(), dialled), "{own}");
         }

@@ -104,7 +104,8 @@ async fn serve(mut request: ServiceRequest, hosted: Rc<Hosted>) -> Result<Servic
         }
         _ => {
             let body = request.take_payload();
-            let (head, prefix) = (Head::from(&request), guest.prefix.as_str());
+            let head = Head::from(&request);
+            let prefix = guest.prefix.as_str();
             match is_call {
                 false => {
                     let response = Box::pin(answer_other(head, body, Some(prefix), served)).await;
@@ -147,7 +148,9 @@ impl Hosted {
     /// Logs once that a request came to the node that no client of a node makes. It may be for a route of the application.
     fn warn_of_collision(&self, request: &ServiceRequest) {
         if !self.collides.replace(true) {
-            let (method, path, prefix) = (request.method(), request.path(), &self.guest.prefix);
+            let method = request.method();
+            let path = request.path();
+            let prefix = &self.guest.prefix;
             log::warn!(
                 target: "chinwag::http",
                 "{method} {path} came to the node {}, which answers everything under {prefix}; if it is a route of the application, mount the \

@@ -131,7 +131,9 @@ where
         .disable_signals();
     let worker = move || {
         let links = Links::new(most, state.connections.0.clone(), state.slow.clone());
-        let (report, ends, open) = (report.clone(), ends.clone(), opens());
+        let report = report.clone();
+        let ends = ends.clone();
+        let open = opens();
         let http = HttpService::build()
             .keep_alive(KEEP_ALIVE)
             // `heads.rs` limits the time of every head
@@ -153,7 +155,9 @@ where
             let peer: Option<SocketAddr> = socket.peer_addr().ok();
             // an answer must not wait until the one before it is acknowledged; a socket that has failed says so when it is read
             let _ = socket.set_nodelay(true);
-            let (opening, links, held) = (open(socket), links.clone(), held.clone());
+            let opening = open(socket);
+            let links = links.clone();
+            let held = held.clone();
             async move {
                 let stream = opening.await.map_err(DispatchError::Io)?;
                 let accepted = links.accept(stream, peer).ok_or_else(|| {

@@ -25,7 +25,8 @@ impl Origins {
     pub(crate) fn read(texts: &[String]) -> Result<Origins, String> {
         let read = |text: &str| {
             let url: Uri = text.trim().to_ascii_lowercase().parse().ok()?;
-            let (scheme, host) = (url.scheme_str()?, url.host()?);
+            let scheme = url.scheme_str()?;
+            let host = url.host()?;
             let is_usual = |port: &u16| matches!((scheme, port), ("http", 80) | ("https", 443));
             let port = url.port_u16().filter(|port| !is_usual(port)).map(|port| format!(":{port}")).unwrap_or_default();
             let is_origin = matches!(url.path(), "" | "/") && url.query().is_none() && !text.contains(['*', '@']);

@@ -129,7 +129,9 @@ impl HttpTransport {
         let head = self.client().get(url).insert_header((HOST, of.authority()));
         let head = head.insert_header((VERSION.clone(), THIS_VERSION.clone())).freeze();
         let head = head.map_err(|why| unreachable(of, &why))?;
-        let (limits, exchange, nothing) = (Limits::default(), Exchange::new(true), Bytes::new());
+        let limits = Limits::default();
+        let exchange = Exchange::new(true);
+        let nothing = Bytes::new();
         let signer = self.signer().map(|signer| &**signer);
         let sending = signer::send(signer, &exchange, of, &head, HeaderMap::new, &nothing, limits.bytes);
         let mut response = exchange.run(sending).await.map_err(|why| refused(of, &why))?;

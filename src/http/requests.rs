@@ -118,7 +118,8 @@ impl Requests {
     fn head(&self, to: &NodeAddr, call: &Call) -> Result<FrozenClientRequest, FreezeRequestError> {
         let mut pool = self.pool.borrow_mut();
         let client = pool.get_or_insert_with(|| {
-            let (left, life) = (Rc::downgrade(&self.pool), self.life);
+            let left = Rc::downgrade(&self.pool);
+            let life = self.life;
             task::spawn(async move {
                 tokio::time::sleep(life).await;
                 // a transport that is gone has no pool
@@ -168,7 +169,8 @@ impl Requests {
         deadline: Instant,
         is_chinwag: &mut bool,
     ) -> Reply {
-        let (signer, headers) = (self.signer.as_deref(), || headers(call, deadline));
+        let signer = self.signer.as_deref();
+        let headers = || headers(call, deadline);
         let sending = signer::send(signer, exchange, to, head, headers, body, self.bounds.limits.bytes);
         let mut response = sending.await.map_err(|why| refused(to, &why))?;
         *is_chinwag = response.status().is_success() && response.headers().contains_key(&VERSION);

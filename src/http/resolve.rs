@@ -125,7 +125,9 @@ impl Resolver {
         // the channel closes when the lookup ends
         name.lookup.take_if(|(lookup, _)| lookup.has_changed().is_err());
         let (lookup, began) = name.lookup.get_or_insert_with(|| {
-            let ((sender, lookup), resolver, host) = (watch::channel(None), self.clone(), host.to_owned());
+            let (sender, lookup) = watch::channel(None);
+            let resolver = self.clone();
+            let host = host.to_owned();
             tokio::task::spawn_blocking(move || {
                 let found = (resolver.look_up)(&host);
                 resolver.note(&host, &found);
@@ -167,7 +169,8 @@ impl Resolver {
     /// Notes that a connection to a host was made at this address.
     fn connected(&self, host: &str, address: IpAddr) {
         if let Some(name) = self.names().get_mut(host) {
-            (name.worked, name.failing_since) = (Some(address), None);
+            name.worked = Some(address);
+            name.failing_since = None;
         }
     }
 }
@@ -217,13 +220,15 @@ impl Service<ConnectInfo<Uri>> for Resolver {
     }
 
     fn call(&self, to: ConnectInfo<Uri>) -> Self::Future {
-        let (resolver, tcp) = (self.clone(), Connector::default().service());
+        let resolver = self.clone();
+        let tcp = Connector::default().service();
         Box::pin(async move {
             // an IPv6 address has brackets in a URL
             if to.hostname().starts_with('[') || to.hostname().parse::<IpAddr>().is_ok() {
                 return tcp.call(to).await.inspect(|_| note_connected());
             }
-            let (host, port) = (to.hostname().to_owned(), to.port());
+            let host = to.hostname().to_owned();
+            let port = to.port();
             let found = resolver.addresses(&host).await;
             let found = found.map_err(|why| ConnectError::Resolver(Box::new(io::Error::other(why))))?;
             let connection =
@@ -268,7 +273,8 @@ mod tests {
     #[cfg_attr(not(target_os = "linux"), ignore = "needs 127.0.0.2")]
     async fn a_name_that_fails_or_hangs_is_reached_at_the_address_that_worked() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let (port, (resolver, results)) = (listener.local_addr().unwrap().port(), resolver());
+        let port = listener.local_addr().unwrap().port();
+        let (resolver, results) = resolver();
         results.send(down()).unwrap();
         assert_eq!(connect(&resolver, port).await, None, "no address has worked yet");
         results.send(Ok(vec![ip(2), ip(1)])).unwrap();
@@ -296,7 +302,8 @@ mod tests {
 
     #[tokio::test]
     async fn silent_addresses_of_one_family_do_not_hide_the_other() {
-        let (v6, tried) = (|last: u16| IpAddr::from([0xfd00, 0, 0, 0, 0, 0, 0, last]), Mutex::new(Vec::new()));
+        let v6 = |last: u16| IpAddr::from([0xfd00, 0, 0, 0, 0, 0, 0, last]);
+        let tried = Mutex::new(Vec::new());
         let connect = async |to: IpAddr| {
             tried.lock().unwrap().push(to);
             if to.is_ipv6() { std::future::pending().await } else { Ok(to) }

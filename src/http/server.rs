@@ -301,9 +301,11 @@ pub(super) async fn answer_other(
     {
         return response;
     }
-    let (prefix, stated) = (prefix.unwrap_or_default(), Stated::of(request.headers()));
+    let prefix = prefix.unwrap_or_default();
+    let stated = Stated::of(request.headers());
     let path = request.path().strip_prefix(prefix).filter(|_| request.is_read());
-    let (source, is_of_page) = (path.and_then(Source::of), state.hosts.origins.of(request).is_some());
+    let source = path.and_then(Source::of);
+    let is_of_page = state.hosts.origins.of(request).is_some();
     if let Some(response) = is_of_page.then(|| pages::preflight(request)).flatten() {
         return response;
     }
@@ -367,7 +369,8 @@ pub(super) fn link_of(
     request: Head<'_>,
     served: &Served,
 ) -> Result<(Link, actix_http::Response<()>), Option<Box<HttpResponse>>> {
-    let (stated, is_link) = (Stated::of(request.headers()), request.method() == Method::GET && request.path() == CALLS);
+    let stated = Stated::of(request.headers());
+    let is_link = request.method() == Method::GET && request.path() == CALLS;
     let is_of_page = served.state.hosts.origins.of(request).is_some();
     if !is_link || is_of_page || refuse_at_once(request, &stated, &served.node, &served.state).is_some() {
         return Err(None);

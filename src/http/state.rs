@@ -76,7 +76,8 @@ pub(crate) struct ServerState {
 impl ServerState {
     /// The state of a node that has answered no requests.
     pub(crate) fn new(hosts: Hosts, gate: Gate, limits: Limits, sid: Sid, settings: &Settings) -> ServerState {
-        let (files, three_quarters) = (crate::files::most_open().unwrap_or(usize::MAX), |all: usize| all - all / 4);
+        let files = crate::files::most_open().unwrap_or(usize::MAX);
+        let three_quarters = |all: usize| all - all / 4;
         ServerState {
             hosts,
             gate,

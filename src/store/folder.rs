@@ -108,7 +108,8 @@ impl Folder {
         if contents.bytes - replaced.unwrap_or(0) + bytes > TOTAL {
             return Err(CallError::new(ErrorKind::Busy, format!("the store keeps at most {TOTAL} bytes")));
         }
-        let (file, new) = (self.file(place), self.file(place).with_extension("new"));
+        let file = self.file(place);
+        let new = self.file(place).with_extension("new");
         let options = fs::OpenOptions::new().write(true).create(true).truncate(true).clone();
         let content = [name.as_bytes(), b"\n", text.as_bytes()].concat();
         replace_file(&file, &new, &options, &content).map_err(|why| self.failed(&why))?;
@@ -302,7 +303,8 @@ mod tests {
         folder.contents().unwrap().bytes = TOTAL;
         assert_eq!(folder.put(&at("local", "more"), &Value::Null).unwrap_err().kind, ErrorKind::Busy);
         let contents = folder.contents().unwrap();
-        (contents.bytes, contents.values) = (100, VALUES);
+        contents.bytes = 100;
+        contents.values = VALUES;
         assert_eq!(folder.put(&at("local", "more"), &Value::Null).unwrap_err().kind, ErrorKind::Busy);
         // one value for another
         folder.put(&at("local", "first"), &Value::from(2)).unwrap();

@@ -174,7 +174,8 @@ mod tests {
         let places = Places::new(2);
         let is_lost =
             |place: &mut HandshakeSlot<'_>| place.lost.try_recv() == Err(oneshot::error::TryRecvError::Closed);
-        let (mut first, mut second) = (places.take(), places.take());
+        let mut first = places.take();
+        let mut second = places.take();
         assert!(!is_lost(&mut first));
         let mut third = places.take();
         assert!(is_lost(&mut first) && !is_lost(&mut second) && !is_lost(&mut third));

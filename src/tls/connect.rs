@@ -104,11 +104,13 @@ where
     }
 
     fn call(&self, to: ConnectInfo<Uri>) -> Self::Future {
-        let (tls, connecting) = (self.tls.clone(), self.tcp.call(to));
+        let tls = self.tls.clone();
+        let connecting = self.tcp.call(to);
         Box::pin(async move {
             let (tcp, connected) = connecting.await?.replace_io(());
             let to = connected.request();
-            let (host, port) = (to.host().unwrap_or_default(), to.port_u16().unwrap_or_default());
+            let host = to.host().unwrap_or_default();
+            let port = to.port_u16().unwrap_or_default();
             let stream = tls.connect(tcp, host, port).await.map_err(ConnectError::Io)?;
             Ok(connected.replace_io(stream).1)
         })

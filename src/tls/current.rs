@@ -124,7 +124,8 @@ impl Tls {
                 loaded.stamp = stamp;
                 match Credentials::read(&self.0.files) {
                     Ok(credentials) => {
-                        (loaded.credentials, loaded.failure) = (Arc::new(credentials), None);
+                        loaded.credentials = Arc::new(credentials);
+                        loaded.failure = None;
                         log::info!(target: "chinwag::tls", "the files for TLS have changed, and new connections use them");
                     }
                     Err(why) => {
@@ -146,8 +147,8 @@ impl Tls {
     /// Returns for how many seconds the certificate in use is still valid, out of those of its lifetime.
     pub(crate) fn validity(&self) -> Option<Fill> {
         let valid = self.credentials().valid.clone()?;
-        let (left, lifetime) =
-            (valid.end.saturating_sub(UnixTime::now().as_secs()), valid.end.saturating_sub(valid.start));
+        let left = valid.end.saturating_sub(UnixTime::now().as_secs());
+        let lifetime = valid.end.saturating_sub(valid.start);
         Some(Fill { held: left.min(lifetime), most: lifetime })
     }
 

@@ -88,7 +88,8 @@ impl SpeaksAs for Peer {
     }
 
     fn check_valid(&self) -> Result<(), String> {
-        let (credentials, mut checked) = (self.tls.credentials(), self.checked.borrow_mut());
+        let credentials = self.tls.credentials();
+        let mut checked = self.checked.borrow_mut();
         if checked.0.as_ptr() != Arc::as_ptr(&credentials) || checked.1.elapsed() >= CHECKED {
             (self.check)(&credentials, &self.certificate, &self.intermediates).map_err(|why| reason(&why))?;
             *checked = (Arc::downgrade(&credentials), Instant::now());

@@ -66,14 +66,18 @@ impl Started {
 impl Inbox {
     /// Puts the messages into the pipeline, and leaves those that take a while to a task.
     pub(super) async fn hand_over(self: &Rc<Inbox>, mut queued: Queued, pace: &mut Pace, absence: &Absence) {
-        let (message, mut later) = (queued.message.clone(), None::<FuturesUnordered<_>>);
-        let (mut alike, mut last) = (queued.first()..queued.first(), value(Value::Null));
+        let message = queued.message.clone();
+        let mut later = None::<FuturesUnordered<_>>;
+        let mut alike = queued.first()..queued.first();
+        let mut last = value(Value::Null);
         let mut may_cross = queued.receipt.is_none();
         while alike.start < message.count() {
             if alike.is_empty() {
                 alike = message.alike(alike.start);
             }
-            let (first, mut count, mut running) = (alike.start, alike.len().min(pace.at_once), Vec::new());
+            let first = alike.start;
+            let mut count = alike.len().min(pace.at_once);
+            let mut running = Vec::new();
             if let Some(receipt) = queued.receipt.clone() {
                 // the service has room again when earlier messages end
                 let ending = async {
@@ -95,7 +99,8 @@ impl Inbox {
             let took = pace.let_actor_run(count, started.began, &mut worked).await;
             drop(worked);
             if message.letters.is_some() {
-                let (Call { gid, service, .. }, method) = (&message.call, message.method(first));
+                let Call { gid, service, .. } = &message.call;
+                let method = message.method(first);
                 let reports = &self.pipeline.caller.doors().reports;
                 reports.ran_without_pause(&format_args!("{gid}.{service}.{method}"), took);
             }
@@ -156,8 +161,11 @@ impl Inbox {
             started.running.truncate(started.running.len().saturating_sub(succeeded));
         }
         let conclude = |(index, reply)| {
-            let (inbox, message, absence) = (self.clone(), started.message.clone(), absence.clone());
-            let (began, running) = (started.began, started.running.pop());
+            let inbox = self.clone();
+            let message = started.message.clone();
+            let absence = absence.clone();
+            let began = started.began;
+            let running = started.running.pop();
             async move {
                 let reply = inbox.retry((&message, index), (began, reply), &absence).await;
                 inbox.end(&message, 1, reply.as_ref().err().map(|why| (index, why)));
@@ -170,7 +178,8 @@ impl Inbox {
 
     /// Waits for the messages that take a while, and returns the last reply.
     async fn await_rest(self: Rc<Inbox>, mut started: Started, absence: Absence) -> Reply {
-        let (mut concluding, mut last) = (FuturesUnordered::new(), value(Value::Null));
+        let mut concluding = FuturesUnordered::new();
+        let mut last = value(Value::Null);
         let poll = |task: &mut Context<'_>| {
             let (ended, is_over) = started.poll(task);
             concluding.extend(self.conclude(&mut started, ended, &absence));
@@ -185,9 +194,12 @@ impl Inbox {
 
     /// Puts a call into the pipeline, or the letters with these indices, which have one method.
     fn start(&self, message: &Rc<Accepted>, indices: Range<usize>, crossing: Option<Range<usize>>) -> Started {
-        let (mut call, clock, began) = (self.names_of(message), self.pipeline.state.clock, Instant::now());
+        let mut call = self.names_of(message);
+        let clock = self.pipeline.state.clock;
+        let began = Instant::now();
         call.method = message.method(indices.start).clone();
-        (call.arguments, call.context) = (message.call.arguments.clone(), message.call.context.clone());
+        call.arguments = message.call.arguments.clone();
+        call.context = message.call.context.clone();
         let (outcomes, meter) = match &message.letters {
             Some(all) => {
                 let letters = Letters { call: &call, all, indices, crossing, causes: &message.causes, clock };
@@ -208,7 +220,8 @@ impl Inbox {
         (tried, mut reply): (Instant, Reply),
         absence: &Absence,
     ) -> Reply {
-        let (clock, began) = (self.pipeline.state.clock, Instant::now());
+        let clock = self.pipeline.state.clock;
+        let began = Instant::now();
         // it was refused together with an earlier message, which has waited for the actor meanwhile
         let mut is_outdated = clock.since(tried) >= RETRY_PAUSE;
         loop {

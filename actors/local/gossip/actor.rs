@@ -93,7 +93,8 @@ impl Gossip {
         let shared = self.shared.clone();
         let mut groups = shared.groups.borrow_mut();
         if !groups.contains_key(gid) {
-            let (options, lives) = (Options::of_node(&entry.config, &self.state.settings)?, self.liveness.lives());
+            let options = Options::of_node(&entry.config, &self.state.settings)?;
+            let lives = self.liveness.lives();
             let mut group = self.shared.create_group(gid, &self.state, options, lives);
             group.input(&entry, &self.state, Input::Start, &mut outputs);
             if !group.has_entered() {
@@ -152,7 +153,8 @@ impl Gossip {
 
     /// Calls the group's own fan-out function, in a task of its own.
     fn compute_fanout(&self, gid: &Gid) {
-        let (caller, gid) = (self.caller.clone(), gid.clone());
+        let caller = self.caller.clone();
+        let gid = gid.clone();
         crate::runtime::task::spawn(async move {
             if let Err(why) = compute_fanout(&caller, &gid).await {
                 log::warn!(
@@ -167,7 +169,8 @@ impl Gossip {
     /// membership is on. Also opens the links that the groups need. Repeats itself.
     fn search_groups(&mut self, context: &mut Context<Gossip>) {
         let found: Vec<Gid> = {
-            let (groups, machines) = (self.state.groups.borrow(), self.shared.groups.borrow());
+            let groups = self.state.groups.borrow();
+            let machines = self.shared.groups.borrow();
             let has_company = |gid: &&Gid| {
                 let members = groups.get(gid);
                 let company = members.is_ok_and(|members| members.len() > 1 && members.contains(&self.state.nid));
@@ -176,7 +179,8 @@ impl Gossip {
             groups.names().filter(|gid| !machines.contains_key(*gid)).filter(has_company).cloned().collect()
         };
         let deleted: Vec<Gid> = {
-            let (groups, machines) = (self.state.groups.borrow(), self.shared.groups.borrow());
+            let groups = self.state.groups.borrow();
+            let machines = self.shared.groups.borrow();
             machines.keys().filter(|gid| groups.entry(gid).is_err()).cloned().collect()
         };
         // A `Deleted` message usually comes first, but it is lost if the actor panics.

@@ -373,7 +373,8 @@ impl GroupGossip {
 
     /// Returns the own rumors that no other member is known to have, each of them once.
     pub(super) fn take_unconfirmed(&mut self, now: Duration) -> Vec<rumor::Rumor<Nid, Shared>> {
-        let (confirmed, is_first) = (self.confirmed, !std::mem::replace(&mut self.has_left_rumors, true));
+        let confirmed = self.confirmed;
+        let is_first = !std::mem::replace(&mut self.has_left_rumors, true);
         let own = self.machine.own_after(now, if confirmed.life == self.life { confirmed.previous } else { 0 });
         let is_present =
             |id: &RumorId| matches!(id, RumorId::Numbered { incarnation, .. } if *incarnation == self.life);
@@ -442,7 +443,8 @@ impl GroupGossip {
 
     /// Sets the fan-out that the group's function computed for this number of members.
     pub(super) fn set_fanout(&mut self, members: usize, peers: usize) {
-        (self.computed_fanout, self.computed_for) = (Some(peers), Some(members));
+        self.computed_fanout = Some(peers);
+        self.computed_for = Some(members);
     }
 
     /// Returns whether rumors can spread by arcs. A reference node would get each rumor from several nodes, and may perform it twice.
@@ -473,10 +475,12 @@ impl GroupGossip {
     ) -> T {
         let members = entry.members.len();
         let fanout = self.fanout(members);
-        let (reference_nodes, lives) = (&self.reference_nodes, &self.lives);
+        let reference_nodes = &self.reference_nodes;
+        let lives = &self.lives;
         let now = state.now();
         let limits = lives.limits(now);
-        let (stalled, none) = (state.paths.stalled(), BTreeSet::new());
+        let stalled = state.paths.stalled();
+        let none = BTreeSet::new();
         let view = GroupView {
             group: &entry.members,
             reference_nodes,
@@ -629,7 +633,8 @@ impl GroupGossip {
 
     /// Returns how full each bounded collection is.
     pub(crate) fn load(&self, members: usize) -> [(&'static str, Fill); 17] {
-        let (load, config) = (self.machine.load(), &*self.options.config);
+        let load = self.machine.load();
+        let config = &*self.options.config;
         // The machine sends a rumor to all of its peers at once, which can exceed the bound on requests.
         // An origin makes two requests to each.
         let peers = self.fanout(members).max(config.offers.max(config.pushes).saturating_add(2)).saturating_mul(2) + 1;

@@ -56,7 +56,9 @@ impl Hearing {
     ) -> Option<Hearing> {
         let (service, method, count) = message.calls();
         is_remembered(message, urgency).then(|| {
-            let (gid, id, calls) = (gid.clone(), id.clone(), [service.into(), method.into()]);
+            let gid = gid.clone();
+            let id = id.clone();
+            let calls = [service.into(), method.into()];
             Hearing { gid, id, from: None, hop: 0, at, age: Duration::ZERO, again: 0, calls, count }
         })
     }

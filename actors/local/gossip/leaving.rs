@@ -15,7 +15,8 @@ impl Gossip {
     pub(super) fn take_over(&self) {
         let Some(saving) = self.state.saving.clone().filter(|_| self.shared.backlog.get().is_none()) else { return };
         let left = saving.take_rumors();
-        let (shared, state) = (Rc::downgrade(&self.shared), Rc::downgrade(&self.state));
+        let shared = Rc::downgrade(&self.shared);
+        let state = Rc::downgrade(&self.state);
         let both = move || shared.upgrade().zip(state.upgrade());
         let of_reserve = both.clone();
         let backlog = Backlog::new(

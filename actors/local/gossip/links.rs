@@ -18,18 +18,22 @@ impl Gossip {
     /// Each member is tried once for each view, so that a dead one costs nothing at rest. A rumor opens what it finds missing.
     pub(super) fn keep_links(&self, is_busy: bool) -> bool {
         let Some(linked) = self.state.transport.linked() else { return false };
-        let (groups, mut room, mut has_more) = (self.state.groups.borrow(), if is_busy { 0 } else { AT_ONCE }, false);
+        let groups = self.state.groups.borrow();
+        let mut room = if is_busy { 0 } else { AT_ONCE };
+        let mut has_more = false;
         for (gid, group) in &mut *self.shared.groups.borrow_mut() {
             let Some(members) = groups.get(gid).ok().filter(|members| group.has_arcs(members)) else { continue };
             let zoned = group.zones.ring(&self.state, &members);
-            let (ring, fanout, plan) =
-                (zoned.as_deref().unwrap_or_else(|| members.ring()), group.fanout(members.len()), &mut group.links);
+            let ring = zoned.as_deref().unwrap_or_else(|| members.ring());
+            let fanout = group.fanout(members.len());
+            let plan = &mut group.links;
             if plan.view != ring.digest() {
                 let looks = 1 + (members.len().saturating_sub(KEPT_LINKS) / MEMBERS_PER_LOOK).min(MOST_LOOKS);
                 *plan = LinkPlan { view: ring.digest(), looks, rest: None };
             }
             if plan.looks > 0 {
-                (plan.looks, has_more) = (plan.looks - 1, true);
+                plan.looks = plan.looks - 1;
+                has_more = true;
                 continue;
             }
             room = room.min((ONE_AT_ONCE / members.len().max(1)).max(1));

@@ -58,7 +58,8 @@ impl Options {
     /// Does the same on a node whose settings say how much is retained.
     pub(crate) fn of_node(group: &GroupConfig, settings: &Settings) -> Result<Options, CallError> {
         let mut config = GossipConfig::default();
-        (config.retained_count, config.retained_bytes) = (settings.retained_rumors.max(1), settings.retained_bytes);
+        config.retained_count = settings.retained_rumors.max(1);
+        config.retained_bytes = settings.retained_bytes;
         config.retained_age = settings.retained_age.max(config.tick);
         Options::over(group, config)
     }

@@ -52,7 +52,8 @@ struct Confirmations {
 impl Part for GossipPart {
     async fn catch_up(&self, progress: &Progress) {
         let gids: Vec<Gid> = {
-            let (groups, founded) = (self.state.groups.borrow(), self.state.founded.borrow());
+            let groups = self.state.groups.borrow();
+            let founded = self.state.founded.borrow();
             // a node without seeds is a cluster of its own, and enters `all` when it meets another
             let is_alone = self.state.settings.membership.seeds.is_empty()
                 && groups.get(&Gid::all()).is_ok_and(|all| all.len() < 2);
@@ -101,7 +102,8 @@ impl Part for GossipPart {
             let why = format!("{parked} rumors wait for a service or a method that this node lacks");
             return Err(CallError::new(ErrorKind::UnknownService, why));
         }
-        let (groups, now) = (self.gossip.groups.borrow(), self.state.now());
+        let groups = self.gossip.groups.borrow();
+        let now = self.state.now();
         // with a folder, the next process spreads them
         match groups.iter().find(|(_, group)| self.state.saving.is_none() && group.is_unheard(now)) {
             Some((gid, _)) => Err(CallError::new(
@@ -117,7 +119,8 @@ impl GossipPart {
     /// Waits until the rumors that this node has started so far are with other members.
     async fn hand_over_own(&self, progress: &Progress) {
         let open: Vec<(Gid, Place, Duration)> = {
-            let (groups, now) = (self.gossip.groups.borrow(), self.state.now());
+            let groups = self.gossip.groups.borrow();
+            let now = self.state.now();
             let open = groups.iter().filter_map(|(gid, group)| {
                 Some((gid.clone(), group.unconfirmed(now)?, group.request_timeout(Method::Pull, &self.state)))
             });
@@ -176,7 +179,8 @@ impl GossipPart {
 
     /// Draws a member that does not drain and is not being asked.
     fn next_member(&self, gid: &Gid, Confirmations { open, unfit }: &Confirmations) -> Option<Member> {
-        let (members, facts) = (self.state.groups.borrow().get(gid).ok()?, self.doors.facts.known());
+        let members = self.state.groups.borrow().get(gid).ok()?;
+        let facts = self.doors.facts.known();
         let drains = |nid: &Nid| facts.members.get(nid).is_some_and(|member| member.entries.contains_key(DRAINING));
         let fits = |nid: &Nid| *nid != self.state.nid && !open.contains(nid) && !unfit.contains(nid) && !drains(nid);
         let first = self.state.chance(|chance| chance.random_range(0..members.len().max(1) as u64)) as usize;

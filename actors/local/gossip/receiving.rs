@@ -27,7 +27,8 @@ pub(crate) const METHODS: [&str; 7] = ["compare", "enter", "offer", "positions",
 
 impl Gossip {
     fn receive(&self, FromPeer { request, arc, origin }: FromPeer) -> Result<Response<peer::Answer>, CallError> {
-        let (method, deadline) = (request.method(), origin.deadline());
+        let method = request.method();
+        let deadline = origin.deadline();
         let peer::Request { from, stated: Stated { mut statement, name, .. }, body } = request;
         let peer::Body::Gossip(peer::Gossip { gid, quiet, direct, mut request }) = body else {
             return Err(unknown_method("gossip", method.name()));
@@ -36,7 +37,8 @@ impl Gossip {
         let nid = from.as_ref().map(|from| from.nid);
         self.liveness.check_sender(&self.state, nid, &statement, &name)?;
         if let Some(nid) = nid {
-            let (clock, life) = (statement.clock.take(), statement.incarnation.life);
+            let clock = statement.clock.take();
+            let life = statement.incarnation.life;
             // such a request may have lain in a socket during a partition, and no earlier one shows for how long
             let is_undated = clock.is_some()
                 && !self.shared.transits.borrow().knows((nid, life))

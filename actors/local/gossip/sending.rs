@@ -87,7 +87,8 @@ impl Gossip {
                         Some(to) => Awaited::Reply(self.state.ask(&to, message, timeout)),
                         None => Awaited::Reply(Box::pin(std::future::ready(Err(left_group())))),
                     };
-                    let (gid, instance) = (gid.clone(), group.instance);
+                    let gid = gid.clone();
+                    let instance = group.instance;
                     let sent = SentRequest {
                         gid,
                         instance,
@@ -123,7 +124,8 @@ impl Gossip {
         pull: peer::Outgoing,
         timeout: Duration,
     ) -> LocalBoxFuture<'static, peer::Reply> {
-        let (doors, direct) = (self.caller.doors().clone(), self.state.ask(&to.1, pull.clone(), timeout));
+        let doors = self.caller.doors().clone();
+        let direct = self.state.ask(&to.1, pull.clone(), timeout);
         Box::pin(async move {
             let relayed = |via: &Member| {
                 let stated = Stated { name: pull.request().stated.name.clone(), ..Stated::default() };

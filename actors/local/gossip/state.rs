@@ -134,7 +134,9 @@ impl GossipState {
         lives: KnownLives,
     ) -> Box<GroupGossip> {
         self.last_instance.set(self.last_instance.get() + 1);
-        let (me, life, config) = (state.nid, state.standing.life(), options.config.clone());
+        let me = state.nid;
+        let life = state.standing.life();
+        let config = options.config.clone();
         let founded = state.founded.borrow().contains(gid);
         let mut former = self.former.borrow_mut();
         let machine = match former.groups.remove(gid) {
@@ -175,7 +177,8 @@ impl GossipState {
 
     /// Records what this node has seen, so that it is stored.
     pub(crate) fn record(&self, recorder: &mut Recorder, now: Duration) {
-        let (mut groups, deleted) = (self.groups.borrow_mut(), self.deleted_groups.borrow());
+        let mut groups = self.groups.borrow_mut();
+        let deleted = self.deleted_groups.borrow();
         for (gid, group) in &mut *groups {
             group.record(gid, recorder);
         }

@@ -34,7 +34,8 @@ impl Writer {
             return last.clone();
         }
         let body = Body::Gossip(Gossip { gid: gid.clone(), quiet, direct: false, request });
-        let (from, stated) = (Some(self.from.clone()), self.stated.clone());
+        let from = Some(self.from.clone());
+        let stated = self.stated.clone();
         let request = chinwag_protocol::peer::Request { from, stated, body };
         match arc {
             Some(arc) => Outgoing::with_handover(request, arc),
@@ -74,7 +75,8 @@ mod tests {
 
     fn push(message: &Shared, hop: u32) -> Request<Nid, Shared> {
         let id = Id::Numbered { origin: NodeAddr::new("127.0.0.1", 1).nid(), incarnation: 7, sequence: 3 };
-        let (age, message) = (Duration::ZERO, message.clone());
+        let age = Duration::ZERO;
+        let message = message.clone();
         Request::Push(Rumor {
             id,
             hop,

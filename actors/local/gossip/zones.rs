@@ -13,7 +13,9 @@ pub(super) struct GroupZones(RefCell<Option<Box<(Zoning, bool)>>>);
 impl GroupZones {
     /// Returns the members in the order of their zones, or `None` if the group has none or ignores them.
     pub(super) fn ring(&self, state: &NodeState, members: &Group) -> Option<Arc<Ring<Nid>>> {
-        let (zones, now, mut known) = (state.facts.zones()?, state.now(), self.0.borrow_mut());
+        let zones = state.facts.zones()?;
+        let now = state.now();
+        let mut known = self.0.borrow_mut();
         let (zoning, is_logged) = &mut **known.get_or_insert_default();
         let ring = zoning.ring(now, &zones, members.ring());
         let obstacle = zoning.obstacle(now).and_then(|member| members.by_nid(&member));

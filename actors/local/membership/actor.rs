@@ -271,7 +271,8 @@ impl Membership {
         let name = self.state.settings.membership.cluster.as_str().into();
         let calls: usize = self.state.admission.limiters().iter().map(|limiter| limiter.held()).sum();
         let messages = self.state.budgets.performing.held();
-        let (facts, calls) = (&self.handle.caller.doors().facts, u32::try_from(calls + messages).ok());
+        let facts = &self.handle.caller.doors().facts;
+        let calls = u32::try_from(calls + messages).ok();
         facts.note_load(self.state.nid, calls);
         Stated { statement: membership.swim.statement_at(self.state.now()), name, facts: Some(facts.hash()), calls }
     }
@@ -303,14 +304,16 @@ impl Membership {
     /// Creates the entry of a member for a message, or `None` if the member's address is not known.
     pub(super) fn entry(&self, membership: &MembershipState, update: &Update<Nid>) -> Option<Entry> {
         let Known { node, life, groups, remembered, .. } = self.find(membership, &update.peer)?;
-        let (node, says) = (wire::address(&node), update.claim == Claim::Alive && life == update.incarnation.life);
+        let node = wire::address(&node);
+        let says = update.claim == Claim::Alive && life == update.incarnation.life;
         let (groups, remembered) = if says { (groups, remembered) } else { (None, None) };
         Some(Entry { update: *update, node, groups, remembered })
     }
 
     /// Creates this node's own statement that it is alive.
     pub(super) fn own_entry(&self, membership: &MembershipState) -> Option<Entry> {
-        let (peer, incarnation) = (self.state.nid, membership.swim.incarnation());
+        let peer = self.state.nid;
+        let incarnation = membership.swim.incarnation();
         self.entry(membership, &Update { peer, incarnation, claim: Claim::Alive, by: peer })
     }
 
@@ -518,7 +521,8 @@ impl Handler<Farewell> for Membership {
             self.membership.borrow_mut().retirement =
                 Some(self.state.rosters.borrow().retirement(self.state.time_of_day()));
         }
-        let (leaving, membership) = (self.leave(context), self.membership.clone());
+        let leaving = self.leave(context);
+        let membership = self.membership.clone();
         Box::pin(async move {
             leaving.await;
             membership.borrow_mut().end();

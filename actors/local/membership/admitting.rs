@@ -22,7 +22,8 @@ type Done = ResponseFuture<Result<(), CallError>>;
 impl Membership {
     /// Performs `declared(gid)`.
     pub(super) fn declared(&self, gid: &Value) -> Reply {
-        let (gid, membership) = (GroupConfig::from_value(gid)?.gid, self.membership.borrow());
+        let gid = GroupConfig::from_value(gid)?.gid;
+        let membership = self.membership.borrow();
         let rosters = self.state.rosters.borrow();
         let lives = rosters.declared(&gid, &membership.swim);
         value(Object::from_iter(lives.map(|(nid, life)| (nid.to_string(), life as f64))))

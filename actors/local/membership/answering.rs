@@ -55,7 +55,8 @@ impl Membership {
         merge: Option<u64>,
         context: &mut Context<Membership>,
     ) -> Result<Option<Sender>, CallError> {
-        let (Some(member), stated) = (from, *stated) else { return Ok(None) };
+        let Some(member) = from else { return Ok(None) };
+        let stated = *stated;
         let node = &member.node;
         self.note_spelling(node);
         if node.is_same_node(&self.state.me) && !stated.is_passive() {
@@ -138,11 +139,14 @@ impl Membership {
                 Ok(Response::Now(Handler::handle(self, comparing, context).map(Answer::Compared)))
             }
             Body::Sync(sync) => {
-                let (groups, remembered) = (sync.groups.clone().unwrap_or_default(), sync.remembered.clone());
+                let groups = sync.groups.clone().unwrap_or_default();
+                let remembered = sync.remembered.clone();
                 let newcomer = from.as_ref().ok_or_else(|| rejected(NO_FROM))?.node.clone();
                 self.read_clock(&mut self.membership.borrow_mut());
-                let (membership, merges) = (self.membership.borrow(), self.is_asked_to_merge(sync.merge));
-                let (node, started) = (&self.state.me, self.state.incarnation);
+                let membership = self.membership.borrow();
+                let merges = self.is_asked_to_merge(sync.merge);
+                let node = &self.state.me;
+                let started = self.state.incarnation;
                 let host = Host { node, cluster: self.cluster_name(), started, swim: &membership.swim };
                 join::check_newcomer(host, self.state.now(), &newcomer, (&stated.statement, &stated.name), merges)?;
                 drop(membership);
@@ -250,9 +254,11 @@ impl Membership {
 
     /// Answers whether this node is settled.
     pub(super) fn report(&self) -> Result<Value, CallError> {
-        let (state, membership) = (&self.state, self.membership.borrow());
+        let state = &self.state;
+        let membership = self.membership.borrow();
         let seeds = membership.joining.awaited().into_iter().chain(state.seeds.names()).collect();
-        let (from, name) = (state.me.bare().to_string(), self.cluster_name().to_owned());
+        let from = state.me.bare().to_string();
+        let name = self.cluster_name().to_owned();
         let report = membership.joining.settling().report(state.now(), membership.swim.has_left(), from, name, seeds);
         Ok(Value::from_serialize(&report)?)
     }
@@ -289,7 +295,8 @@ impl Membership {
     pub(super) fn differences(&self, arguments: &[Value]) -> Result<Value, CallError> {
         let nid = wire::nid(arguments.first())
             .ok_or_else(|| CallError::argument("gossip.differences", 1, "node", "expected a NID"))?;
-        let (membership, groups) = (self.membership.borrow(), self.state.groups.borrow());
+        let membership = self.membership.borrow();
+        let groups = self.state.groups.borrow();
         let listing = groups.listing(&nid).filter(|(gid, _)| !gid.is_all());
         let rosters = self.state.rosters.borrow();
         Ok(Differences::write(listing.map(|(_, entry)| rosters.differences(entry, &nid, &membership.swim, &groups))))
@@ -298,7 +305,8 @@ impl Membership {
     /// Returns a page of the groups that list a node.
     fn listing(&self, nid: &Nid, after: Option<&Place>) -> Listed {
         let groups = self.state.groups.borrow();
-        let (mut parts, mut room) = (Vec::new(), PAGE);
+        let mut parts = Vec::new();
+        let mut room = PAGE;
         let started = |gid: &Gid| after.is_none_or(|after| *gid >= after.gid);
         for (gid, entry) in groups.listing(nid).filter(|(gid, _)| !gid.is_all() && started(gid)) {
             let first = after.filter(|after| after.gid == *gid).map_or(0, |after| after.place);
@@ -320,7 +328,8 @@ impl Membership {
                 Default::default()
             };
             room = room.saturating_sub(gone.len() + left.len());
-            let (config, members) = (GroupConfig::clone(&entry.config), part.in_written_order());
+            let config = GroupConfig::clone(&entry.config);
+            let members = part.in_written_order();
             parts.push(Part { config, members, gone: gone.in_written_order(), left: left.in_written_order() });
             if next < entry.members.len() {
                 return Listed { groups: parts, next: Some(Place { gid: gid.clone(), place: next }) };
@@ -331,7 +340,9 @@ impl Membership {
 
     /// Pings a node for a peer.
     fn relay(&self, to: &NodeAddr, budget: Duration, permit: Permit) -> LocalBoxFuture<'static, peer::Reply> {
-        let (membership, shared, nid) = (self.membership.clone(), self.membership.clone(), to.key());
+        let membership = self.membership.clone();
+        let shared = self.membership.clone();
+        let nid = to.key();
         let ping = self.request(&membership.borrow(), Body::Ping(Ping::default()));
         let has_cluster = membership.borrow().swim.cluster().is_some();
         let reply = self.state.ask(to, ping, budget);
@@ -358,7 +369,8 @@ impl Membership {
             let _ = sender.send(outcome);
             heard
         });
-        let (state, name) = (self.state.clone(), self.cluster_name().into());
+        let state = self.state.clone();
+        let name = self.cluster_name().into();
         Box::pin(async move {
             let outcome = receiver.await.unwrap_or(Outcome::Lost);
             let statement = membership.borrow().swim.statement_at(state.now());

@@ -74,7 +74,8 @@ impl Bursts {
 
     /// Writes the lines now.
     pub(super) fn log(&mut self) {
-        (self.has_grown, self.times) = (false, None);
+        self.has_grown = false;
+        self.times = None;
         for Burst { what: [of_one, of_several], first, count } in std::mem::take(&mut self.bursts) {
             if let [Peer { nid, node, .. }] = &first[..] {
                 let sid = nid.sid();
@@ -82,7 +83,8 @@ impl Bursts {
                 continue;
             }
             let named: Vec<String> = first.iter().map(|peer| format!("{} at {}", peer.nid.sid(), peer.node)).collect();
-            let (named, more) = (named.join(", "), count - first.len());
+            let named = named.join(", ");
+            let more = count - first.len();
             let more = if more > 0 { format!(" and {more} more") } else { String::new() };
             log::info!(target: "chinwag::members", count = count; "{count} nodes {of_several}: {named}{more}");
         }

@@ -22,7 +22,8 @@ use crate::wiring::{messages::Inputs, state::NodeState};
 impl Membership {
     /// Gives the news that waits for a collector to one.
     pub(super) fn entrust_news(&self, membership: &mut MembershipState) {
-        let (state, MembershipState { collecting, swim, .. }) = (&self.state, membership);
+        let state = &self.state;
+        let MembershipState { collecting, swim, .. } = membership;
         while collecting.has_unsent() {
             let news = collecting.entrust(state.now(), MOST_NEWS, state.paths.patience(None).stall());
             let all = state.groups.borrow().get(&Gid::all()).unwrap_or_default();
@@ -34,7 +35,8 @@ impl Membership {
             };
             let collectors = collecting.collectors(state.now(), all.ring(), is_fit);
             let collectors = collectors.iter().filter_map(|nid| all.by_nid(nid).cloned()).collect();
-            let (state, shared) = (state.clone(), self.membership.clone());
+            let state = state.clone();
+            let shared = self.membership.clone();
             self.spawn_reporting(async move {
                 let taker = find_taker(&state, &shared, collectors, &news).await;
                 shared.borrow_mut().collecting.note_taker(state.now(), &news, taker);

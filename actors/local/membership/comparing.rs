@@ -60,7 +60,8 @@ impl Membership {
         let Some(to) = membership.address(&peer).cloned() else { return membership.swim.end_sync(&peer) };
         let merge = MergeMode::IfKnown;
         let first = self.sync_request(membership, sync, merge.of(membership, &peer), None);
-        let (state, handle) = (self.state.clone(), self.handle.clone());
+        let state = self.state.clone();
+        let handle = self.handle.clone();
         crate::runtime::task::spawn(async move {
             // A failed comparison is repeated with the next peer whose view differs.
             let _ = compare(&state, &handle, &to, first, merge, timeout).await;
@@ -157,7 +158,8 @@ impl Handler<TakePage> for Membership {
         self.read_clock(&mut membership);
         membership.note(addresses);
         self.apply_inputs(&mut membership, [Input::Heard { peer: from, stated }]);
-        let (state, now) = (self.state.clone(), self.state.now());
+        let state = self.state.clone();
+        let now = self.state.now();
         let (next, outputs) = state.chance(|chance| membership.swim.take_page(now, from, (&sync, &page), chance));
         self.carry_out_all(&mut membership, outputs);
         self.finish(&mut membership, context);
@@ -197,12 +199,15 @@ impl Handler<AnswerSync> for Membership {
     ) -> Self::Result {
         let rejected = |why: &dyn fmt::Display| CallError::argument("gossip.sync", 1, "message", why);
         let sender = self.identify_sender(from, &stated, sync.merge, context)?.ok_or_else(|| rejected(&NO_FROM))?;
-        let ((news, addresses), joining) = (wire::parts(sync.news), sync.joining);
+        let (news, addresses) = wire::parts(sync.news);
+        let joining = sync.joining;
         let sync = swim::Sync { parts: sync.parts, first: sync.first, news };
         let shared = self.membership.clone();
         let mut membership = shared.borrow_mut();
         membership.note(addresses);
-        let (state, now, from) = (self.state.clone(), self.state.now(), sender.member.nid);
+        let state = self.state.clone();
+        let now = self.state.now();
+        let from = sender.member.nid;
         let answered = state.chance(|chance| membership.swim.answer_sync(now, from, &sync, chance));
         let (mut page, outputs) = answered.map_err(|why| rejected(&why))?;
         if joining {

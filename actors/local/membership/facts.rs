@@ -44,7 +44,9 @@ impl Membership {
 
     /// Shows the facts of the present members, and sends the changes of this node's own that are due.
     pub(super) fn tend_facts(&self, membership: &mut MembershipState) {
-        let (now, life, view) = (self.state.now(), membership.swim.incarnation().life, membership.swim.view_hash());
+        let now = self.state.now();
+        let life = membership.swim.incarnation().life;
+        let view = membership.swim.view_hash();
         let latest = membership.swim.life_limits(now).stated;
         let alone = self.state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.len() < 2);
         let FactsState { shown, announced, .. } = membership.facts;
@@ -144,7 +146,9 @@ impl Membership {
         ping: LocalBoxFuture<'static, peer::Reply>,
         timeout: Duration,
     ) -> LocalBoxFuture<'static, peer::Reply> {
-        let (state, handle, to) = (self.state.clone(), self.handle.clone(), to.clone());
+        let state = self.state.clone();
+        let handle = self.handle.clone();
+        let to = to.clone();
         let request = self.request(membership, Body::Facts(Compare { wanted: vec![to.key()], ..Compare::default() }));
         let end = state.now() + timeout;
         Box::pin(async move {
@@ -240,14 +244,17 @@ impl Handler<CompareFacts> for Membership {
 
     fn handle(&mut self, CompareFacts { peer, stated }: CompareFacts, _: &mut Context<Membership>) {
         let membership = self.membership.borrow();
-        let (Some(theirs), Some(to), now) = (hashes(&stated), membership.address(&peer), self.state.now()) else {
+        let now = self.state.now();
+        let (Some(theirs), Some(to)) = (hashes(&stated), membership.address(&peer)) else {
             return;
         };
         let compares =
             self.update_facts(&membership, |store, view| (store.should_compare(now, view, theirs), Vec::new()));
         if compares && !membership.swim.expects_news(now) && membership.swim.status(&peer).is_some_and(Status::is_known)
         {
-            let (state, handle, to) = (self.state.clone(), self.handle.clone(), to.clone());
+            let state = self.state.clone();
+            let handle = self.handle.clone();
+            let to = to.clone();
             crate::runtime::task::spawn(async move {
                 // a failed comparison is repeated with the next peer whose facts differ
                 if let Err(why) = compare(&state, &handle, &to).await {
@@ -283,7 +290,8 @@ impl Handler<BeginFacts> for Membership {
     type Result = actix::MessageResult<BeginFacts>;
 
     fn handle(&mut self, _: BeginFacts, _: &mut Context<Membership>) -> Self::Result {
-        let (membership, now) = (self.membership.borrow(), self.state.now());
+        let membership = self.membership.borrow();
+        let now = self.state.now();
         let (comparison, compare) = self.update_facts(&membership, |store, view| (store.begin(now, view), Vec::new()));
         actix::MessageResult((comparison, self.facts_request(&membership, compare)))
     }

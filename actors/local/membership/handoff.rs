@@ -67,7 +67,8 @@ impl Membership {
         copy.extend(ordered.iter().flatten().cloned());
         let edit = MissedEdit { gid, change, rights: request.call.context.rights, ordered };
 
-        let (mut membership, groups) = (self.membership.borrow_mut(), self.state.groups.borrow());
+        let mut membership = self.membership.borrow_mut();
+        let groups = self.state.groups.borrow();
         let MembershipState { handoff, addresses, swim, .. } = &mut *membership;
         if let Some(silent) = argument(4).as_array() {
             let has_lived = |nid: &Nid| swim.known_of(nid).is_some();
@@ -104,7 +105,9 @@ impl Membership {
         if is_running || due(&self.state, membership).is_empty() {
             return;
         }
-        let (state, caller, shared) = (self.state.clone(), self.handle.caller.clone(), self.membership.clone());
+        let state = self.state.clone();
+        let caller = self.handle.caller.clone();
+        let shared = self.membership.clone();
         let delivering = crate::runtime::task::spawn(async move {
             let deliver = async |delivery: Delivery| {
                 let reply = caller.limited_to(delivery.rights).call_on(&delivery.to, delivery.call.clone()).await;

@@ -80,7 +80,9 @@ impl Membership {
     }
 
     fn join_driver(&self) -> JoinDriver {
-        let (state, handle, membership) = (self.state.clone(), self.handle.clone(), self.membership.clone());
+        let state = self.state.clone();
+        let handle = self.handle.clone();
+        let membership = self.membership.clone();
         JoinDriver { state, handle, membership, last_failure: None }
     }
 
@@ -126,7 +128,8 @@ impl JoinDriver {
 
     /// Returns the next step, and passes on what the last one has changed.
     fn next(&self) -> Step<NodeAddr> {
-        let (state, mut membership) = (&self.state, self.membership.borrow_mut());
+        let state = &self.state;
+        let mut membership = self.membership.borrow_mut();
         let all = state.groups.borrow().get(&Gid::all()).unwrap_or_default();
         let members = all.iter().filter(|(_, member)| member.nid != state.nid).map(|(_, member)| member.node.clone());
         let step = state.chance(|chance| membership.advance(|joining| joining.next(state.now(), members, chance)));
@@ -162,7 +165,8 @@ impl JoinDriver {
     /// Joins through the seed at this place of the settings, at the first of its addresses that answers. Returns the number of other known
     /// nodes.
     async fn join_through_seed(&self, place: usize) -> Result<usize, SeedError> {
-        let (state, membership) = (&*self.state, &self.membership);
+        let state = &*self.state;
+        let membership = &self.membership;
         let (seeds, listed) = sample(state, membership, place).await;
         let mut outcome = Err(match listed {
             Err(why) => SeedError::Failed(why),

@@ -66,7 +66,8 @@ pub(super) async fn join_through_member(
     seed: &NodeAddr,
     through: Through,
 ) -> Result<usize, CallError> {
-    let (merge, began) = (through.merge_mode(), state.now());
+    let merge = through.merge_mode();
+    let began = state.now();
     let SyncRequest { mut sync, mut request } = handle.ask(BeginJoining { seed: seed.key(), through }).await?;
     let mut answerer;
     let facts = loop {

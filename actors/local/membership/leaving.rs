@@ -93,7 +93,8 @@ impl Membership {
         farewell: Entry,
     ) -> impl AsyncFnOnce(Vec<String>) + use<> {
         let ping = self.request(membership, Body::Ping(Ping { about: Some(Box::new(farewell)), ..Ping::default() }));
-        let (state, shared) = (self.state.clone(), self.membership.clone());
+        let state = self.state.clone();
+        let shared = self.membership.clone();
         async move |first: Vec<String>| {
             let all = state.groups.borrow().get(&Gid::all()).unwrap_or_default();
             let (first, others): (Vec<_>, Vec<_>) =

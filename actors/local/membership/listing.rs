@@ -23,7 +23,8 @@ impl Membership {
         let status = if membership.swim.has_left() { swim::Status::Left } else { swim::Status::Alive };
         let own = (self.state.nid, status, membership.swim.incarnation());
         let facts = &self.handle.caller.doors().facts;
-        let (known, mut tag_bytes) = (facts.known(), 0);
+        let known = facts.known();
+        let mut tag_bytes = 0;
         let cloned = |(name, value): (&str, &Value)| (name.to_owned(), value.clone());
         let mut list = Object::new();
         // Nodes in `all` come first, so that no other node takes their SIDs.

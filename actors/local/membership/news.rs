@@ -73,7 +73,8 @@ impl Membership {
         if members > 1
             && let Some(news) = membership.collecting.add(news, members)
         {
-            let (now, bytes) = (self.state.now(), chinwag_protocol::wire::encoded_len(&news.to_value()));
+            let now = self.state.now();
+            let bytes = chinwag_protocol::wire::encoded_len(&news.to_value());
             membership.news.add(now, news, bytes);
         }
         members > 1
@@ -131,7 +132,8 @@ impl Membership {
     pub(super) fn publish(&self, membership: &mut MembershipState) {
         for news in self.take_due_news(membership, false) {
             let broadcast = self.broadcast("news", news, self.state.paths.patience(None).long_timeout());
-            let (state, shared) = (self.state.clone(), self.membership.clone());
+            let state = self.state.clone();
+            let shared = self.membership.clone();
             self.spawn_reporting(async move {
                 broadcast.await;
                 shared.borrow_mut().news.said(state.now());
@@ -149,7 +151,8 @@ impl Membership {
 
     /// Takes in the news that gossip has brought, with the facts that it carries.
     pub(super) fn take_news(&mut self, news: Vec<Entry>, facts: Vec<Changes>, context: &mut Context<Membership>) {
-        let (me, shared) = (self.state.nid, self.membership.clone());
+        let me = self.state.nid;
+        let shared = self.membership.clone();
         let mut membership = shared.borrow_mut();
         membership.collecting.heard(&news);
         let (updates, addresses) = wire::parts(news);
@@ -185,7 +188,8 @@ impl Membership {
         arguments: Vec<Value>,
         timeout: Duration,
     ) -> impl Future<Output = Vec<String>> + use<> {
-        let (doors, clock) = (self.handle.caller.doors().clone(), self.state.clock);
+        let doors = self.handle.caller.doors().clone();
+        let clock = self.state.clock;
         let arguments = Value::from(arguments);
         async move {
             for _ in 0..MAX_BUSY_ATTEMPTS {

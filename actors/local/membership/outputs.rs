@@ -41,8 +41,10 @@ impl Membership {
                     let is_news = membership.swim.is_unannounced(&peer);
                     if is_news { self.with_facts(membership, to, reply, timeout) } else { reply }
                 });
-                let (handle, state) = (self.handle.clone(), self.state.clone());
-                let (asked, opening) = (state.now(), state.opening_time(peer));
+                let handle = self.handle.clone();
+                let state = self.state.clone();
+                let asked = state.now();
+                let opening = state.opening_time(peer);
                 self.spawn_reporting(async move {
                     let Some(reply) = reply else {
                         return Some(Inputs::of([Input::Outcome { token, outcome: Outcome::Lost }]));
@@ -114,7 +116,8 @@ impl Membership {
 
 /// Tells the path of a peer how a probe has ended that was made at a time, and may have had to open its link.
 fn note_probe(state: &NodeState, peer: Nid, (asked, opening): (Duration, Duration), reply: &peer::Reply) {
-    let (now, paths) = (state.now(), &state.paths);
+    let now = state.now();
+    let paths = &state.paths;
     let has_stalled = || now - asked >= paths.patience(Some(peer)).stall() + opening;
     match path::Outcome::of(reply) {
         path::Outcome::Answered => paths.note_round_trip(now, peer, asked, opening),

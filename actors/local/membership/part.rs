@@ -39,7 +39,8 @@ impl MembershipPart {
     async fn settle(&self, membership: &SharedMembership, progress: &Progress) {
         let is_settled =
             |membership: &MembershipState| membership.joining.has_attempted() && membership.joining.is_settled();
-        let (_overridden, mut said) = (SettleIfReady(self), None::<String>);
+        let _overridden = SettleIfReady(self);
+        let mut said = None::<String>;
         while !is_settled(&membership.borrow()) {
             progress.waits_for(said.as_deref().unwrap_or("the first answers of its seeds and members"));
             until(membership, |membership| is_settled(membership) || membership.joining.waits_for() != said.as_deref())
@@ -50,8 +51,10 @@ impl MembershipPart {
 
     /// Asks members until as many have answered as the settings demand. The view alone would not do: it may come from a disk.
     async fn gather(&self, progress: &Progress) {
-        let (state, least) = (&self.state, self.state.settings.membership.min_members);
-        let (mut answered, mut changes) = (BTreeSet::from([state.nid]), self.doors.group_changes.subscribe());
+        let state = &self.state;
+        let least = self.state.settings.membership.min_members;
+        let mut answered = BTreeSet::from([state.nid]);
+        let mut changes = self.doors.group_changes.subscribe();
         while answered.len() < least {
             progress.waits_for(format!("{least} members (--min-members), and has {}", answered.len()));
             changes.mark_unchanged();
@@ -60,10 +63,12 @@ impl MembershipPart {
             let unasked = all.iter().map(|(_, member)| member).filter(|member| !answered.contains(&member.nid));
             let asked = state.chance(|chance| unasked.sample(chance, least - answered.len() + SPARE));
             let ask = |member: &Member| {
-                let (nid, call) = (member.nid, Call::new(Gid::local(), "status", "get", vec!["sid".into()]));
+                let nid = member.nid;
+                let call = Call::new(Gid::local(), "status", "get", vec!["sid".into()]);
                 state.call(&member.node, call, AGAIN).map(move |reply| (nid, reply))
             };
-            let (mut replies, had) = (FuturesUnordered::from_iter(asked.into_iter().map(ask)), answered.len());
+            let mut replies = FuturesUnordered::from_iter(asked.into_iter().map(ask));
+            let had = answered.len();
             while answered.len() < least
                 && let Some((member, reply)) = replies.next().await
             {

@@ -35,7 +35,10 @@ impl Membership {
         }
         let is_pending = |swim: &Swim<Nid>, node: &NodeAddr| swim.status(&node.key()) == Some(Status::Pending);
         passive.sort_by_key(|node| is_pending(&membership.swim, node));
-        let (state, shared, gid, nodes) = (self.state.clone(), self.membership.clone(), gid.clone(), nodes.to_vec());
+        let state = self.state.clone();
+        let shared = self.membership.clone();
+        let gid = gid.clone();
+        let nodes = nodes.to_vec();
         crate::runtime::task::spawn(async move {
             let tell = async |to: NodeAddr| {
                 // Most members that have not been asked yet turn out not to be passive.

@@ -20,7 +20,8 @@ pub(super) async fn sample(
     place: usize,
 ) -> (Vec<Seed>, Result<usize, CallError>) {
     let (nodes, failure) = state.seeds.nodes_of(place).await;
-    let (mut membership, listed) = (membership.borrow_mut(), failure.map_or(Ok(nodes.len()), Err));
+    let mut membership = membership.borrow_mut();
+    let listed = failure.map_or(Ok(nodes.len()), Err);
     if let Some(function) = state.seeds.given().get(place).filter(|seed| seed.is_function()) {
         membership.observe(state.now(), &Lead::Name(function.to_string()), &listed);
     }
@@ -56,7 +57,8 @@ pub(super) async fn at_address_or_name<T>(
     (seed, address): (&Seed, &NodeAddr),
     ask: impl AsyncFn(&NodeAddr) -> Result<T, CallError>,
 ) -> (NodeAddr, Result<T, CallError>) {
-    let (answer, name) = (ask(address).await, NodeAddr::new(seed.host(), seed.port()).with_prefix(seed.prefix()));
+    let answer = ask(address).await;
+    let name = NodeAddr::new(seed.host(), seed.port()).with_prefix(seed.prefix());
     let is_turned_away =
         answer.as_ref().is_err_and(|why| matches!(why.kind, ErrorKind::Unauthorized | ErrorKind::BadCall));
     // the name may lead to this node, too, which accepts its own secret however wrong that is

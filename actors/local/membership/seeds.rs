@@ -28,7 +28,9 @@ impl Membership {
     /// Watches the seeds until the node leaves.
     pub(super) fn watch_seeds(&self) {
         if !self.state.settings.membership.seeds.is_empty() {
-            let (state, handle, membership) = (self.state.clone(), self.handle.clone(), self.membership.clone());
+            let state = self.state.clone();
+            let handle = self.handle.clone();
+            let membership = self.membership.clone();
             self.membership.borrow_mut().tasks.watch = Task::spawn(SeedWatch { state, handle, membership }.run());
         }
     }
@@ -100,7 +102,8 @@ impl SeedWatch {
         if !is_open(&NodeAddr::new(seed.host(), seed.port())) {
             return None;
         }
-        let (state, found) = (&self.state, seed.addresses(&*self.state.transport).await);
+        let state = &self.state;
+        let found = seed.addresses(&*self.state.transport).await;
         self.membership.borrow_mut().observe(state.now(), &Lead::Name(seed.to_string()), &found);
         let mut found = found.ok()?;
         found.retain(is_open);
@@ -118,7 +121,8 @@ impl SeedWatch {
     /// Asks who answers at an address.
     async fn ping(&self, node: &NodeAddr) -> Result<Statement, CallError> {
         let ping = peer::Request { from: None, stated: Stated::default(), body: Body::Ping(Ping::default()) };
-        let (state, cluster) = (&self.state, self.state.settings.membership.cluster.as_str());
+        let state = &self.state;
+        let cluster = self.state.settings.membership.cluster.as_str();
         let Stated { statement, name, .. } =
             match state.ask(node, ping.into(), state.patience(node).long_timeout()).await {
                 Ok(peer::Answer::Pong(pong)) => pong.stated,

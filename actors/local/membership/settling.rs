@@ -33,7 +33,9 @@ impl Membership {
     /// Asks other nodes until this one is settled or leaves. `has_joined` says that it has left after it had joined.
     pub(super) fn begin_settling(&self, has_joined: bool) {
         if !self.membership.borrow().joining.is_settled() {
-            let (state, handle, membership) = (self.state.clone(), self.handle.clone(), self.membership.clone());
+            let state = self.state.clone();
+            let handle = self.handle.clone();
+            let membership = self.membership.clone();
             self.membership.borrow_mut().tasks.rounds =
                 Task::spawn(Rounds { state, handle, membership, has_joined, asked: RefCell::default() }.run());
         }
@@ -133,7 +135,8 @@ impl Rounds {
     }
 
     fn begin_round(&self) -> Errands {
-        let (state, mut errands) = (&self.state, Errands::default());
+        let state = &self.state;
+        let mut errands = Errands::default();
         self.tell(Joining::begin_round);
         for (place, seed) in state.seeds.given().iter().cloned().enumerate() {
             if !seed.is_function() {
@@ -142,12 +145,14 @@ impl Rounds {
             }
             self.tell(|joining, now| joining.follows(now, &Lead::Name(seed.to_string())));
             // The steps wait for a call that is under way, so it must go on while this task waits for the steps.
-            let (state, (tell, told)) = (state.clone(), oneshot::channel());
+            let state = state.clone();
+            let (tell, told) = oneshot::channel();
             crate::runtime::task::spawn(async move { drop(tell.send(state.seeds.nodes_of(place).await)) });
             let ended = |_| (Rc::default(), Some(CallError::stopping("the node has ended")));
             errands.add(async move { Found::Nodes(seed, told.await.unwrap_or_else(ended)) });
         }
-        let (all, membership) = (state.groups.borrow().get(&Gid::all()).unwrap_or_default(), self.membership.borrow());
+        let all = state.groups.borrow().get(&Gid::all()).unwrap_or_default();
+        let membership = self.membership.borrow();
         let is_fit = |member: &&Member| {
             member.nid != state.nid && membership.swim.status(&member.nid) != Some(Status::Unreachable)
         };
@@ -249,7 +254,8 @@ impl Rounds {
 
     /// Joins through a settled node. Returns whether this node has its members and their facts now.
     async fn join(&self, lead: &Lead, node: &NodeAddr) -> bool {
-        let (state, handle) = (&self.state, &self.handle);
+        let state = &self.state;
+        let handle = &self.handle;
         let joined = match lead {
             _ if self.has_joined => join_through_member(state, handle, node, Through::Rejoin).await,
             Lead::Member(_) => join_through_member(state, handle, node, Through::Member).await,

@@ -480,7 +480,8 @@ impl MembershipState {
         };
         // the lines about one node keep their order
         self.bursts.borrow_mut().log();
-        let (sid, node) = (peer.nid.sid(), &peer.node);
+        let sid = peer.nid.sid();
+        let node = &peer.node;
         log::warn!(target: "chinwag::members", peer:% = node, sid:% = sid, cause = cause; "{sid} at {node} failed{why}");
         self.send(Event::Failed { peer, by }, cause);
     }
@@ -553,7 +554,8 @@ impl MembershipState {
         self.subscriptions.clear();
         self.end_tasks();
         self.due.clear();
-        (self.news, self.collecting) = (Bulletin::new(Duration::ZERO), Collecting::new(Duration::ZERO));
+        self.news = Bulletin::new(Duration::ZERO);
+        self.collecting = Collecting::new(Duration::ZERO);
         self.facts.due = None;
     }
 }

@@ -36,7 +36,9 @@ impl Membership {
         let mut membership = self.membership.borrow_mut();
         let events = membership.subscribe(client)?;
         let id = self.state.uuid().to_string();
-        let (shared, name, function) = (Rc::downgrade(&self.membership), id.clone(), keep(function));
+        let shared = Rc::downgrade(&self.membership);
+        let name = id.clone();
+        let function = keep(function);
         let calling = async move {
             let events = stream::unfold(events, async |mut events| Some((events.next().await?.to_value(), events)));
             caller.run_with_each(function, events).await;

@@ -37,7 +37,8 @@ impl Functions {
     pub(super) fn service(self: &Rc<Functions>, service: Rc<ShippedService>) -> Rc<dyn Invoke> {
         let functions = self.clone();
         Rc::new(move |request: Request| {
-            let (origin, mut call) = (request.origin().limited_to(service.rights), request.call);
+            let origin = request.origin().limited_to(service.rights);
+            let mut call = request.call;
             if let Err(refused) = functions.read_options(&mut call) {
                 return Response::Now(Err(refused));
             }
@@ -79,7 +80,9 @@ impl Functions {
                 directory.configure(&entry.config);
             }
             for (service, methods) in self.state.group_services.iter() {
-                let (gid, service, methods) = (gid.to_string(), service.clone(), methods.clone());
+                let gid = gid.to_string();
+                let service = service.clone();
+                let methods = methods.clone();
                 directory.change(Change::SetService { gid, service, methods });
             }
         }
@@ -129,7 +132,8 @@ impl Host for Rc<Functions> {
     fn register(&self, name: &str, rights: Rights) -> Result<(), CallError> {
         let functions = self.clone();
         let callback = move |request: Request| {
-            let (origin, call) = (request.origin().limited_to(rights), request.call);
+            let origin = request.origin().limited_to(rights);
+            let call = request.call;
             functions.publish_groups();
             Response::Later(functions.state.scripts.run(
                 Job::Registered(call.service.to_string()),

@@ -132,7 +132,9 @@ impl RouteMethods {
 
     /// Takes over the table that the pipeline reads, and lets shipped code call the node.
     pub(crate) fn new(pipeline: Rc<Pipeline>, table: Owner<Published<Table>>, offers: Owner<Offers>) -> RouteMethods {
-        let (state, caller, table) = (pipeline.state.clone(), pipeline.caller.clone(), Rc::new(table));
+        let state = pipeline.state.clone();
+        let caller = pipeline.caller.clone();
+        let table = Rc::new(table);
         table.borrow_mut().open_group(&Gid::local());
         let functions = Rc::new(Functions::new(state.clone(), caller.clone(), table.clone()));
         state.scripts.interpreter.iter().for_each(|interpreter| interpreter.attach(Rc::new(functions.clone())));

@@ -169,7 +169,8 @@ impl Handler<AddCallback> for Routes {
 
     fn handle(&mut self, message: AddCallback, context: &mut Context<Routes>) -> Self::Result {
         let name = self.routes.state.uuid().to_string();
-        let (is_once, table) = (message.lasting == Lasting::Once, Rc::downgrade(&self.routes.table));
+        let is_once = message.lasting == Lasting::Once;
+        let table = Rc::downgrade(&self.routes.table);
         let callback = move |Request { call, .. }| {
             if let Some(table) = table.upgrade().filter(|_| is_once) {
                 table.borrow_mut().remove(&call.service);

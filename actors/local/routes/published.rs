@@ -56,7 +56,9 @@ impl OfferedNames {
         }
         for ((gid, service), methods) in &offered {
             if self.shown.get(&(gid.clone(), service.clone())) != Some(methods) {
-                let (gid, service, methods) = (gid.to_string(), service.clone(), methods.iter().cloned().collect());
+                let gid = gid.to_string();
+                let service = service.clone();
+                let methods = methods.iter().cloned().collect();
                 directory.change(Change::SetService { gid, service, methods });
             }
         }

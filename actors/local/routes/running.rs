@@ -77,11 +77,13 @@ impl Handler<AddGroup> for Routes {
     fn handle(&mut self, AddGroup(gid, services): AddGroup, _: &mut Context<Routes>) {
         // the supervisor has ended if the group was deleted meanwhile
         let Some(services) = services.get() else { return };
-        let (state, mut table) = (&self.routes.state, self.routes.table.borrow_mut());
+        let state = &self.routes.state;
+        let mut table = self.routes.table.borrow_mut();
         table.open_group(&gid);
         state.groups.borrow().entry(&gid).iter().for_each(|entry| state.scripts.directory.configure(&entry.config));
         for service in services.iter() {
-            let (methods, instance) = (service.methods.clone(), service.instance.clone());
+            let methods = service.methods.clone();
+            let instance = service.instance.clone();
             match service.is_fallback {
                 true => table.insert_fallback(&gid, &service.name, methods, instance),
                 false => table.insert(&gid, &service.name, Kind::BuiltIn, methods, instance),

@@ -44,7 +44,8 @@ pub(super) async fn ask(
     question: (&Question, Purpose),
     (is_first, has_substitute): (bool, bool),
 ) -> Result<(Answer, bool, bool), CallError> {
-    let (sealed, target) = (envelope::seal(gid, &doors.me.key(), &question), target.clone());
+    let sealed = envelope::seal(gid, &doors.me.key(), &question);
+    let target = target.clone();
     // the answer to the first question of a comparison is small
     let (answer_bytes, time_left) = match is_first {
         true => (0, doors.paths.patience(Some(member)).long_timeout()),
@@ -70,9 +71,11 @@ pub(super) enum Holder {
 /// # Errors
 /// [`ErrorKind::Unreachable`] if no member is left that could take them.
 pub(super) async fn until_held(doors: &Arc<Doors>, gid: &Gid, writes: &Seen, holder: Holder) -> Result<(), CallError> {
-    let (caller, me) = (Caller::new(doors.clone()), doors.me.key());
+    let caller = Caller::new(doors.clone());
+    let me = doors.me.key();
     loop {
-        let (members, unheard) = (caller.members(gid).await?, caller.unreachable().await);
+        let members = caller.members(gid).await?;
+        let unheard = caller.unreachable().await;
         let others = Vec::from_iter(ring(&members, me).filter(|member| !unheard.contains(member)));
         let attempts = |asked: Vec<Nid>| {
             let asked = Vec::from_iter(asked.iter().filter_map(|member| members.by_nid(member).cloned()));
@@ -113,7 +116,8 @@ pub(super) async fn until_held(doors: &Arc<Doors>, gid: &Gid, writes: &Seen, hol
 /// Returns those of some members that are at a distance and not draining. There are none in a cluster without zones.
 fn staying_at(doors: &Doors, distance: Distance, members: &[Nid]) -> Vec<Nid> {
     let Some(zones) = doors.facts.zones() else { return Vec::new() };
-    let (known, me) = (doors.facts.known(), doors.me.key());
+    let known = doors.facts.known();
+    let me = doors.me.key();
     let stays = |member: &Nid| known.members.get(member).is_none_or(|facts| !facts.entries.contains_key(DRAINING));
     members.iter().copied().filter(|member| zones.distance(&me, member) == distance && stays(member)).collect()
 }
@@ -142,7 +146,8 @@ async fn confirm(
     (gid, member, target): (&Gid, Nid, Arc<Target>),
     writes: &Seen,
 ) -> Result<(), Failure> {
-    let (question, mut backoff) = (Question::everything(), Backoff::new(PAUSE[0], PAUSE[1]));
+    let question = Question::everything();
+    let mut backoff = Backoff::new(PAUSE[0], PAUSE[1]);
     loop {
         match ask(doors, (gid, member, &target), (&question, Purpose::HandOver), (true, false)).await {
             Ok((answer, _, true)) if answer.covers(writes) => return Ok(()),

@@ -35,7 +35,8 @@ pub(crate) struct ValuesPart {
 impl Part for ValuesPart {
     async fn catch_up(&self, progress: &Progress) {
         let shared: Vec<Gid> = {
-            let (groups, founded) = (self.state.groups.borrow(), self.state.founded.borrow());
+            let groups = self.state.groups.borrow();
+            let founded = self.state.founded.borrow();
             let has_past = |gid: &&Gid| !founded.contains(gid) || self.doors.hubs.values.find(gid).is_some();
             let is_shared = |gid: &&Gid| {
                 groups.get(gid).is_ok_and(|members| members.len() > 1 && members.contains(&self.state.nid))

@@ -51,7 +51,8 @@ pub(super) fn send<P: Fn() + Send + Sync>(
     on_progress: P,
 ) -> impl Future<Output = Result<String, CallError>> + Send + use<P> {
     let sent = (request.follows || !is_indirect(doors, request.member)).then(|| request.send_directly(doors));
-    let (doors, began) = (doors.clone(), Instant::now());
+    let doors = doors.clone();
+    let began = Instant::now();
     async move {
         let Some(sent) = sent else {
             return match Box::pin(request.go_around(&doors, began)).await {
@@ -80,7 +81,9 @@ impl Request {
         doors: &Arc<Doors>,
     ) -> impl Future<Output = Result<String, CallError>> + Send + use<> {
         let call = Call::new(Gid::local(), "comm", self.method, Vec::new()).within(CallContext::new(self.time_left));
-        let (node, member, sent) = (doors.clone(), self.member, doors.now());
+        let node = doors.clone();
+        let member = self.member;
+        let sent = doors.now();
         typed::send(doors, &self.target, call, self.sealed.clone()).map(move |reply| {
             node.paths.note(node.now(), member, sent, Outcome::of(&reply));
             read_result::<String>(reply)

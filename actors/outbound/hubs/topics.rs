@@ -66,7 +66,8 @@ async fn run(mut view: View<Topics>) {
                 (to, token, answer.map_err(failure))
             });
         }
-        let (hub, waking) = (view.hub.clone(), view.sleep_until(wake));
+        let hub = view.hub.clone();
+        let waking = view.sleep_until(wake);
         let notice = tokio::select! {
             biased;
             notice = view.noticed() => Some(notice),

@@ -65,7 +65,8 @@ pub(crate) async fn write(
     (hub, is_replicated): (&Hub<Values>, bool),
     write: impl FnOnce(&mut Replica, Duration, u64) -> Result<(Key, Entry), CallError>,
 ) -> Result<(), CallError> {
-    let (doors, deadline) = (caller.doors(), caller.time_limit().instant());
+    let doors = caller.doors();
+    let deadline = caller.time_limit().instant();
     require_member(caller, hub).await?;
     if is_replicated && caller.members(&hub.gid).await?.len() < 2 {
         let why = format!("nothing is written, because {} has no other member that could hold the value", hub.gid);
@@ -75,7 +76,8 @@ pub(crate) async fn write(
     doors.hubs.touch();
     // only nodes may call `comm.merge`, whoever has asked for the write
     let letter = Letter { method: "merge".into(), message: envelope::seal(&hub.gid, &doors.nid, &written) };
-    let (node, gid) = (Caller::new(doors.clone()), hub.gid.clone());
+    let node = Caller::new(doors.clone());
+    let gid = hub.gid.clone();
     let spreading = async move {
         if let Err(why) = async { gossip(&node, (&gid, &"comm".into()), letter, None).await?.await }.await {
             log::debug!(target: "chinwag::values", cause:% = why; "a write in {gid} is left to comparisons: {why}");
@@ -87,7 +89,9 @@ pub(crate) async fn write(
             return Ok(());
         }
         // the writer's thread may have no timers
-        let ((tell, told), (node, gid)) = (oneshot::channel(), (doors.clone(), hub.gid.clone()));
+        let (tell, told) = oneshot::channel();
+        let node = doors.clone();
+        let gid = hub.gid.clone();
         doors.post(Box::pin(async move {
             let held = async {
                 spreading.await;
@@ -122,11 +126,13 @@ pub(crate) async fn write(
 
 async fn run(mut view: View<Values>) {
     view.begin().await;
-    let (removal_time, mut swept) = (view.doors.hubs.removal_time, view.hub.now());
+    let removal_time = view.doors.hubs.removal_time;
+    let mut swept = view.hub.now();
     let mut under_way = FuturesUnordered::new();
     loop {
         let due = view.hub.with(|values| values.member_since.map(|_| values.schedule.due()));
-        let (hub, waking) = (view.hub.clone(), view.sleep_until(due));
+        let hub = view.hub.clone();
+        let waking = view.sleep_until(due);
         let mut has_news = true;
         tokio::select! {
             biased;
@@ -153,7 +159,9 @@ async fn run(mut view: View<Values>) {
             while let Some(peer) =
                 hub.with(|values| values.schedule.next(now, &view.me, &members, view.doors.random.draw()))
             {
-                let (doors, hub, target) = (view.doors.clone(), hub.clone(), view.target(peer));
+                let doors = view.doors.clone();
+                let hub = hub.clone();
+                let target = view.target(peer);
                 // a third member passes the values on by its own comparisons
                 let has_substitute = members.len() > 2 && hub.with(|values| values.schedule.has_caught_up());
                 under_way.push(async move { (peer, compare(&doors, &hub, (peer, target), has_substitute).await) });

@@ -64,7 +64,8 @@ impl<M: Machine> Drop for View<M> {
 
 impl<M: Machine> View<M> {
     pub(super) fn new(doors: &Arc<Doors>, hub: Arc<Hub<M>>, method: &'static str) -> View<M> {
-        let (me, changes) = (doors.me.key(), doors.group_changes.subscribe());
+        let me = doors.me.key();
+        let changes = doors.group_changes.subscribe();
         View {
             doors: doors.clone(),
             hub,
@@ -168,7 +169,8 @@ impl<M: Machine> View<M> {
     pub(super) fn sleep_until(&self, time: Option<Duration>) -> impl Future<Output = ()> + Send + use<M> {
         const SOON: Duration = Duration::from_millis(20);
         let time = time.into_iter().chain(self.hub.is_awaited().then_some(self.looked + SOON)).min();
-        let (clock, left) = (self.doors.clock, time.map(|time| time.saturating_sub(self.hub.now())));
+        let clock = self.doors.clock;
+        let left = time.map(|time| time.saturating_sub(self.hub.now()));
         async move {
             match left {
                 None => pending().await,
@@ -200,7 +202,8 @@ pub(super) fn target(node: &NodeAddr, method: &str, gid: &Gid) -> Arc<Target> {
 /// [`ErrorKind::UnknownGroup`] if the node is none, and [`ErrorKind::Stopping`].
 pub(crate) async fn require_member<M: Machine>(caller: &Caller, hub: &Hub<M>) -> Result<(), CallError> {
     caller.refuse_new_work()?;
-    let (gid, me) = (&hub.gid, &caller.doors().me);
+    let gid = &hub.gid;
+    let me = &caller.doors().me;
     loop {
         refuse_after_leaving(caller.doors(), gid)?;
         if hub.with(|machine| machine.is_member()) {

@@ -112,7 +112,8 @@ pub(super) async fn run(args: DoctorArgs) -> Result<(), Failure> {
 /// Returns what the connected node and the members that answer say under a key of their status, by their SIDs.
 async fn of_each(client: &Client, members: &[Member], key: &str) -> Vec<(String, Value)> {
     let targets = members.iter().filter(|member| member.status == "alive").map(Member::target).collect();
-    let (remote, arguments) = (Remote::new("status", "get"), [key.into()]);
+    let remote = Remote::new("status", "get");
+    let arguments = [key.into()];
     let answers = Outcome::of(cluster::ask_each(client, targets, &remote, &arguments)).await.done;
     let mut answers: Vec<_> = answers.into_iter().map(|(target, answer)| (target.sids.join(", "), answer)).collect();
     // a node that has left is no member
@@ -127,7 +128,8 @@ async fn of_each(client: &Client, members: &[Member], key: &str) -> Vec<(String,
 async fn about(client: &Client, members: &[Member], findings: &mut Findings) -> Result<(), Failure> {
     let alive = members.iter().filter(|member| member.status == "alive");
     let targets = alive.map(Member::target).collect();
-    let (remote, arguments) = (Remote::new("status", "get"), ["about".into()]);
+    let remote = Remote::new("status", "get");
+    let arguments = ["about".into()];
     let asked = cluster::now();
     let outcome = Outcome::of(cluster::ask_each(client, targets, &remote, &arguments)).await;
     // a node has read its clock at some time in between
@@ -139,7 +141,8 @@ async fn about(client: &Client, members: &[Member], findings: &mut Findings) -> 
     let mut versions: BTreeSet<String> = BTreeSet::new();
     let before = findings.0.len();
     for (target, about) in &outcome.done {
-        let (sid, number) = (target.sids.join(", "), |key: &str| about.get(key).and_then(Value::as_f64));
+        let sid = target.sids.join(", ");
+        let number = |key: &str| about.get(key).and_then(Value::as_f64);
         let [version, protocol] = ["version", "protocol"].map(|key| about.get(key).and_then(Value::as_str));
         versions.extend(version.map(|version| format!("{version} (protocol {})", protocol.unwrap_or("unknown"))));
         let off =
@@ -195,7 +198,8 @@ async fn reachable(client: &Client, me: &NodeAddr, members: &[Member], findings:
     if callers.is_empty() {
         return findings.well(format!("{me} has no other members that could call it"));
     }
-    let (send, back) = (Remote::new("comm", "send"), Remote::new("status", "get").on(me.clone()).to_value());
+    let send = Remote::new("comm", "send");
+    let back = Remote::new("status", "get").on(me.clone()).to_value();
     let arguments = [Value::from(vec![Value::from("sid")]), back];
     let outcome = Outcome::of(cluster::ask_each(client, callers, &send, &arguments)).await;
     for (target, why) in &outcome.failed {
@@ -228,7 +232,8 @@ async fn links(client: &Client, me: &NodeAddr, members: &[Member], findings: &mu
     };
     let quick = &quick;
     let calls = stream::iter(pairs.into_iter().filter(|(from, to)| from.sid != to.sid)).map(|(from, to)| async move {
-        let (get, sid) = (Remote::new("status", "get"), vec![Value::from("sid")]);
+        let get = Remote::new("status", "get");
+        let sid = vec![Value::from("sid")];
         let (member, remote, arguments) = match from.node.is_same_node(me) {
             true => (to, get, sid),
             false => (from, Remote::new("comm", "send"), vec![sid.into(), get.on(to.node.clone()).to_value()]),
@@ -246,7 +251,8 @@ async fn links(client: &Client, me: &NodeAddr, members: &[Member], findings: &mu
     };
     let cut: Vec<_> = failed().filter(|(from, to, why)| was_asked(from) && runs(to) && is_lost(why)).collect();
     for (from, to, why) in &cut {
-        let (one, other) = (format!("{} at {}", from.sid, from.node), format!("{} at {}", to.sid, to.node));
+        let one = format!("{} at {}", from.sid, from.node);
+        let other = format!("{} at {}", to.sid, to.node);
         let what = match cut.iter().any(|(back, forth, _)| back.sid == to.sid && forth.sid == from.sid) {
             true if from.sid > to.sid => continue,
             true => format!("{one} and {other} cannot reach each other, although other members reach both"),
@@ -266,8 +272,10 @@ async fn links(client: &Client, me: &NodeAddr, members: &[Member], findings: &mu
 async fn indirect_pairs<'a>(client: &Client, alive: &[&'a Member]) -> Vec<(&'a Member, &'a Member)> {
     let by_key: BTreeMap<Nid, &Member> = alive.iter().map(|member| (member.node.key(), *member)).collect();
     let answering = alive.iter().filter(|member| member.status != SILENT);
-    let (targets, list) = (answering.map(|member| member.target()).collect(), Remote::new("membership", "list"));
-    let (mut lists, mut pairs) = (std::pin::pin!(cluster::ask_each(client, targets, &list, &[])), Vec::new());
+    let targets = answering.map(|member| member.target()).collect();
+    let list = Remote::new("membership", "list");
+    let mut lists = std::pin::pin!(cluster::ask_each(client, targets, &list, &[]));
+    let mut pairs = Vec::new();
     // each list is dropped as it arrives, because together they grow with the square of the cluster
     while let Some((target, list)) = lists.next().await {
         let entries = list.iter().filter_map(Value::as_object).flat_map(Object::iter);
@@ -288,7 +296,8 @@ async fn lifecycles(client: &Client, mut members: Vec<Member>, findings: &mut Fi
     let mut quick = client.of(client.node.clone());
     quick.timeout = quick.timeout.min(LINK);
     let targets = members.iter().filter(|member| member.status == "alive").map(Member::target).collect();
-    let (remote, arguments) = (Remote::new("status", "get"), ["lifecycle".into()]);
+    let remote = Remote::new("status", "get");
+    let arguments = ["lifecycle".into()];
     let Outcome { done: mut answers, failed, .. } =
         Outcome::of(cluster::ask_each(&quick, targets, &remote, &arguments)).await;
     for (target, _) in failed.iter().filter(|(_, why)| why.kind == ErrorKind::Stopping) {
@@ -370,10 +379,12 @@ fn is_gone(member: &Member) -> bool {
 
 /// Whether members that count as gone still run, and have only lost their access. Returns all other members.
 async fn shut_out(client: &Client, members: &[Member], findings: &mut Findings) -> Vec<Member> {
-    let (gone, mut others) = (members.iter().filter(|member| is_gone(member)), members.to_vec());
+    let gone = members.iter().filter(|member| is_gone(member));
+    let mut others = members.to_vec();
     let mut quick = client.of(client.node.clone());
     quick.timeout = quick.timeout.min(GONE);
-    let (remote, arguments) = (Remote::new("status", "get"), ["sid".into()]);
+    let remote = Remote::new("status", "get");
+    let arguments = ["sid".into()];
     let targets = gone.take(MOST_GONE).map(Member::target).collect();
     for (target, why) in Outcome::of(cluster::ask_each(&quick, targets, &remote, &arguments)).await.failed {
         if let Some(remedy) = remedy_for_access(&why) {

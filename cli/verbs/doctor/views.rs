@@ -20,7 +20,8 @@ pub(super) async fn examine(
     members: &[Member],
     findings: &mut Findings,
 ) -> Result<(), Failure> {
-    let (remote, arguments) = (Remote::new("status", "get"), ["groups".into()]);
+    let remote = Remote::new("status", "get");
+    let arguments = ["groups".into()];
     let others = members.iter().filter(|member| member.status == "alive" && !member.node.is_same_node(me));
     let known = Outcome::of(cluster::ask_each(client, others.map(Member::target).collect(), &remote, &arguments)).await;
     let own = client.ask("status", "get", arguments.to_vec()).await?;
@@ -31,14 +32,16 @@ pub(super) async fn examine(
         names(groups).into_iter().for_each(|gid| holders.entry(gid).or_default().push(target.clone()));
     }
     let silent = members.iter().filter(|member| [SILENT, "suspect"].contains(&member.status.as_str()));
-    let (silent, mut agreeing) = (BTreeSet::from_iter(silent.map(|member| member.node.key())), Vec::new());
+    let silent = BTreeSet::from_iter(silent.map(|member| member.node.key()));
+    let mut agreeing = Vec::new();
     for (gid, holders) in holders {
         let listed = if own.get(gid.as_str()).is_some() { Some(cluster::targets(client, &gid).await?) } else { None };
         let mut asked = BTreeMap::from_iter(
             holders.into_iter().chain(listed.iter().flatten().cloned()).map(|target| (target.node.key(), target)),
         );
         asked.retain(|nid, _| *nid != me.key() && !silent.contains(nid));
-        let (remote, arguments) = (Remote::new("groups", "get"), [gid.as_str().into()]);
+        let remote = Remote::new("groups", "get");
+        let arguments = [gid.as_str().into()];
         let views = Outcome::of(cluster::ask_each(client, asked.into_values().collect(), &remote, &arguments)).await;
         let before = findings.0.len();
         compare(&gid, listed, views, findings);

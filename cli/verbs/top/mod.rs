@@ -82,7 +82,8 @@ async fn watch(client: &Client, every: Duration, first: Rc<Counts>) -> Result<En
     let mut ending = Ending::listen();
     let mut screen = Screen::open().map_err(failed)?;
     let mut events = events();
-    let (mut view, mut reading) = (View::new(client.node.clone()), next(every, None));
+    let mut view = View::new(client.node.clone());
+    let mut reading = next(every, None);
     let mut last = Interval { before: first.clone(), now: first };
     let mut shown = last.clone();
     loop {

@@ -203,7 +203,8 @@ impl View {
             Layout::vertical(shares(area.height.into(), wanted).map(Constraint::Length)).areas(area)
         };
         // the first rows are left out if the chosen one is too far below
-        let (chosen, rows) = (chosen.map(|row| HEAD + row), usize::from(above.height));
+        let chosen = chosen.map(|row| HEAD + row);
+        let rows = usize::from(above.height);
         let left_out = HEAD..HEAD + chosen.map_or(0, |row| (row + 1).saturating_sub(rows));
         let members = members.into_iter().enumerate().filter(|(row, _)| !left_out.contains(row));
         let members = members.map(|(row, line)| if Some(row) == chosen { line.reversed() } else { line }).collect();

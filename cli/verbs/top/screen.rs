@@ -28,7 +28,8 @@ impl Screen {
     pub(super) fn open() -> io::Result<Screen> {
         let is_taken = Arc::new(AtomicBool::new(false));
         // the message of a panic is to be read on the screen of before
-        let (taken, hook) = (is_taken.clone(), panic::take_hook());
+        let taken = is_taken.clone();
+        let hook = panic::take_hook();
         panic::set_hook(Box::new(move |panic| {
             leave(&taken);
             hook(panic);

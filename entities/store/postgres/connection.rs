@@ -160,7 +160,9 @@ impl Connection {
             }
             address => vec![address],
         };
-        let (mut addresses, mut attempts, mut fault) = (addresses.into_iter(), FuturesUnordered::new(), None::<Fault>);
+        let mut addresses = addresses.into_iter();
+        let mut attempts = FuturesUnordered::new();
+        let mut fault = None::<Fault>;
         loop {
             attempts.extend(addresses.next().map(|address| Connection::open_at(target, address, tls)));
             match timeout(HEAD_START, attempts.next()).await {

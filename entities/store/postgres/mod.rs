@@ -134,7 +134,10 @@ impl Postgres {
             numbers(|change| change.row.due),
             numbers(|change| change.row.expires),
         ];
-        let (mut tokens, mut keys, mut places, mut calls) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        let mut tokens = Vec::new();
+        let mut keys = Vec::new();
+        let mut places = Vec::new();
+        let mut calls = Vec::new();
         for Write { change, entries } in writes {
             tokens.extend(entries.iter().map(|_| change.row.token));
             keys.extend(entries.iter().map(|_| change.key.to_string()));
@@ -167,7 +170,9 @@ fn of_row(fault: &Fault) -> Option<Written> {
 
 fn read_row(row: &tokio_postgres::Row) -> Read<Option<Row>> {
     let Some(token) = row.try_get(1)? else { return Ok(None) };
-    let (state, calls, outbox) = (row.try_get(2)?, row.try_get(3)?, row.try_get(4)?);
+    let state = row.try_get(2)?;
+    let calls = row.try_get(3)?;
+    let outbox = row.try_get(4)?;
     Ok(Some(Row {
         token,
         state,
@@ -180,7 +185,8 @@ fn read_row(row: &tokio_postgres::Row) -> Read<Option<Row>> {
 }
 
 fn read_entries(row: &tokio_postgres::Row) -> Read<Vec<Entry>> {
-    let (places, texts): (Vec<i64>, Vec<String>) = (row.try_get(1)?, row.try_get(2)?);
+    let places: Vec<i64> = row.try_get(1)?;
+    let texts: Vec<String> = row.try_get(2)?;
     Ok(places.into_iter().zip(texts).map(|(place, text)| Entry { place, text }).collect())
 }
 
@@ -228,7 +234,8 @@ impl Backend for Postgres {
     /// A batch that fails because of a row is tried again in parts: first its updates, which wait for no row, and then in halves.
     fn commit_with_entries<'a>(&'a self, kind: &'a str, writes: &'a [Write]) -> Pending<'a, Vec<Written>> {
         Box::pin(async move {
-            let (mut results, mut parts) = (vec![Written::No; writes.len()], vec![Vec::from_iter(0..writes.len())]);
+            let mut results = vec![Written::No; writes.len()];
+            let mut parts = vec![Vec::from_iter(0..writes.len())];
             let mut failed = None::<Instant>;
             while let Some(mut part) = parts.pop().filter(|_| failed.is_none_or(|at| at.elapsed() < SEARCH_TIME)) {
                 match self.commit_at_once(kind, part.iter().map(|index| &writes[*index]).collect()).await {
@@ -258,7 +265,8 @@ impl Backend for Postgres {
     fn due<'a>(&'a self, kind: &'a str, after: Option<&'a DueRow>, most: usize) -> Pending<'a, DueRows> {
         Box::pin(async move {
             let (time, key) = after.map_or((i64::MIN, String::new()), |row| (row.due, row.key.clone()));
-            let (kind, most) = (value(kind.to_owned(), Type::TEXT), value(most as i64, Type::INT8));
+            let kind = value(kind.to_owned(), Type::TEXT);
+            let most = value(most as i64, Type::INT8);
             let values = vec![kind, value(time, Type::INT8), value(key, Type::TEXT), most];
             let rows = self.pool.query(Access::Listing, DUE, Some(values)).await;
             let rows = rows.inspect_err(|fault| self.tables().are_gone |= fault.is(&SqlState::UNDEFINED_TABLE))?;

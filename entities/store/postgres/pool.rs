@@ -163,10 +163,13 @@ impl Pool {
             let (idle, answered, freed, line) = Default::default();
             Server { target, slots, writers, purges, idle, answered, freed, line }
         };
-        let (servers, current, home) =
-            (targets.into_iter().map(server).collect(), Default::default(), Mutex::default());
+        let servers = targets.into_iter().map(server).collect();
+        let current = Default::default();
+        let home = Mutex::default();
         let shared = Arc::new(Shared { servers, tls, listings: Semaphore::new(2), current, home });
-        let ((mut running, _alive), (say, started), own) = (oneshot::channel(), oneshot::channel(), shared.clone());
+        let (mut running, _alive) = oneshot::channel();
+        let (say, started) = oneshot::channel();
+        let own = shared.clone();
         let run = move || {
             let runtime = Builder::new_current_thread().enable_all().build();
             drop(say.send(runtime.as_ref().map(|runtime| runtime.handle().clone()).map_err(StoreError::new)));
@@ -196,7 +199,8 @@ impl Pool {
         text: &'static str,
         values: Option<Values>,
     ) -> Result<Vec<Row>, Fault> {
-        let (shared, (mut answer, answered)) = (self.shared.clone(), oneshot::channel());
+        let shared = self.shared.clone();
+        let (mut answer, answered) = oneshot::channel();
         self.runtime.spawn(async move {
             let waiting = async {
                 let turn = if access == Access::Listing { shared.listings.acquire().await.ok() } else { None };
@@ -228,7 +232,8 @@ impl Shared {
     }
 
     async fn lease(self: &Arc<Shared>, access: Access) -> Result<Lease, StoreError> {
-        let (mut current, mut failures) = (self.current.subscribe(), Vec::new());
+        let mut current = self.current.subscribe();
+        let mut failures = Vec::new();
         while failures.len() < self.servers.len() {
             let server = *current.borrow_and_update();
             tokio::select! {
@@ -248,7 +253,8 @@ impl Shared {
     }
 
     async fn lease_at(self: &Arc<Shared>, server: usize, access: Access) -> Result<Lease, StoreError> {
-        let (Server { writers, purges, .. }, mut _permits) = (&self.servers[server], Vec::new());
+        let Server { writers, purges, .. } = &self.servers[server];
+        let mut _permits = Vec::new();
         for (bound, applies) in [(purges, access == Access::Purge), (writers, access.writes())] {
             if applies {
                 _permits.extend(bound.clone().acquire_owned().await);
@@ -299,14 +305,16 @@ impl Shared {
     }
 
     fn take_idle(&self, server: usize) -> Option<Counted> {
-        let (home, mut idle) = (lock(&self.home), lock(&self.servers[server].idle));
+        let home = lock(&self.home);
+        let mut idle = lock(&self.servers[server].idle);
         let is_fit = |(idle, _): &Counted| !idle.is_closed() && idle.place == home.place && !home.is_outdated(idle);
         std::iter::from_fn(|| idle.pop()).map(|(idle, _)| idle).find(is_fit)
     }
 
     /// Adds an idle connection.
     async fn open(self: Arc<Shared>, server: usize, slot: OwnedSemaphorePermit) -> Result<(), Fault> {
-        let (Server { target, answered, .. }, began) = (&self.servers[server], Instant::now());
+        let Server { target, answered, .. } = &self.servers[server];
+        let began = Instant::now();
         let mut opening = pin!(timeout(target.connect_time, Connection::open(target, &self.tls)));
         let opened = match timeout(CONNECT_PATIENCE, &mut opening).await {
             Ok(opened) => opened,
@@ -363,7 +371,8 @@ impl Shared {
 
 impl Lease {
     async fn query(mut self, access: Access, text: &'static str, values: Option<Values>) -> Result<Vec<Row>, Fault> {
-        let (shared, server) = (&self.shared, self.server);
+        let shared = &self.shared;
+        let server = self.server;
         let (connection, _) = self.counted.as_mut().ok_or_else(ended)?;
         let locks = access.writes().then(|| connection.session.locks());
         let mut running = pin!(connection.query(text, values.as_ref(), access.writes()));

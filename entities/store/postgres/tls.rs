@@ -123,8 +123,10 @@ impl Tls {
             Some((_, connector)) => connector.clone(),
             None => made.insert((times, self.build().map_err(StoreError::new)?)).1.clone(),
         };
-        let (mut connector, mode) = (MakeTlsConnector::new(connector), self.verify_mode());
-        let (checks_name, sends_name) = (self.checks_name, self.sends_name);
+        let mut connector = MakeTlsConnector::new(connector);
+        let mode = self.verify_mode();
+        let checks_name = self.checks_name;
+        let sends_name = self.sends_name;
         connector.set_callback(move |config, host| {
             config.set_verify_hostname(checks_name);
             config.set_use_server_name_indication(sends_name);

@@ -132,14 +132,15 @@ impl Options {
     pub(super) fn read(url: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Options, StoreError> {
         let no_url = || StoreError::new("its URL begins with postgres:// or postgresql://");
         let (user, rest) = split_user(url.split_once("://").ok_or_else(no_url)?.1);
-        let ((user, password), (rest, query)) =
-            (user.split_once(':').unwrap_or((user, "")), rest.split_once('?').unwrap_or((rest, "")));
+        let (user, password) = user.split_once(':').unwrap_or((user, ""));
+        let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
         let (servers, database) = rest.split_once('/').unwrap_or((rest, ""));
         let (hosts, ports): (Vec<&str>, Vec<&str>) = servers.split(',').map(host_and_port).unzip();
 
         let mut given = BTreeMap::new();
         given.extend(VARIABLES.iter().filter_map(|(name, option)| Some((option.to_string(), variable(name)?))));
-        let (hosts, ports) = (hosts.join(","), ports.join(","));
+        let hosts = hosts.join(",");
+        let ports = ports.join(",");
         let parts = [("user", user), ("password", password), ("host", &hosts), ("port", &ports), ("dbname", database)];
         for (name, value) in parts.into_iter().filter(|(_, value)| !value.is_empty()) {
             given.insert(name.to_owned(), decoded(value)?);
@@ -251,7 +252,8 @@ impl Options {
             )));
         }
         let target = |index: usize| {
-            let (address, config) = (addresses.get(index).copied().flatten(), config.clone());
+            let address = addresses.get(index).copied().flatten();
+            let config = config.clone();
             let port = ports.get(index).or(ports.first()).copied().flatten().unwrap_or(5432);
             let host = hosts.get(index).cloned().flatten().or(address.map(|address| address.to_string()));
             let user = config.get_user().unwrap_or_default();
@@ -291,7 +293,8 @@ mod tests {
         let variable = |name: &str| variables.iter().find(|(own, _)| *own == name).map(|(_, value)| value.to_string());
         let targets = Options::read(url, variable).and_then(Options::into_targets).map_err(|why| why.to_string())?;
         let shown = |target: Target| {
-            let (Target { host, port, .. }, config) = (&target, target.config_now());
+            let Target { host, port, .. } = &target;
+            let config = target.config_now();
             let password = String::from_utf8_lossy(config.get_password().unwrap_or_default());
             format!(
                 "{}:{password}@{host} {port}/{}",

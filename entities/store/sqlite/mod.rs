@@ -98,7 +98,8 @@ fn lock<T>(value: &std::sync::Mutex<T>) -> MutexGuard<'_, T> {
 impl File {
     fn connect(&self) -> Result<Connection, StoreError> {
         self.check()?;
-        let (mut connection, mut sharing) = (connect(&self.path).map_err(StoreError::new)?, lock(&self.sharing));
+        let mut connection = connect(&self.path).map_err(StoreError::new)?;
+        let mut sharing = lock(&self.sharing);
         if sharing.is_none() {
             let joined = Sharing::join(&mut connection, &self.path);
             let failed =
@@ -212,7 +213,8 @@ impl Sqlite {
         connection: &Shared,
         operation: impl FnOnce(&mut Connection) -> rusqlite::Result<T> + Send + 'static,
     ) -> Pending<'static, T> {
-        let (connection, file) = (connection.clone(), self.file.clone());
+        let connection = connection.clone();
+        let file = self.file.clone();
         Box::pin(async move {
             if Arc::strong_count(&connection) > MOST_WAITING {
                 return Err(StoreError::new("too many operations wait for its file"));
@@ -240,7 +242,8 @@ impl Sqlite {
         size: fn(&T) -> usize,
         read: fn(&mut rusqlite::Statement<'_>, [&str; 2]) -> rusqlite::Result<T>,
     ) -> Pending<'static, Vec<T>> {
-        let (kind, keys) = (kind.to_owned(), keys.to_vec());
+        let kind = kind.to_owned();
+        let keys = keys.to_vec();
         self.on_thread(&self.reader, move |connection| {
             let transaction = connection.transaction()?;
             let mut statement = transaction.prepare_cached(query)?;
@@ -374,7 +377,8 @@ impl Backend for Sqlite {
         if let Err(why) = self.file.check() {
             return Box::pin(async { Err(why) });
         }
-        let (kind, writes) = (kind.to_owned(), writes.to_vec());
+        let kind = kind.to_owned();
+        let writes = writes.to_vec();
         self.on_thread(&self.writer, move |connection| {
             let mut results = vec![Written::No; writes.len()];
             while !try_commit(connection, &kind, &writes, &mut results)? {}
@@ -383,10 +387,12 @@ impl Backend for Sqlite {
     }
 
     fn due<'a>(&'a self, kind: &'a str, after: Option<&'a DueRow>, most: usize) -> Pending<'a, DueRows> {
-        let (kind, after) = (kind.to_owned(), after.cloned().unwrap_or(DueRow { due: i64::MIN, key: String::new() }));
+        let kind = kind.to_owned();
+        let after = after.cloned().unwrap_or(DueRow { due: i64::MIN, key: String::new() });
         let listing = self.on_thread(&self.reader, move |connection| {
             let version = connection.prepare_cached(VERSION)?.query_row([], |row| row.get(0))?;
-            let (now, mut statement) = (now(), connection.prepare_cached(DUE)?);
+            let now = now();
+            let mut statement = connection.prepare_cached(DUE)?;
             // a row with a column of another type must not hide the others
             let read = |row: &rusqlite::Row<'_>| Ok(row.try_into().ok().map(|(due, key)| DueRow { due, key }));
             let rows = statement.query_map(params![kind, now, after.due, after.key, most as i64], read)?;
@@ -400,7 +406,8 @@ impl Backend for Sqlite {
     }
 
     fn list_keys<'a>(&'a self, kind: &'a str, from: &'a str, most: usize) -> Pending<'a, Option<Vec<ListedKey>>> {
-        let (kind, from) = (kind.to_owned(), from.to_owned());
+        let kind = kind.to_owned();
+        let from = from.to_owned();
         self.on_thread(&self.reader, move |connection| {
             let mut statement = connection.prepare_cached(KEYS)?;
             let read = |row: &rusqlite::Row<'_>| row.try_into().map(|(key, has_state)| ListedKey { key, has_state });
@@ -409,7 +416,8 @@ impl Backend for Sqlite {
     }
 
     fn purge<'a>(&'a self, kind: &'a str, most: usize) -> Pending<'a, usize> {
-        let (kind, file) = (kind.to_owned(), self.file.clone());
+        let kind = kind.to_owned();
+        let file = self.file.clone();
         self.on_thread(&self.writer, move |connection| {
             let count = connection.execute(PURGE, params![kind, now(), most as i64])?;
             // SQLite itself shrinks the log only when it is written
@@ -424,7 +432,8 @@ impl Backend for Sqlite {
     /// can have the file open, so the log is emptied first.
     fn close_connections(&self) -> Pending<'_, ()> {
         Box::pin(async move {
-            let (connections, file) = ([self.writer.clone(), self.reader.clone()], self.file.clone());
+            let connections = [self.writer.clone(), self.reader.clone()];
+            let file = self.file.clone();
             let close = move || {
                 // an operation that has yet to get its connection would open it again
                 let is_used = || connections.iter().any(|connection| Arc::strong_count(connection) > 2);

@@ -79,7 +79,8 @@ impl<'a> StatedForm<'a> {
     pub(super) fn read(self) -> Result<Stated, CallError> {
         let StatedForm(life, turn, cluster, formerly, clock, name) = self;
         exact([life, clock.unwrap_or(0)])?;
-        let (cluster, formerly) = (ClusterId::new(cluster), formerly.map(ClusterId::new));
+        let cluster = ClusterId::new(cluster);
+        let formerly = formerly.map(ClusterId::new);
         let statement = Statement { cluster, formerly, clock, ..Statement::of(Incarnation { life, turn }) };
         Ok(Stated { statement, name: name.into(), ..Stated::default() })
     }

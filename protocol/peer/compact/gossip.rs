@@ -92,8 +92,8 @@ impl<'a> IdForm<'a> {
     fn read(self) -> Result<Id<Nid>, CallError> {
         match self {
             IdForm::Numbered(origin, life, sequence) => {
-                let (origin, [incarnation, sequence]) =
-                    (Nid::from_bytes(origin.try_into().map_err(bad)?), exact([life, sequence])?);
+                let origin = Nid::from_bytes(origin.try_into().map_err(bad)?);
+                let [incarnation, sequence] = exact([life, sequence])?;
                 Ok(Id::Numbered { origin, incarnation, sequence })
             }
             IdForm::Opaque(text) if text.len() <= MAX_OPAQUE_ID => Ok(Id::Opaque(text.into())),
@@ -156,7 +156,8 @@ impl<'a> RumorForm<'a> {
             }
         };
         let place = place.map(exact).transpose()?.map(|[life, previous, number]| Place { life, previous, number });
-        let (message, id) = (Message { rights: Rights::from_bits(rights), place, pause, ..message }, id.read()?);
+        let message = Message { rights: Rights::from_bits(rights), place, pause, ..message };
+        let id = id.read()?;
         id.origin().ok_or_else(|| bad("its id has no origin"))?;
         Ok(Rumor {
             id,
@@ -184,14 +185,16 @@ pub(super) fn write_request(whole: &Request, version: u32, arc: Option<&Handover
         rumor::Request::Compare { hash, after } => RequestForm::Compare(*hash, after.as_ref().map(IdForm::of)),
         rumor::Request::Enter { .. } => return None,
     };
-    let (from, stated) = (Address::of(&whole.from.as_ref()?.node), StatedForm::of(&whole.stated));
+    let from = Address::of(&whole.from.as_ref()?.node);
+    let stated = StatedForm::of(&whole.stated);
     Some(pack(&(Form { from, stated, gid: gid.as_str(), quiet: *quiet, request }, arc, pause)))
 }
 
 pub(super) fn read_request(bytes: &[u8], last: &mut Option<Member>) -> Result<(Request, Option<Handover>), CallError> {
     let (Form { from, stated, gid, quiet, request }, rest) = postcard::take_from_bytes(bytes).map_err(bad)?;
     let (arc, rest) = postcard::take_from_bytes::<Option<Handover>>(rest).unwrap_or_default();
-    let (arc, pause) = (arc.filter(Handover::is_bounded), postcard::from_bytes(rest).unwrap_or(0));
+    let arc = arc.filter(Handover::is_bounded);
+    let pause = postcard::from_bytes(rest).unwrap_or(0);
     let ids = |ids: Vec<IdForm<'_>>| ids.into_iter().map(IdForm::read).collect::<Result<Arc<[_]>, _>>();
     let request = match request {
         RequestForm::Push(rumor) => rumor::Request::Push(rumor.read(pause)?),
@@ -285,8 +288,11 @@ mod tests {
                 .at(Some(Place { life: 5, previous: 1, number: 2 }))
                 .after(Duration::from_secs(3)),
         );
-        let (id, size) = (Id::Numbered { origin: from.key(), incarnation: life, sequence: 2 }, message.size().unwrap());
-        let (age, urgency, former) = (Duration::from_micros(9), Urgency::Calm, Some((4, 1)));
+        let id = Id::Numbered { origin: from.key(), incarnation: life, sequence: 2 };
+        let size = message.size().unwrap();
+        let age = Duration::from_micros(9);
+        let urgency = Urgency::Calm;
+        let former = Some((4, 1));
         let request = rumor::Request::Push(Rumor { id, hop: 3, age, urgency, replay: true, former, size, message });
         let statement =
             Statement { cluster: ClusterId::new(8), clock: Some(6), ..Statement::of(Incarnation { life: 5, turn: 1 }) };
@@ -300,7 +306,8 @@ mod tests {
 
     #[test]
     fn a_push_keeps_all_its_fields_whoever_sent_the_last_one() {
-        let (packed, mut last) = (push(5).to_compact(3, None).unwrap(), Some(NodeAddr::new("10.0.0.7", 8080).into()));
+        let packed = push(5).to_compact(3, None).unwrap();
+        let mut last = Some(NodeAddr::new("10.0.0.7", 8080).into());
         for _ in 0..2 {
             assert_eq!(Request::unpack_after("recv", &packed, &mut last), Ok(push(5)));
         }
@@ -319,7 +326,8 @@ mod tests {
         let arc = Handover::read("f0/1f/abc/2/3/ffffffffffffffff").unwrap();
         let letters = vec![Letter { method: "take".into(), message: Packed::new(&"é").unwrap() }; 3];
         let bundle = Bundle { actor: "a".into(), letters, options: None };
-        let (as_text, as_bytes) = (Arc::new(bundle.to_message()), Arc::new(bundle.clone().into_message()));
+        let as_text = Arc::new(bundle.to_message());
+        let as_bytes = Arc::new(bundle.clone().into_message());
         assert_eq!(
             (as_bytes.digest(), as_bytes.size().unwrap().wire),
             (as_text.digest(), as_text.size().unwrap().wire)

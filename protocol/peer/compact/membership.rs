@@ -42,7 +42,9 @@ impl<'a> Head<'a> {
 
     fn read(self) -> Result<Stated, CallError> {
         let mut stated = self.0.read()?;
-        (stated.statement.view, stated.facts, stated.calls) = (self.1, self.2, self.3);
+        stated.statement.view = self.1;
+        stated.facts = self.2;
+        stated.calls = self.3;
         Ok(stated)
     }
 }
@@ -66,7 +68,9 @@ impl<'a> EntryForm<'a> {
 
     fn read(self) -> Result<Entry, CallError> {
         let EntryForm { node, incarnation: (life, turn), claim, by, groups } = self;
-        let (node, [life], [groups, remembered]) = (node.read()?, exact([life])?, groups.map(read_groups));
+        let node = node.read()?;
+        let [life] = exact([life])?;
+        let [groups, remembered] = groups.map(read_groups);
         let update =
             Update { peer: node.key(), incarnation: Incarnation { life, turn }, claim, by: Nid::from_bytes(by) };
         Ok(Entry { update, node, groups, remembered })
@@ -135,7 +139,8 @@ pub(super) fn read_request(bytes: &[u8], last: &mut Option<Member>) -> Result<Re
         }),
         RequestForm::Relay(to, budget) => Body::Relay(Relay { to: to.read()?, budget }),
         RequestForm::Sync { parts, first, news, merge, joining, groups } => {
-            let (news, [groups, remembered]) = (news.read(EntryForm::read)?, groups.map(read_groups));
+            let news = news.read(EntryForm::read)?;
+            let [groups, remembered] = groups.map(read_groups);
             Body::Sync(Sync { parts: parts.0, first, news, merge, joining, groups, remembered })
         }
     };
@@ -168,7 +173,8 @@ pub(super) fn write_answer(answer: &Answer) -> Option<Packed> {
             (stated, AnswerForm::Relayed(*reached, peer.as_ref().map(Head::of)))
         }
         Answer::Compared(Compared { stated, from, parts, differing, entries, next }) => {
-            let (from, entries) = (from.as_ref().map(Address::of), List(entries.iter().map(EntryForm::of).collect()));
+            let from = from.as_ref().map(Address::of);
+            let entries = List(entries.iter().map(EntryForm::of).collect());
             (stated, AnswerForm::Compared { from, parts: *parts, differing: differing.clone(), entries, next: *next })
         }
         Answer::Gossip(_) | Answer::Performed(_) | Answer::Listed(_) | Answer::Facts(..) => return None,
@@ -194,7 +200,8 @@ pub(super) fn read_answer(method: Method, bytes: &[u8]) -> Reply {
             Answer::Relayed(Relayed { stated, reached, peer: peer.map(Head::read).transpose()? })
         }
         (Method::Sync, AnswerForm::Compared { from, parts, differing, entries, next }) => {
-            let (from, entries) = (from.map(Address::read).transpose()?, entries.read(EntryForm::read)?);
+            let from = from.map(Address::read).transpose()?;
+            let entries = entries.read(EntryForm::read)?;
             Answer::Compared(Compared { stated, from, parts, differing, entries, next })
         }
         _ => return Err(bad("it belongs to another method")),

@@ -67,7 +67,8 @@ impl Topics {
                 self.take_item(now, from, item);
             }
         }
-        let (full, topics) = (&mut self.peers.get_mut(&from)?.full, &self.directory.topics);
+        let full = &mut self.peers.get_mut(&from)?.full;
+        let topics = &self.directory.topics;
         full.retain(|name| topics.get(name).is_some_and(|topic| self.queues.hold_up(now, &topic.subscribers)));
         Some(Outcome::Taken(full.iter().take(MOST_NAMED).cloned().collect()))
     }
@@ -112,7 +113,8 @@ impl Topics {
                 let incoming = self.peers.get(&from)?.incoming;
                 self.forget(now, from, false);
                 let peer = self.peers.get_mut(&from)?;
-                (peer.incoming, peer.unknown_since) = (incoming, None);
+                peer.incoming = incoming;
+                peer.unknown_since = None;
             }
         }
         Some(())
@@ -121,7 +123,8 @@ impl Topics {
     /// Gives the subscribers of a topic the messages of a member.
     fn deliver(&mut self, now: Duration, from: Nid, name: &Text, run: Run) -> Option<()> {
         self.figures.received += run.count as u64;
-        let (topic, peer) = (self.directory.topics.get_mut(name)?, self.peers.get_mut(&from)?);
+        let topic = self.directory.topics.get_mut(name)?;
+        let peer = self.peers.get_mut(&from)?;
         if note_publisher(topic, from, peer)? {
             // the member's own report can come after these messages
             self.queues.push_gap(&topic.subscribers, Gap { publisher: Some(from), missed: None });
@@ -144,7 +147,8 @@ impl Topics {
     /// Counts the bytes of statements that a member has added and removed.
     fn account(&mut self, member: Nid, added: usize, removed: usize) -> Option<()> {
         let peer = self.peers.get_mut(&member)?;
-        (peer.stated_bytes, peer.has_traces) = (peer.stated_bytes + added - removed, true);
+        peer.stated_bytes = peer.stated_bytes + added - removed;
+        peer.has_traces = true;
         self.figures.member_bytes = self.figures.member_bytes + added as u64 - removed as u64;
         self.members_of_node.set(self.figures.member_bytes as usize);
         Some(())

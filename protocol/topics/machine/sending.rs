@@ -21,15 +21,17 @@ const ROUND: Duration = Duration::from_secs(5);
 impl Topics {
     /// Returns the requests to make now, and when to call this again at the latest.
     pub fn requests(&mut self, now: Duration) -> (Vec<Sending>, Option<Duration>) {
-        let (version, has_statements) = (self.directory.version, self.directory.has_statements());
+        let version = self.directory.version;
+        let has_statements = self.directory.has_statements();
         let round = ROUND.min(self.config.stall_time / 2).max(ROUND / 10);
         if has_statements && now >= self.round.1 + round {
             let next = self.peers.keys().find(|peer| Some(**peer) > self.round.0).or(self.peers.keys().next()).copied();
             next.iter().for_each(|member| self.contact(member));
             self.round = (next, now);
         }
-        let (mut requests, mut wake, mut oldest) =
-            (Vec::new(), has_statements.then_some(self.round.1 + round), version);
+        let mut requests = Vec::new();
+        let mut wake = has_statements.then_some(self.round.1 + round);
+        let mut oldest = version;
         let stated = self.is_active.then_some(version);
         if std::mem::replace(&mut self.busy.1, stated) != stated {
             self.busy.0.extend(self.peers.keys());
@@ -92,7 +94,8 @@ impl Topics {
             Ok(Outcome::Refused) => feed.failed(now, token, Failure::Silent),
             Err(failure) => feed.failed(now, token, failure),
             Ok(Outcome::Taken(full)) => {
-                let (batches, mut last) = (feed.taken(now, token, full, update), None);
+                let batches = feed.taken(now, token, full, update);
+                let mut last = None;
                 for item in batches.iter().flat_map(|batch| batch.items.iter()) {
                     match item {
                         Item::Messages(name, _) | Item::Gap(name, _) if last.replace(name) != Some(name) => {

@@ -394,7 +394,8 @@ fn error(fields: Value) -> Result<ErrorValue, &'static str> {
         Some(Value::BigInt(integer)) => Ok(integer.to_string()),
         Some(other) => Err(other.type_name()),
     };
-    let (name, message) = (text("name", "Error")?, text("message", "")?);
+    let name = text("name", "Error")?;
+    let message = text("message", "")?;
     let cause = fields.remove("cause").unwrap_or_default();
     Ok(ErrorValue { name, message, cause })
 }

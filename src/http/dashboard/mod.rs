@@ -94,7 +94,9 @@ pub(super) async fn answer(
         "/dashboard/session" if is_get => {
             let rights = rights(request, prefix, gate, dashboard);
             let control = rights.is_some_and(|rights| rights.has(Rights::CALL));
-            let (sid, login, open) = (node.sid().to_string(), gate.has_keys(), rights.is_some());
+            let sid = node.sid().to_string();
+            let login = gate.has_keys();
+            let open = rights.is_some();
             HttpResponse::Ok().json(json!({ "sid": sid, "login": login, "open": open, "control": control }))
         }
         _ if is_get => file(path.strip_prefix("/dashboard/")?),
@@ -111,7 +113,9 @@ pub(super) async fn answer(
                 return Some(Unauthorized::new(error).response(Form::Plain));
             };
             let mut context = CallContext::new(DEFAULT_DEADLINE);
-            (context.outside, context.peer, context.rights) = (true, request.peer_addr(), rights);
+            context.outside = true;
+            context.peer = request.peer_addr();
+            context.rights = rights;
             let reply = relay(&call, context, body, node, limits).await;
             respond(StatusCode::OK, reply, Form::Plain, false, limits)
         }

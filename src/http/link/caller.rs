@@ -135,7 +135,9 @@ impl Caller {
         if let Some(arguments) = decode_short(&body, &self.state.limits, decode) {
             return self.perform_decoded(call, arguments);
         }
-        let (caller, charge, limits) = (self.clone(), self.state.slow.charge(self.client), self.state.limits.clone());
+        let caller = self.clone();
+        let charge = self.state.slow.charge(self.client);
+        let limits = self.state.limits.clone();
         charge.settle(bytes_while_waiting(body.len(), &limits)).map_err(|_| no_room())?;
         Ok(Response::Later(Box::pin(async move {
             let arguments = charge.decode(move |_held| decode(&body, &limits)).await.ok_or_else(no_room)?;
@@ -153,7 +155,8 @@ impl Caller {
         if let Some(identity) = &self.identity {
             check_sender(identity, &call).map_err(|why| CallError::new(ErrorKind::BadCall, why))?;
         }
-        let (caller, watcher) = (self.clone(), keeper(&call));
+        let caller = self.clone();
+        let watcher = keeper(&call);
         Ok(self.keep_for(watcher, perform(&self.crossing, call)).map(move |reply| {
             drop(held);
             Ok(Bytes::from(encode(reply, Form::Typed, &caller.state.limits)).into())

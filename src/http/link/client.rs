@@ -75,7 +75,8 @@ impl Network for Requests {
     type Identity = Option<Identity>;
 
     fn dial(&self, to: &NodeAddr) -> TransportFuture<Opened> {
-        let (requests, to) = (self.clone(), to.clone());
+        let requests = self.clone();
+        let to = to.clone();
         Box::pin(async move {
             let Ok(url) = format!("http://{}{}{CALLS}", to.authority(), to.prefix()).parse::<Uri>() else {
                 return Dialled::Refused;
@@ -100,7 +101,8 @@ impl Network for Requests {
     }
 
     fn send_plain(&self, to: &NodeAddr, typed: Typed, replier: Replier) {
-        let (requests, to) = (self.clone(), to.clone());
+        let requests = self.clone();
+        let to = to.clone();
         typed.send_as_value(replier, |call| {
             let deadline = Instant::now() + call.context.time_left;
             Box::pin(async move {
@@ -126,9 +128,11 @@ async fn connect<W: Wire>(
 
 /// Asks a peer to make a connection a link.
 async fn upgrade(requests: Requests, to: NodeAddr, url: &Uri, wire: Box<dyn Wire>) -> Opened {
-    let (identity, mut stream, host) = (wire.identity(), Stream::new(wire), to.authority());
-    let (key, protocols) =
-        (BASE64_STANDARD.encode(rand::random::<[u8; 16]>()), PROTOCOLS.map(|(name, _)| name).join(", "));
+    let identity = wire.identity();
+    let mut stream = Stream::new(wire);
+    let host = to.authority();
+    let key = BASE64_STANDARD.encode(rand::random::<[u8; 16]>());
+    let protocols = PROTOCOLS.map(|(name, _)| name).join(", ");
     let mut request = format!(
         "GET {} HTTP/1.1\r\nhost: {host}\r\nconnection: upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\n\
          sec-websocket-key: {key}\r\nsec-websocket-protocol: {protocols}\r\n{VERSION}: {CURRENT_VERSION}\r\n",
@@ -140,7 +144,8 @@ async fn upgrade(requests: Requests, to: NodeAddr, url: &Uri, wire: Box<dyn Wire
     }
     request.extend(b"\r\n");
     stream.unsent = Bytes::from(request).into();
-    let (mut arrived, is_sent) = (BytesMut::new(), poll_fn(|task| stream.poll_send(task)).await.is_ok());
+    let mut arrived = BytesMut::new();
+    let is_sent = poll_fn(|task| stream.poll_send(task)).await.is_ok();
     let (length, version, nonce) = loop {
         if !is_sent || arrived.len() > LONGEST_HEAD || !poll_fn(|task| stream.poll_fill(task, &mut arrived)).await {
             return Dialled::Refused;

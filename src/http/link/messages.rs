@@ -50,7 +50,8 @@ impl Reader {
         source: &mut impl Source,
         task: &mut Context<'_>,
     ) -> Poll<Result<Bytes, End>> {
-        let (wrong, mut has_read) = (|code| Poll::Ready(Err(End::Wrong(code))), false);
+        let wrong = |code| Poll::Ready(Err(End::Wrong(code)));
+        let mut has_read = false;
         loop {
             let (is_last, kind, bytes) = match Parser::parse(&mut self.arrived, self.is_server, LONGEST) {
                 Ok(Some((is_last, kind, bytes))) => (is_last, kind, bytes.unwrap_or_default()),
@@ -127,7 +128,8 @@ mod tests {
     #[test]
     fn a_masked_message_of_any_length_is_read_by_the_parser_of_actix() {
         for length in [1, 2, 124, 125, 126, 127, 65_535, 65_536, LONGEST] {
-            let (message, mut frames) = (Vec::from_iter((0..length).map(|place| place as u8)), BytesMut::new());
+            let message = Vec::from_iter((0..length).map(|place| place as u8));
+            let mut frames = BytesMut::new();
             write_masked(&mut frames, &[&message[..1], &message[1..]]);
             let read = Parser::parse(&mut frames, true, LONGEST).unwrap();
             assert!(read == Some((true, OpCode::Binary, Some(message[..].into()))) && frames.is_empty(), "{length}");

@@ -129,7 +129,8 @@ impl Link {
         }
         let polled = self.serving.poll(&mut Reading(&mut self.socket, source), task);
         self.set_busy(self.serving.under_way() > 0 || polled.is_ready());
-        let (memory, mut frames) = (&self.socket.caller.memory, BytesMut::new());
+        let memory = &self.socket.caller.memory;
+        let mut frames = BytesMut::new();
         if self.held.as_ref().map_or(0, |held| held.1) != self.serving.held() {
             self.held = None;
             self.held = memory.hold(self.serving.held());

@@ -270,7 +270,8 @@ fn histogram<'a>(
     times.into_iter().try_for_each(|(labels, micros, classes)| {
         let counts = classes.chunks(STEP).map(|counts| counts.iter().sum());
         let buckets: Vec<(f64, u64)> = bounds.iter().copied().zip(counts).collect();
-        let (sum, count) = (micros as f64 / 1e6, classes.iter().sum());
+        let sum = micros as f64 / 1e6;
+        let count = classes.iter().sum();
         family.encode_family(&labels)?.encode_histogram::<NoLabelSet>(sum, count, &buckets, None)
     })
 }

@@ -65,7 +65,8 @@ fn prefers_open_metrics(request: Head<'_>) -> bool {
 }
 
 fn write(metrics: Metrics, open_metrics: bool) -> HttpResponse {
-    let (registry, mut body) = (Families::registry(metrics), String::new());
+    let registry = Families::registry(metrics);
+    let mut body = String::new();
     let (kind, written) = if open_metrics {
         (format!("{OPEN_METRICS}; version=1.0.0; charset=utf-8"), text::encode(&mut body, &registry))
     } else {

@@ -30,7 +30,8 @@ pub(in crate::http) fn tcp_info(socket: &SockRef<'_>) -> io::Result<libc::tcp_in
 
 /// Limits the pause between two retransmissions, and between two probes of a closed window. It otherwise doubles up to two minutes.
 pub(in crate::http) fn set_longest_pause(socket: &SockRef<'_>, pause: Duration) -> io::Result<()> {
-    let (millis, length) = (pause.as_millis() as c_int, size_of::<c_int>() as socklen_t);
+    let millis = pause.as_millis() as c_int;
+    let length = size_of::<c_int>() as socklen_t;
     // SAFETY: the system reads `length` bytes, which are those of `millis`.
     let status = unsafe {
         libc::setsockopt(socket.as_raw_fd(), libc::IPPROTO_TCP, TCP_RTO_MAX_MS, (&raw const millis).cast(), length)
@@ -43,7 +44,8 @@ pub(in crate::http) fn set_longest_pause(socket: &SockRef<'_>, pause: Duration) 
 /// TCP reports free room only in steps of a segment or more, and a segment on loopback has 64 kB.
 pub(super) fn unread_by_peer(socket: &SockRef<'_>, peer: SocketAddr) -> Option<u32> {
     let own = socket.local_addr().ok()?.as_socket()?;
-    let (peer_ip, own_ip) = (peer.ip().to_canonical(), own.ip().to_canonical());
+    let peer_ip = peer.ip().to_canonical();
+    let own_ip = own.ip().to_canonical();
     if !peer_ip.is_loopback() && peer_ip != own_ip {
         return None;
     }
@@ -69,7 +71,8 @@ pub(super) fn unread_by_peer(socket: &SockRef<'_>, peer: SocketAddr) -> Option<u
         &[0; 4],
         &[0xff; 8],
     ];
-    let (kind, protocol) = (Type::DGRAM.nonblocking(), libc::NETLINK_SOCK_DIAG.into());
+    let kind = Type::DGRAM.nonblocking();
+    let protocol = libc::NETLINK_SOCK_DIAG.into();
     let mut system = Socket::new(libc::AF_NETLINK.into(), kind, Some(protocol)).ok()?;
     system.send(&request.concat()).ok()?;
     // the system has answered when `send` returns: with `nlmsghdr` and `inet_diag_msg`, up to its `idiag_rqueue`, or with an error

@@ -75,7 +75,8 @@ impl Encodings {
     fn json(&self, value: &Packed) -> Result<Option<Bytes>, CallError> {
         // other threads wait for the lock, instead of encoding the value as well
         let mut recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let (address, used) = ((value.bytes().as_ptr().addr(), value.bytes().len()), Instant::now());
+        let address = (value.bytes().as_ptr().addr(), value.bytes().len());
+        let used = Instant::now();
         if let Some(known) = recent.entries.get_mut(&address) {
             known.used = used;
             return Ok(known.json.clone());
@@ -120,7 +121,8 @@ mod tests {
 
     #[test]
     fn all_clients_get_the_same_bytes_of_a_value_and_the_memory_is_bounded() {
-        let (encodings, value) = (Encodings::default(), Packed::new(&"x".repeat(100_000)).unwrap());
+        let encodings = Encodings::default();
+        let value = Packed::new(&"x".repeat(100_000)).unwrap();
         let [first, second] = [value.clone(), value].map(|value| encodings.json(&value).unwrap().unwrap());
         assert_eq!(first.as_ptr(), second.as_ptr());
         for number in 0..100 {

@@ -165,7 +165,8 @@ fn until_left(node: &NodeHandle, mut events: Events) -> Events {
 async fn open_topic(group: &Group, request: Head<'_>, server: &ServerState) -> Result<Events, CallError> {
     let given = Parameters::of(request, &["topic", "presence", "track", "state", "whenSlow", "lastEventId", "after"])?;
     let bad = |why| CallError::new(ErrorKind::BadArgument, why);
-    let (name, state) = (given.required("topic")?, given.get("state").unwrap_or("null"));
+    let name = given.required("topic")?;
+    let state = given.get("state").unwrap_or("null");
     let state = wire::decode_plain(state.as_bytes(), &Limits::default())
         .map_err(|why| bad(format!("the parameter state is no JSON: {why}")))?;
     let when_slow = match given.get("whenSlow") {
@@ -213,8 +214,8 @@ fn entries(
     server: &ServerState,
     poll: impl Fn(&mut Context<'_>, Placeholder<'_>) -> Poll<Option<Value>> + 'static,
 ) -> Events {
-    let (reset, encodings) =
-        (Event::new(&Object::from_iter([("event", "reset")]).into(), None), server.encodings.clone());
+    let reset = Event::new(&Object::from_iter([("event", "reset")]).into(), None);
+    let encodings = server.encodings.clone();
     stream::iter([reset])
         .chain(stream::poll_fn(move |task| encodings.poll_event(|read| poll(task, read), || None)))
         .boxed_local()

@@ -143,7 +143,8 @@ pub(super) struct Following {
 impl Following {
     /// Makes publishers wait for as long as the client reads from this socket, even if the stream takes no message meanwhile.
     pub(super) fn watch_progress(&mut self, socket: SocketOf, client: SocketAddr, stall_time: Duration) {
-        let (shared, connection) = (self.shared.clone(), self.connection);
+        let shared = self.shared.clone();
+        let connection = self.connection;
         self.progress = Some(ReadProgress::watch(socket, client, stall_time, move || {
             let subscription = lock(&shared);
             if subscription.connection == connection {
@@ -183,7 +184,9 @@ impl Stream for Following {
 
 impl Drop for Following {
     fn drop(&mut self) {
-        let (all, name, connection) = (self.all.clone(), std::mem::take(&mut self.name), self.connection);
+        let all = self.all.clone();
+        let name = std::mem::take(&mut self.name);
+        let connection = self.connection;
         let subscription = lock(&self.shared);
         if subscription.connection == connection {
             subscription.messages.set_away(true);
