@@ -175,16 +175,15 @@ pub(crate) async fn print_each(
             Err(why) => failed.extend(target.sids.into_iter().map(|sid| (sid, why.clone()))),
             Ok(value) => {
                 for sid in target.sids {
-                    match json {
-                        true => print_value(
+                    if json {
+                        print_value(
                             &Object::from_iter([("sid", Value::from(sid)), ("value", value.clone())]).into(),
                             true,
-                        )?,
-                        false => {
-                            let key = escape::json(&serde_json::to_string(&sid).unwrap_or_default());
-                            let before = if done == 0 { "{" } else { "," };
-                            write(&format!("{before}\n  {key}: {}", pretty(&value)?.replace('\n', "\n  ")))?;
-                        }
+                        )?;
+                    } else {
+                        let key = escape::json(&serde_json::to_string(&sid).unwrap_or_default());
+                        let before = if done == 0 { "{" } else { "," };
+                        write(&format!("{before}\n  {key}: {}", pretty(&value)?.replace('\n', "\n  ")))?;
                     }
                     done += 1;
                 }

@@ -180,9 +180,10 @@ impl Client {
             return Err(Failure::Misuse(named(&why)));
         }
         let answering = self.try_call(call, self.timeout);
-        let answer = match self.says_that_it_waits {
-            true => patiently(|| format!("waiting for {}", self.node), answering).await,
-            false => answering.await,
+        let answer = if self.says_that_it_waits {
+            patiently(|| format!("waiting for {}", self.node), answering).await
+        } else {
+            answering.await
         };
         match answer {
             Ok(answer) => Ok(answer),
@@ -215,9 +216,10 @@ impl Client {
         let is_shared = ["maps", "counters", "topics"].contains(&call.service.as_str());
         let is_data = (is_shared || call.method == "@inspect") && !call.gid.is_local();
         // plain JSON holds whatever a client of HTTP can send and read
-        match is_data || wire::encode_arguments(&call.arguments, &Limits::default()).is_err() {
-            true => self.transport.call_plain(&self.node, &call).await,
-            false => self.transport.call(&self.node, call).await,
+        if is_data || wire::encode_arguments(&call.arguments, &Limits::default()).is_err() {
+            self.transport.call_plain(&self.node, &call).await
+        } else {
+            self.transport.call(&self.node, call).await
         }
     }
 

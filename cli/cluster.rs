@@ -135,10 +135,7 @@ pub(crate) async fn targets_with(
     targets.retain(|target| {
         tags.is_empty() || members.iter().any(|member| member.node.is_same_node(&target.node) && member.has(tags))
     });
-    match targets.is_empty() {
-        true => Err(Failure::Refused(format!("no member of {gid} has these tags"))),
-        false => Ok(targets),
-    }
+    if targets.is_empty() { Err(Failure::Refused(format!("no member of {gid} has these tags"))) } else { Ok(targets) }
 }
 
 /// Lets a node call a method of each of these members. The answers come as they arrive.

@@ -33,12 +33,11 @@ pub(super) fn run(ConfigArgs { mut node }: ConfigArgs, settings: &[Setting]) -> 
     }
     let mut listing = Listing::new(&[("SETTING", 0), ("VALUE", 0), ("FROM", 0)]);
     for Setting { name, value, source, .. } in settings.iter().filter(|setting| setting.name != "json") {
-        match is_json {
-            true => print_json(&serde_json::json!({"setting": name, "value": value, "from": source}))?,
-            false => {
-                let tone = if source == "default" { Tone::Faint } else { Tone::Plain };
-                listing.row(tone, [name.clone(), plain(value.as_deref().unwrap_or("-")), plain(source)]);
-            }
+        if is_json {
+            print_json(&serde_json::json!({"setting": name, "value": value, "from": source}))?
+        } else {
+            let tone = if source == "default" { Tone::Faint } else { Tone::Plain };
+            listing.row(tone, [name.clone(), plain(value.as_deref().unwrap_or("-")), plain(source)]);
         }
     }
     if is_json { Ok(()) } else { listing.print() }

@@ -52,9 +52,10 @@ pub(crate) fn plain(text: &str) -> String {
 pub(crate) fn json(json: &str) -> String {
     let mut escaped = String::with_capacity(json.len());
     for character in json.chars() {
-        match character > '~' && is_active(character) {
-            true => escaped += &format!("\\u{:04x}", u32::from(character)),
-            false => escaped.push(character),
+        if character > '~' && is_active(character) {
+            escaped += &format!("\\u{:04x}", u32::from(character));
+        } else {
+            escaped.push(character)
         }
     }
     escaped

@@ -277,9 +277,10 @@ async fn list(args: ConnectArgs) -> Result<bool, Failure> {
     let (keys, all) = cluster.keys().await?;
     let all = all + cluster.down.len();
     for (id, (accepts, uses)) in keys {
-        match cluster.json {
-            true => print_json(&serde_json::json!({"id": id, "accepted": accepts, "used": uses, "members": all}))?,
-            false => print(&format!("{id}  accepted by {accepts} of {all}, used by {uses}"))?,
+        if cluster.json {
+            print_json(&serde_json::json!({"id": id, "accepted": accepts, "used": uses, "members": all}))?
+        } else {
+            print(&format!("{id}  accepted by {accepts} of {all}, used by {uses}"))?
         }
     }
     Ok(true)

@@ -149,10 +149,7 @@ pub(super) async fn run(mut args: UpArgs, outputs: &Outputs) -> Ended {
     let builder = builder.on_child_exit(move |exit| {
         ended.send_modify(|ended| *ended += 1);
         if !expected.load(Ordering::Acquire) {
-            match json {
-                true => log::warn!(target: "chinwag::node", peer:% = exit.node; "{exit}"),
-                false => report.line(exit),
-            }
+            if json { log::warn!(target: "chinwag::node", peer:% = exit.node; "{exit}") } else { report.line(exit) }
         }
     });
     let asking = match builder.start().await {

@@ -308,9 +308,10 @@ impl HostPart {
             .ending_at_once();
         let actor = if self.own_thread { actor.on_own_thread() } else { actor };
         // only a scope has the rights of the caller, and it costs each call a little
-        let actor = match self.setup.internal.is_empty() {
-            true => actor.takes::<Envelope>(),
-            false => actor.handles_scoped::<Envelope>(Envelope::NAME),
+        let actor = if self.setup.internal.is_empty() {
+            actor.takes::<Envelope>()
+        } else {
+            actor.handles_scoped::<Envelope>(Envelope::NAME)
         };
         if let Some(plain) = plain {
             node.offer(plain).await?;

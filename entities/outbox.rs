@@ -94,9 +94,12 @@ fn is_zero(count: &u32) -> bool {
 
 /// Returns the end of the id of a message with this name. Ids appear in logs and commands, so it has only harmless characters.
 pub(crate) fn name_in_id(name: &str) -> String {
-    let escape = |byte: u8| match byte.is_ascii_alphanumeric() || b"_-.:".contains(&byte) {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
+    let escape = |byte: u8| {
+        if byte.is_ascii_alphanumeric() || b"_-.:".contains(&byte) {
+            char::from(byte).to_string()
+        } else {
+            format!("%{byte:02X}")
+        }
     };
     format!("/{}", String::from_iter(name.bytes().map(escape)))
 }

@@ -43,9 +43,10 @@ const VERSION_TAG: &str = "state version";
 
 /// Reads the column `calls`, with the version of the state.
 fn read_calls<C: DeserializeOwned>(text: &str) -> serde_json::Result<(u32, C)> {
-    match text.trim_start().starts_with('[') {
-        true => serde_json::from_str(text).map(|(_, version, calls): (String, _, _)| (version, calls)),
-        false => serde_json::from_str(text).map(|calls| (0, calls)),
+    if text.trim_start().starts_with('[') {
+        serde_json::from_str(text).map(|(_, version, calls): (String, _, _)| (version, calls))
+    } else {
+        serde_json::from_str(text).map(|calls| (0, calls))
     }
 }
 

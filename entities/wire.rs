@@ -199,9 +199,10 @@ impl Envelope {
             let value = read_plain(&self.body).map_err(|why| bad_message(&self.method, why))?;
             value.deserialize().map_err(|why| bad_message(&self.method, why))
         };
-        match self.is_plain {
-            true => plain().or_else(|why| typed().map_err(|_| why)),
-            false => typed().or_else(|why| plain().map_err(|_| why)),
+        if self.is_plain {
+            plain().or_else(|why| typed().map_err(|_| why))
+        } else {
+            typed().or_else(|why| plain().map_err(|_| why))
         }
     }
 

@@ -66,9 +66,10 @@ pub fn read_extended_answer<T: DeserializeOwned, E: DeserializeOwned>(text: &str
 
 /// Checks the length of a name, a key or a value.
 pub(crate) fn check_length(what: &str, bytes: usize, most: usize) -> Result<(), CallError> {
-    match bytes <= most {
-        true => Ok(()),
-        false => Err(CallError::new(ErrorKind::BadArgument, format!("{what} has {bytes} bytes, and may have {most}"))),
+    if bytes <= most {
+        Ok(())
+    } else {
+        Err(CallError::new(ErrorKind::BadArgument, format!("{what} has {bytes} bytes, and may have {most}")))
     }
 }
 

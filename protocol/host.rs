@@ -61,9 +61,10 @@ pub fn canonical(host: &str) -> Cow<'_, str> {
     if name.eq_ignore_ascii_case("localhost") {
         return Cow::Owned(LOCALHOST.to_string());
     }
-    match name.bytes().any(|byte| byte.is_ascii_uppercase()) {
-        true => Cow::Owned(name.to_ascii_lowercase()),
-        false => Cow::Borrowed(name),
+    if name.bytes().any(|byte| byte.is_ascii_uppercase()) {
+        Cow::Owned(name.to_ascii_lowercase())
+    } else {
+        Cow::Borrowed(name)
     }
 }
 

@@ -254,9 +254,10 @@ impl Lives {
 
     fn find_median(&mut self) {
         // Until a peer answers, the node's own life stands in, which a data directory keeps up while the clock is behind.
-        self.behind = match self.witnesses.is_empty() {
-            true => self.began.saturating_sub(self.start).max(0),
-            false => self.median_of(self.witnesses.iter().map(|witness| witness.start)),
+        self.behind = if self.witnesses.is_empty() {
+            self.began.saturating_sub(self.start).max(0)
+        } else {
+            self.median_of(self.witnesses.iter().map(|witness| witness.start))
         };
     }
 }

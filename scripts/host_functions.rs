@@ -197,10 +197,8 @@ fn define_lost(state: &Rc<EngineState>, ctx: &Ctx<'_>, name: String) -> Result<(
     let state = state.clone();
     let read = name.clone();
     let assigned = name.clone();
-    let get = getter(move |ctx| match state.tell_lost(&read) {
-        true => Err(throw(&state, &ctx, engine_restarted())),
-        false => Ok(()),
-    });
+    let get =
+        getter(move |ctx| if state.tell_lost(&read) { Err(throw(&state, &ctx, engine_restarted())) } else { Ok(()) });
     let set = setter(move |ctx, value| convert::define(&ctx.globals(), assigned.as_str(), value));
     ctx.globals().prop(name, Accessor::new(get, set).configurable())
 }
@@ -219,10 +217,9 @@ fn call<'js>(state: &Rc<EngineState>, ctx: &Ctx<'js>, arguments: &[Js<'js>]) -> 
     let names = [name(0)?, name(1)?, name(2)?];
     let values: rquickjs::Array = argument(ctx, arguments, 3).get()?;
     let holds = holds_functions(&names);
-    let values = values.iter::<Js>().map(|value| match holds {
-        true => state.to_held_value(ctx, &value?),
-        false => state.to_value(ctx, &value?),
-    });
+    let values = values
+        .iter::<Js>()
+        .map(|value| if holds { state.to_held_value(ctx, &value?) } else { state.to_value(ctx, &value?) });
     let values = values.collect::<Result<Vec<Value>>>()?;
     let callback = arguments.get(4).and_then(Js::as_number).unwrap_or(0.0) as u64;
     state.start_call(ctx, names, values, callback).map_err(|error| throw(state, ctx, error))?;

@@ -182,10 +182,11 @@ fn evaluate<'js, V: FromJs<'js>>(ctx: &Ctx<'js>, before: &str, middle: &str, aft
     let source = format!("({before}{middle}\n{after})");
     if !compiles(ctx, format!("[{before}{middle}\n{after}]"), NAME_OF_TEXTS, 0) {
         drop(ctx.catch());
-        return Err(match compiles(ctx, source, NAME_OF_TEXTS, 0) {
-            true => Exception::throw_syntax(ctx, "the text goes on after the end of the function"),
+        return Err(if compiles(ctx, source, NAME_OF_TEXTS, 0) {
+            Exception::throw_syntax(ctx, "the text goes on after the end of the function")
+        } else {
             // the context holds the error
-            false => Error::Exception,
+            Error::Exception
         });
     }
     let mut options = EvalOptions::default();

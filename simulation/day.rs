@@ -402,10 +402,7 @@ impl Day {
         if self.rng.random() {
             let at = self.rng.random_range(0..lasts);
             let node = self.rng.random_range(0..self.order.len());
-            match self.rng.random() {
-                true => self.replace(at, node, 0),
-                false => self.add(at, Action::Restart { node }),
-            }
+            if self.rng.random() { self.replace(at, node, 0) } else { self.add(at, Action::Restart { node }) }
         }
         lasts
     }

@@ -317,11 +317,7 @@ impl Network {
         let lost = loss > 0.0 && rng.random::<f64>() < loss;
         let latency = self.latency(from, to).draw(&mut rng) + link.lag;
         drop(rng);
-        match self.connected(from, to) {
-            false => Err(Outcome::Cut),
-            true if lost => Err(Outcome::Lost),
-            true => Ok(latency),
-        }
+        if self.connected(from, to) { if lost { Err(Outcome::Lost) } else { Ok(latency) } } else { Err(Outcome::Cut) }
     }
 
     fn is_duplicated(&self) -> bool {
@@ -676,9 +672,10 @@ impl Network {
             self.hop(info.to, info.from);
         }
         self.work(info.from, 1);
-        let outcome = match self.calls.awaited(key) {
-            true => Outcome::Answered((*reply).as_ref().err().map(|error| error.kind.clone())),
-            false => Outcome::TimedOut,
+        let outcome = if self.calls.awaited(key) {
+            Outcome::Answered((*reply).as_ref().err().map(|error| error.kind.clone()))
+        } else {
+            Outcome::TimedOut
         };
         self.note(key, Direction::Answer, outcome);
         self.calls.settle(key, reply);

@@ -555,10 +555,14 @@ fn work(net: &Net, history: &mut History, node: usize, how: Sending, handler: Ha
         }
         let told =
             Told { message: message.clone(), service: handler.names().0, node, life: net.life(node), at: net.now() };
-        match send_work(net, (node, to), (how, handler), message) {
-            true if how == Sending::Gossip && handler != Handler::Missing => history.told.push(told),
-            true => history.sent.push(Sent { told, to: (to, net.life(to)), how, handler }),
-            false => history.untold += 1,
+        if send_work(net, (node, to), (how, handler), message) {
+            if how == Sending::Gossip && handler != Handler::Missing {
+                history.told.push(told)
+            } else {
+                history.sent.push(Sent { told, to: (to, net.life(to)), how, handler })
+            }
+        } else {
+            history.untold += 1;
         }
     }
 }

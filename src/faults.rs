@@ -221,17 +221,19 @@ impl<T: Transport + 'static> Transport for FaultyTransport<T> {
     }
 
     fn notify(&self, to: &NodeAddr, request: Outgoing, time_left: Duration) -> TransportFuture<Option<peer::Reply>> {
-        match self.faults.are_none() {
-            true => self.transport.notify(to, request, time_left),
-            false => Box::pin(futures_util::FutureExt::map(self.ask(to, request, time_left), Some)),
+        if self.faults.are_none() {
+            self.transport.notify(to, request, time_left)
+        } else {
+            Box::pin(futures_util::FutureExt::map(self.ask(to, request, time_left), Some))
         }
     }
 
     /// A link loses nothing, so a message that is to meet faults becomes a call of its own.
     fn send(&self, to: &NodeAddr, typed: Typed, replier: Replier) {
-        match self.faults.are_none() {
-            true => self.transport.send(to, typed, replier),
-            false => typed.send_as_value(replier, |call| self.call(to, call)),
+        if self.faults.are_none() {
+            self.transport.send(to, typed, replier)
+        } else {
+            typed.send_as_value(replier, |call| self.call(to, call))
         }
     }
 

@@ -167,10 +167,7 @@ pub(crate) fn say_open(config: &Config) {
     if config.is_protected() || is_spawned(config) {
         return;
     }
-    let who = match config.insecure {
-        true => "everybody who reaches this node",
-        false => "every user of this machine",
-    };
+    let who = if config.insecure { "everybody who reaches this node" } else { "every user of this machine" };
     log::info!(target: "chinwag::access", "{who} can call this node; --secret-file closes it");
 }
 

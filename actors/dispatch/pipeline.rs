@@ -325,9 +325,10 @@ fn name_longest_deadline(why: &mut CallError, state: &NodeState) {
 
 /// Turns the refusal of an unknown group or service into one that is worth another try.
 fn not_yet(why: CallError) -> CallError {
-    match [ErrorKind::UnknownGroup, ErrorKind::UnknownService].iter().any(|kind| why.is_refused_as(kind)) {
-        true => CallError::new(ErrorKind::Busy, format!("{why} yet, because it is starting")),
-        false => why,
+    if [ErrorKind::UnknownGroup, ErrorKind::UnknownService].iter().any(|kind| why.is_refused_as(kind)) {
+        CallError::new(ErrorKind::Busy, format!("{why} yet, because it is starting"))
+    } else {
+        why
     }
 }
 

@@ -196,9 +196,10 @@ impl Table {
             let message = format!("this node has a service {name} already, so it offers no actor under that name");
             return Err(CallError::new(ErrorKind::Reserved, message));
         }
-        let (kind, held, most, what) = match is_unlisted(&name) {
-            true => (Kind::Address, self.addresses, MAX_ADDRESSES, "addresses of running actors"),
-            false => (Kind::Offered, self.service_count(), MAX_SERVICES, "services"),
+        let (kind, held, most, what) = if is_unlisted(&name) {
+            (Kind::Address, self.addresses, MAX_ADDRESSES, "addresses of running actors")
+        } else {
+            (Kind::Offered, self.service_count(), MAX_SERVICES, "services")
         };
         if held >= most {
             return Err(CallError::new(ErrorKind::Busy, format!("a node keeps at most {most} {what}")));

@@ -91,9 +91,10 @@ fn tagged(scope: &Scope, members: Arc<Group>, with: &[(Text, Value)]) -> Arc<Gro
 /// Returns the members of the scope's group, or an error if there are none.
 pub(super) async fn members(scope: &Scope) -> Result<Arc<Group>, CallError> {
     let members = scope.caller().members(scope.gid()).await?;
-    match members.is_empty() {
-        false => Ok(members),
-        true => Err(CallError::other(format!("the group {} has no members", scope.gid()))),
+    if members.is_empty() {
+        Err(CallError::other(format!("the group {} has no members", scope.gid())))
+    } else {
+        Ok(members)
     }
 }
 

@@ -81,9 +81,10 @@ async fn send(scope: Scope, arguments: Vec<Value>) -> Reply {
     let (message, remote) = message_and_remote("gossip.send", &arguments)?;
     check_for_many(&scope.caller().doors().facts.known(), scope.gid(), &remote, message.first())?;
     let SendOptions { replay, with } = SendOptions::read(arguments.get(2))?;
-    let arguments = match with.is_empty() {
-        true => arguments.into_iter().next().unwrap_or_default(),
-        false => filtered(&scope, &remote, message, &with)?,
+    let arguments = if with.is_empty() {
+        arguments.into_iter().next().unwrap_or_default()
+    } else {
+        filtered(&scope, &remote, message, &with)?
     };
     compute_fanout(scope.caller(), scope.gid()).await?;
     let message = Broadcast {

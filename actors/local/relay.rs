@@ -158,9 +158,10 @@ impl Relay {
 async fn call_here(caller: &Caller, task: &Task, method: &str, arguments: Vec<Value>) -> Reply {
     let doors = caller.doors();
     let remote = &task.remote;
-    let service = match remote.gid.is_local() {
-        true => OwnNames::new(&doors.facts.known(), &task.gid, &remote.service).on(&doors.me.key()).clone(),
-        false => remote.service.clone(),
+    let service = if remote.gid.is_local() {
+        OwnNames::new(&doors.facts.known(), &task.gid, &remote.service).on(&doors.me.key()).clone()
+    } else {
+        remote.service.clone()
     };
     caller.call(remote.gid.clone(), &service, method, arguments).await
 }

@@ -98,12 +98,13 @@ impl Sharing {
     }
 
     fn check_member(&self, gid: &Gid, node: &Nid) -> Result<(), CallError> {
-        match self.state.groups.borrow().entry(gid)?.members.contains(node) {
-            true => Ok(()),
-            false => Err(CallError::new(
+        if self.state.groups.borrow().entry(gid)?.members.contains(node) {
+            Ok(())
+        } else {
+            Err(CallError::new(
                 ErrorKind::UnknownGroup,
                 format!("this node does not count {} as a member of {gid}", node.sid()),
-            )),
+            ))
         }
     }
 }

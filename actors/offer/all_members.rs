@@ -87,9 +87,10 @@ impl<M: RemoteMessage> AllMembers<M> {
         offering.check_for_all(self.0.0.caller.doors(), &message)?;
         let message = pack(&message)?;
         let is_large = offering.members.len() > self.0.0.caller.doors().most_direct && offering.unknown.is_empty();
-        match is_large && message.bytes().len() <= MOST_RELAYED {
-            true => self.send_down_a_tree(&offering, message).await,
-            false => Ok(Self::ask_each(&offering, &message)?.all().await),
+        if is_large && message.bytes().len() <= MOST_RELAYED {
+            self.send_down_a_tree(&offering, message).await
+        } else {
+            Ok(Self::ask_each(&offering, &message)?.all().await)
         }
     }
 

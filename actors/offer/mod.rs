@@ -113,10 +113,7 @@ impl NodeHandle {
         offer.check()?;
         self.caller().refuse_new_offer()?;
         let doors = self.caller().doors();
-        match offer.is_in_each_group() {
-            true => each_group::offer(doors, offer).await,
-            false => offer.begin(doors).await,
-        }
+        if offer.is_in_each_group() { each_group::offer(doors, offer).await } else { offer.begin(doors).await }
     }
 
     /// Withdraws an actor that this node offers. This waits for no handler, and calls under way are answered. An actor that the node has

@@ -57,9 +57,10 @@ pub(crate) async fn call_members(
     let calls = targets.into_iter().map(move |(sid, node, service, is_unreachable)| {
         let _held = &spent;
         let call = Call::new(gid.clone(), service, &*method, arguments.clone());
-        let caller = match is_unreachable {
-            true => caller.with_deadline(UNREACHABLE_TIMEOUT.min(caller.deadline())),
-            false => caller.clone(),
+        let caller = if is_unreachable {
+            caller.with_deadline(UNREACHABLE_TIMEOUT.min(caller.deadline()))
+        } else {
+            caller.clone()
         };
         Box::pin(async move { (sid, caller.call_on(&node, call).await) })
     });

@@ -98,9 +98,10 @@ pub(super) async fn call(caller: &Caller, call: &Call, with: &[(Text, Value)], f
             members.retain(|member| takes(member, &call.method));
         }
     }
-    Err(match is_repeat && why.performed() == Performed::No {
-        true => CallError::new(ErrorKind::Interrupted, format!("the call may or may not take effect: {why}")),
-        false => why,
+    Err(if is_repeat && why.performed() == Performed::No {
+        CallError::new(ErrorKind::Interrupted, format!("the call may or may not take effect: {why}"))
+    } else {
+        why
     })
 }
 

@@ -204,9 +204,8 @@ where
         let Stream { id, is_windowed, ref mut window } = stream;
         // Only within this node does a context also say who the client is. A post for `comm` is refused as a whole if it is too deep.
         let has_causes = is_windowed && !self.target.is_of(&self.doors.me) && self.target.key.actor != "comm";
-        let shares = |first: &Outgoing, next: &Outgoing| match has_causes {
-            true => first.context.rights == next.context.rights,
-            false => first.is_like(next),
+        let shares = |first: &Outgoing, next: &Outgoing| {
+            if has_causes { first.context.rights == next.context.rights } else { first.is_like(next) }
         };
         let fill = || {
             let letters = Some(queue.take_letters(shares)).filter(|letters| !letters.is_empty())?;

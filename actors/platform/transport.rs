@@ -108,10 +108,7 @@ pub trait Transport {
     fn ask(&self, to: &NodeAddr, request: peer::Outgoing, time_left: Duration) -> TransportFuture<peer::Reply> {
         let call = request.call().within(CallContext::new(time_left));
         let method = request.request().method();
-        let reply = match request.request().keeps_connection() {
-            true => self.call_kept(to, call),
-            false => self.call(to, call),
-        };
+        let reply = if request.request().keeps_connection() { self.call_kept(to, call) } else { self.call(to, call) };
         Box::pin(async move { method.read_reply(reply.await) })
     }
 

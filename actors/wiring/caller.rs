@@ -194,9 +194,10 @@ impl Caller {
 
     /// The members that have never answered anybody, although they were asked.
     pub(crate) async fn unreachable(&self) -> BTreeSet<Nid> {
-        match self.doors.standing.has_unheard() {
-            true => self.doors.ask_membership(Unreachable).await.unwrap_or_default(),
-            false => BTreeSet::new(),
+        if self.doors.standing.has_unheard() {
+            self.doors.ask_membership(Unreachable).await.unwrap_or_default()
+        } else {
+            BTreeSet::new()
         }
     }
 

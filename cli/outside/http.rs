@@ -39,15 +39,18 @@ pub(super) async fn post(url: &Uri, stated: Stated, message: String) -> Result<V
     let (mut sender, connection) = http1::handshake(TokioIo::new(socket)).await.map_err(silent)?;
     let exchange = async {
         let (head, body) = sender.send_request(request).await.map_err(silent)?.into_parts();
-        let body =
-            Limited::new(body, MOST_OUTPUT).collect().await.map_err(|why| match why.is::<LengthLimitError>() {
-                true => format!("has answered with more than {MOST_OUTPUT} bytes"),
-                false => format!("has broken off its answer: {}", explained(&*why)),
-            })?;
+        let body = Limited::new(body, MOST_OUTPUT).collect().await.map_err(|why| {
+            if why.is::<LengthLimitError>() {
+                format!("has answered with more than {MOST_OUTPUT} bytes")
+            } else {
+                format!("has broken off its answer: {}", explained(&*why))
+            }
+        })?;
         let body = body.to_bytes();
-        match head.status.is_success() {
-            true => Ok(body.into()),
-            false => Err(Failed::Begun(format!("{BEFORE_STATUS}{}: {}", head.status, quote(&body)), json(&body))),
+        if head.status.is_success() {
+            Ok(body.into())
+        } else {
+            Err(Failed::Begun(format!("{BEFORE_STATUS}{}: {}", head.status, quote(&body)), json(&body)))
         }
     };
     // the exchange learns how the connection has ended

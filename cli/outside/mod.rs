@@ -66,9 +66,10 @@ fn local_url(text: &str) -> Result<Uri, String> {
     if port.is_some_and(|(_, port)| port.parse::<NonZeroU16>().is_err()) {
         return Err(format!("{text:?} has no port from 1 to 65535"));
     }
-    match url.scheme_str() == Some("http") && is_local {
-        true => Ok(url),
-        false => Err(format!("{text:?} is not on this machine; expected http://127.0.0.1:PORT/PATH")),
+    if url.scheme_str() == Some("http") && is_local {
+        Ok(url)
+    } else {
+        Err(format!("{text:?} is not on this machine; expected http://127.0.0.1:PORT/PATH"))
     }
 }
 

@@ -36,9 +36,10 @@ pub(super) fn check(program: &str) -> Result<(), String> {
 fn find(program: &str) -> Result<PathBuf, String> {
     let path = Path::new(program);
     let folders = env::var_os("PATH").unwrap_or_else(|| "/bin:/usr/bin".into());
-    let found = match program.contains('/') {
-        true => Some(path.to_owned()).filter(|path| may_run(path)),
-        false => env::split_paths(&folders).map(|folder| folder.join(path)).find(|path| may_run(path)),
+    let found = if program.contains('/') {
+        Some(path.to_owned()).filter(|path| may_run(path))
+    } else {
+        env::split_paths(&folders).map(|folder| folder.join(path)).find(|path| may_run(path))
     };
     let is_address = program
         .split('/')

@@ -220,11 +220,13 @@ fn by_time(cases: &[Case]) -> Panel {
     let end = cases.iter().map(ends).fold(1.0, f64::max).ceil() + 1.0;
     // repair takes hundreds of latencies, and the first waves a few
     let is_logarithmic = end > 60.0;
-    let times: Vec<f64> = match is_logarithmic {
-        true => (0..=200).map(|step| end.powf(f64::from(step) / 200.0)).collect(),
+    let times: Vec<f64> = if is_logarithmic {
+        (0..=200).map(|step| end.powf(f64::from(step) / 200.0)).collect()
+    } else if has_zones(cases) {
         // the hops within a zone take a small part of a latency
-        false if has_zones(cases) => (0..=200).map(|step| end * f64::from(step) / 200.0).collect(),
-        false => (0..=end as u32).map(f64::from).collect(),
+        (0..=200).map(|step| end * f64::from(step) / 200.0).collect()
+    } else {
+        (0..=end as u32).map(f64::from).collect()
     };
     let band = |Case { protocol, spread, runs, .. }: &Case| {
         let share = |time: f64, run: &Run| {

@@ -20,10 +20,12 @@ impl Scale {
         let low = values.clone().fold(f64::MAX, f64::min);
         let high = values.clone().fold(0.0, f64::max);
         let least = values.filter(|value| *value > 0.0).fold(f64::MAX, f64::min);
-        match may_be_logarithmic && high >= 10.0 * least {
-            true => Scale { ends: low..high, least: Some(least) },
-            false if low < high => Scale { ends: low..high, least: None },
-            false => Scale { ends: 0.0..if high > 0.0 { high } else { 1.0 }, least: None },
+        if may_be_logarithmic && high >= 10.0 * least {
+            Scale { ends: low..high, least: Some(least) }
+        } else if low < high {
+            Scale { ends: low..high, least: None }
+        } else {
+            Scale { ends: 0.0..if high > 0.0 { high } else { 1.0 }, least: None }
         }
     }
 

@@ -112,11 +112,10 @@ fn print_lines(records: &[Value]) -> Result<(), Failure> {
 }
 
 pub(super) async fn import(ImportArgs { gid, file, sealed, write, connect }: ImportArgs) -> Result<(), Failure> {
-    let (name, text) = match file.as_os_str() == "-" {
-        true => ("standard input".to_owned(), chinwag::tools::read_text(io::stdin().lock(), MOST_BYTES)),
-        false => {
-            (file.display().to_string(), File::open(&file).and_then(|file| chinwag::tools::read_text(file, MOST_BYTES)))
-        }
+    let (name, text) = if file.as_os_str() == "-" {
+        ("standard input".to_owned(), chinwag::tools::read_text(io::stdin().lock(), MOST_BYTES))
+    } else {
+        (file.display().to_string(), File::open(&file).and_then(|file| chinwag::tools::read_text(file, MOST_BYTES)))
     };
     let text = text.map_err(|why| format!("cannot read {name}: {why}"))?;
     let refused = |(line, why)| format!("line {line} of {name}: {why}; nothing is imported");
@@ -133,14 +132,16 @@ pub(super) async fn import(ImportArgs { gid, file, sealed, write, connect }: Imp
         let (batch, rest) = left.split_at(count);
         let values = batch.iter().map(records::Record::read).collect::<Result<Vec<_>, _>>().map_err(refused)?;
         let call = Call::new(gid.clone(), "maps", "import", [vec![values.into()], write.options()].concat());
-        let imported =
-            client.call(call).await.and_then(|answer| match answer.into_value().as_f64() == Some(count as f64) {
-                true => Ok(()),
-                false => Err(Failure::Refused(format!(
+        let imported = client.call(call).await.and_then(|answer| {
+            if answer.into_value().as_f64() == Some(count as f64) {
+                Ok(())
+            } else {
+                Err(Failure::Refused(format!(
                     "{} has not confirmed the records; is `maps` a service of your own?",
                     client.node
-                ))),
-            });
+                )))
+            }
+        });
         if let (Err(_), [first, .., last] | [first @ last]) = (&imported, batch) {
             let first = first.line;
             let last = last.line;

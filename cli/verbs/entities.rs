@@ -146,9 +146,10 @@ async fn list_kinds(connect: ConnectArgs) -> Result<(), Failure> {
     for ((kind, gid), (_, methods)) in &offers {
         let Some((hosts, _)) = offers.get(&(format!("{kind}.host"), gid.clone())) else { continue };
         let messages: Vec<&str> = methods.iter().map(String::as_str).filter(|name| !name.starts_with('@')).collect();
-        match is_json {
-            true => print_json(&json!({"gid": gid, "kind": kind, "messages": messages, "hosts": hosts}))?,
-            false => listing.row(Tone::Plain, [gid.clone(), kind.clone(), messages.join(" "), hosts.join(" ")]),
+        if is_json {
+            print_json(&json!({"gid": gid, "kind": kind, "messages": messages, "hosts": hosts}))?
+        } else {
+            listing.row(Tone::Plain, [gid.clone(), kind.clone(), messages.join(" "), hosts.join(" ")])
         }
     }
     if is_json { Ok(()) } else { listing.print() }
@@ -187,9 +188,12 @@ impl Hosts {
     }
 
     async fn list_keys(&self, prefix: &str, mut after: Option<String>, mut left: usize) -> Result<(), Failure> {
-        let line = |key: &String| match self.is_json {
-            true => following::json(Some(&key.as_str().into())) + "\n",
-            false => format!("{}\n", OneLine(key)),
+        let line = |key: &String| {
+            if self.is_json {
+                following::json(Some(&key.as_str().into())) + "\n"
+            } else {
+                format!("{}\n", OneLine(key))
+            }
         };
         loop {
             let Page { keys, next } = read(self.ask("@keys", json!({"prefix": prefix, "after": after})).await?)?;

@@ -73,15 +73,14 @@ pub(super) async fn run(args: EventsArgs) -> Result<(), Failure> {
                 continue;
             }
             let time = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
-            match json {
-                true => {
-                    let mut timed = Object::from_iter([("time", time)]);
-                    for (key, value) in event.as_object().into_iter().flat_map(Object::iter) {
-                        timed.insert(key, value.clone());
-                    }
-                    print_json(&Value::Object(timed))?;
+            if json {
+                let mut timed = Object::from_iter([("time", time)]);
+                for (key, value) in event.as_object().into_iter().flat_map(Object::iter) {
+                    timed.insert(key, value.clone());
                 }
-                false => print(&format!("{time}  {}", sentence(&event)))?,
+                print_json(&Value::Object(timed))?;
+            } else {
+                print(&format!("{time}  {}", sentence(&event)))?;
             }
             count = count.map(|count| count.saturating_sub(1));
             if count == Some(0) {

@@ -172,12 +172,13 @@ async fn list(gid: Gid, connect: ConnectArgs) -> Result<(), Failure> {
     let mut listing = Listing::new(&[("NAME", 0), ("INTERVAL", 0)]);
     for (name, interval) in timers.as_object().into_iter().flat_map(Object::iter) {
         let interval = interval.as_f64().unwrap_or_default();
-        match json {
-            true => print_json(&serde_json::json!({"name": name, "interval": interval}))?,
-            false => listing.row(
+        if json {
+            print_json(&serde_json::json!({"name": name, "interval": interval}))?
+        } else {
+            listing.row(
                 Tone::Plain,
                 [plain(name), humantime::format_duration(Duration::from_millis(interval as u64)).to_string()],
-            ),
+            )
         }
     }
     if json { Ok(()) } else { listing.print() }

@@ -169,11 +169,10 @@ async fn list(connect: ConnectArgs) -> Result<(), Failure> {
     groups.sort_by_key(|(gid, _)| *gid);
     let mut listing = Listing::new(&[("GROUP", 0), ("MEMBERS", 0)]);
     for (gid, members) in groups {
-        match json {
-            true => {
-                print_json(&Value::Object(Object::from_iter([("gid", Value::from(gid)), ("members", members.into())])))?
-            }
-            false => listing.row(Tone::Plain, [plain(gid), members.to_string()]),
+        if json {
+            print_json(&Value::Object(Object::from_iter([("gid", Value::from(gid)), ("members", members.into())])))?
+        } else {
+            listing.row(Tone::Plain, [plain(gid), members.to_string()])
         }
     }
     if json { Ok(()) } else { listing.print() }
@@ -187,9 +186,10 @@ async fn get(gid: &Gid, connect: ConnectArgs) -> Result<(), Failure> {
     let mut listing = Listing::new(&[("SID", 0), ("ADDRESS", 0)]);
     for Target { sids, node } in targets {
         for sid in sids {
-            match json {
-                true => print_json(&Value::Object(Object::from_iter([("sid", sid), ("address", node.to_string())])))?,
-                false => listing.row(Tone::Plain, [sid, node.to_string()]),
+            if json {
+                print_json(&Value::Object(Object::from_iter([("sid", sid), ("address", node.to_string())])))?
+            } else {
+                listing.row(Tone::Plain, [sid, node.to_string()])
             }
         }
     }
@@ -210,10 +210,8 @@ async fn put(
     }
     typed::check_group_options("groups", "put", &[config.to_value()]).map_err(Failure::Misuse)?;
     let client = Client::new(connect)?;
-    let members = match nodes.iter().any(|node| !node.contains(':')) {
-        true => cluster::members(&client).await?,
-        false => Vec::new(),
-    };
+    let members =
+        if nodes.iter().any(|node| !node.contains(':')) { cluster::members(&client).await? } else { Vec::new() };
     let nodes = nodes.iter().map(|node| cluster::find(&members, node)).collect::<Result<Vec<NodeAddr>, _>>()?;
     let count = u32::try_from(nodes.len()).unwrap_or(u32::MAX);
     // the same overlay whenever the command is repeated
@@ -258,9 +256,10 @@ fn knows(neighbours: &Neighbours, number: u32, other: u32) -> bool {
 async fn add(gid: &Gid, node: &str, connect: ConnectArgs) -> Result<(), Failure> {
     let json = connect.json;
     let client = Client::new(connect)?;
-    let node = match node.contains(':') {
-        true => cluster::find(&[], node)?,
-        false => cluster::find(&cluster::members(&client).await?, node)?,
+    let node = if node.contains(':') {
+        cluster::find(&[], node)?
+    } else {
+        cluster::find(&cluster::members(&client).await?, node)?
     };
     let what = format!("know {} in the group {gid}", node.sid());
     if let Some(answers) = edit(&client, "add", &[gid.as_str().into(), node.to_value()]).await? {

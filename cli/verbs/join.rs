@@ -58,9 +58,10 @@ pub(super) async fn run(args: JoinArgs) -> Result<(), Failure> {
         let is_alive = |member: &Member| member.node.is_same_node(&other) && member.status == "alive";
         if members.iter().any(is_alive) && knows(&client, &other, &me).await {
             let alive = members.iter().filter(|member| member.status == "alive").count();
-            return match json {
-                true => print_json(&serde_json::json!({"members": alive})),
-                false => print(&format!("{} and {other} are in one cluster; {alive} members are alive", client.node)),
+            return if json {
+                print_json(&serde_json::json!({"members": alive}))
+            } else {
+                print(&format!("{} and {other} are in one cluster; {alive} members are alive", client.node))
             };
         }
         if Instant::now() >= end {

@@ -44,9 +44,10 @@ pub(super) async fn run(args: LeaveArgs) -> Result<(), Failure> {
     }
     let Some(member) = member else {
         client.ask("membership", "leave", Vec::new()).await?;
-        return match json {
-            true => print_json(&serde_json::json!({"left": client.node.to_string()})),
-            false => print(&format!("{} has left its cluster", client.node)),
+        return if json {
+            print_json(&serde_json::json!({"left": client.node.to_string()}))
+        } else {
+            print(&format!("{} has left its cluster", client.node))
         };
     };
     let members = cluster::members(&client).await?;

@@ -93,11 +93,10 @@ async fn list(connect: ConnectArgs) -> Result<(), Failure> {
     let client = Client::new(connect)?;
     let mut listing = Listing::new(&[("ACTOR", 0), ("GROUP", 0), ("METHODS", 1), ("MEMBERS", 0)]);
     for ((actor, gid), (members, methods)) in offers(&client).await? {
-        match json {
-            true => {
-                print_json(&serde_json::json!({"actor": actor, "gid": gid, "methods": methods, "members": members}))?
-            }
-            false => listing.row(Tone::Plain, [actor, gid, methods.join(" "), plain(&members.join(" "))]),
+        if json {
+            print_json(&serde_json::json!({"actor": actor, "gid": gid, "methods": methods, "members": members}))?
+        } else {
+            listing.row(Tone::Plain, [actor, gid, methods.join(" "), plain(&members.join(" "))])
         }
     }
     if json { Ok(()) } else { listing.print() }

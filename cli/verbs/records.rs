@@ -98,9 +98,10 @@ fn split(text: &str) -> Result<Vec<Record<'_>>, Fault> {
             _ => {
                 let mut stream = serde_json::Deserializer::from_str(trimmed).into_iter::<IgnoredAny>();
                 if let Some(Err(why)) = stream.next() {
-                    return Err(match why.is_eof() {
-                        true => (line, "the record that begins here has no end, so the file is cut off".to_owned()),
-                        false => (line, format!("the record that begins here is no JSON: {why} of the record")),
+                    return Err(if why.is_eof() {
+                        (line, "the record that begins here has no end, so the file is cut off".to_owned())
+                    } else {
+                        (line, format!("the record that begins here is no JSON: {why} of the record"))
                     });
                 }
                 values.push(Record { text: &trimmed[..stream.byte_offset()], line });

@@ -115,13 +115,14 @@ pub(super) async fn put(args: PutArgs, offered: bool) -> Result<(), Failure> {
     let PutArgs { service, methods, group, permanent, connect } = args;
     let functions = methods.iter().map(|(name, source)| (name.as_str(), Function::new(source.as_str())));
     let functions = Value::Object(functions.collect());
-    let name = match permanent || offered {
-        true => Value::Object(Object::from_iter([
+    let name = if permanent || offered {
+        Value::Object(Object::from_iter([
             ("service", Value::from(service.as_str())),
             ("permanent", permanent.into()),
             ("offered", offered.into()),
-        ])),
-        false => service.as_str().into(),
+        ]))
+    } else {
+        service.as_str().into()
     };
     let kind = if offered { "offered service" } else { "service" };
     change("put", vec![functions, name], &format!("have the {kind} {service}"), group, connect).await
@@ -145,9 +146,10 @@ async fn change(
     let client = Client::new(connect)?;
     let Some(gid) = group else {
         client.ask("routes", method, arguments).await?;
-        return match json {
-            true => print_json(&serde_json::json!({"done": 1, "members": 1})),
-            false => print(&format!("{} {}", client.node, what.replacen("have", "has", 1))),
+        return if json {
+            print_json(&serde_json::json!({"done": 1, "members": 1}))
+        } else {
+            print(&format!("{} {}", client.node, what.replacen("have", "has", 1)))
         };
     };
     let targets = cluster::targets(&client, &gid).await?;

@@ -82,13 +82,15 @@ pub(super) async fn run(args: StopArgs, end: End) -> Result<(), Failure> {
         }
         sleep(POLL).await;
     }
-    match json {
-        true if kept.is_empty() => print_json(&serde_json::json!({"ended": client.node.to_string()})),
-        true => print_json(&serde_json::json!({"ended": client.node.to_string(), "notHandedOver": kept})),
-        false => {
-            let lines = kept.iter().map(|(part, what)| format!("\nnot handed over, {}: {}", plain(part), plain(what)));
-            print(&format!("{} has ended{}", client.node, lines.collect::<String>()))
+    if json {
+        if kept.is_empty() {
+            print_json(&serde_json::json!({"ended": client.node.to_string()}))
+        } else {
+            print_json(&serde_json::json!({"ended": client.node.to_string(), "notHandedOver": kept}))
         }
+    } else {
+        let lines = kept.iter().map(|(part, what)| format!("\nnot handed over, {}: {}", plain(part), plain(what)));
+        print(&format!("{} has ended{}", client.node, lines.collect::<String>()))
     }?;
     match end {
         End::Drain { is_strict: true } if !kept.is_empty() => {

@@ -50,12 +50,11 @@ async fn list(client: &Client, json: bool) -> Result<(), Failure> {
     let mut listing = Listing::new(&[("GROUP", 1), ("CALLS", 0), ("FROM", 1), ("AGO", 0), ("MID", 0)]);
     let now = cluster::now();
     for rumor in rumors.as_array().into_iter().flat_map(|rumors| rumors.iter().flatten()) {
-        match json {
-            true => print_json(rumor)?,
-            false => {
-                let [gid, calls, from, mid] = ["gid", "calls", "from", "mid"].map(|key| text(rumor, key));
-                listing.row(Tone::Plain, [gid, calls, from, age(now - number(rumor, "at")), mid]);
-            }
+        if json {
+            print_json(rumor)?
+        } else {
+            let [gid, calls, from, mid] = ["gid", "calls", "from", "mid"].map(|key| text(rumor, key));
+            listing.row(Tone::Plain, [gid, calls, from, age(now - number(rumor, "at")), mid]);
         }
     }
     if json { Ok(()) } else { listing.print() }
@@ -86,14 +85,13 @@ async fn trace(client: &Client, mid: &str, json: bool) -> Result<(), Failure> {
         let from = rumor.get("from").and_then(Value::as_str);
         let after = number(rumor, "age");
         let again = number(rumor, "again");
-        match json {
-            true => {
-                print_json(&serde_json::json!({"hop": hop, "sid": sid, "from": from, "after": after, "again": again}))?
-            }
-            false => listing.row(
+        if json {
+            print_json(&serde_json::json!({"hop": hop, "sid": sid, "from": from, "after": after, "again": again}))?
+        } else {
+            listing.row(
                 Tone::Plain,
                 [hop.to_string(), sid.clone(), plain(from.unwrap_or("-")), millis(after), again.to_string()],
-            ),
+            )
         }
     }
     if json {

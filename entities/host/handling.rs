@@ -234,9 +234,10 @@ impl Activation {
             record.outbox.cancel(&wanted.cancelled);
             self.should_deliver |= !wanted.letters.is_empty();
             for mut letter in wanted.letters {
-                match is_upgraded {
-                    true => letter.number = Some(host.number(now)),
-                    false => letter.id = Some(format!("{:x}", host.token())),
+                if is_upgraded {
+                    letter.number = Some(host.number(now));
+                } else {
+                    letter.id = Some(format!("{:x}", host.token()));
                 }
                 record.outbox.add(letter, now);
             }

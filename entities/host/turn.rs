@@ -201,9 +201,12 @@ impl Activation {
         host.hinder(&self.key);
         // Nobody has written, so the row is locked. The senders pause, and try again.
         let why = format!("the row of the {} {:?} is locked in the store", self.host.setup.sender.kind, self.key);
-        self.end_jobs(|call| match call.may_have_run {
-            true => call.give_back(&why),
-            false => call.answer(Reply::Failed(CallError::new(ErrorKind::Busy, &why))),
+        self.end_jobs(|call| {
+            if call.may_have_run {
+                call.give_back(&why)
+            } else {
+                call.answer(Reply::Failed(CallError::new(ErrorKind::Busy, &why)))
+            }
         })
     }
 
@@ -298,10 +301,7 @@ impl Activation {
                     () = &mut running => settling.await,
                 }
             }
-            match has_messages {
-                true => drop(timeout(OUTBOX_PERIOD, &mut running).await),
-                false => running.as_mut().await,
-            }
+            if has_messages { drop(timeout(OUTBOX_PERIOD, &mut running).await) } else { running.as_mut().await }
         }
     }
 

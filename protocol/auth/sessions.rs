@@ -107,9 +107,10 @@ impl Session {
     fn set(&mut self, number: u64, seen: bool) {
         let place = (number % WINDOW) as usize;
         let bit = 1 << (place % 64);
-        match seen {
-            true => self.seen[place / 64] |= bit,
-            false => self.seen[place / 64] &= !bit,
+        if seen {
+            self.seen[place / 64] |= bit;
+        } else {
+            self.seen[place / 64] &= !bit;
         }
     }
 

@@ -246,9 +246,10 @@ impl Recorder {
     /// [`EncodeError`] if its text is too long. Nothing has changed then.
     pub fn put_service(&mut self, service: &Service) -> Result<(), EncodeError> {
         let Service { gid, name, service: functions, offered, rights } = service;
-        let entry = match offered {
-            true => Entry::Offered(name.clone(), functions.clone()),
-            false => Entry::Service(gid.clone(), name.clone(), functions.clone()),
+        let entry = if *offered {
+            Entry::Offered(name.clone(), functions.clone())
+        } else {
+            Entry::Service(gid.clone(), name.clone(), functions.clone())
         };
         let change = entry.change()?;
         self.remove_service(gid, name);

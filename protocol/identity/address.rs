@@ -258,9 +258,10 @@ impl NodeAddr {
         // the address of a dashboard can have a query
         let url = url.split(['?', '#']).next().unwrap_or_default().trim_end_matches('/');
         let (authority, prefix) = url.split_at(url.find('/').unwrap_or(url.len()));
-        match authority.contains(':') && !authority.ends_with(']') {
-            true => url.parse(),
-            false => format!("{authority}:{port}{prefix}").parse(),
+        if authority.contains(':') && !authority.ends_with(']') {
+            url.parse()
+        } else {
+            format!("{authority}:{port}{prefix}").parse()
         }
     }
 

@@ -242,10 +242,14 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Read<V::Value> {
-        match [VALUE, FUNCTION, BIGINT, DATE, ERROR, RAW].contains(&name) {
-            true if name == RAW && self.is_raw() => visit_raw(self.raw()?, visitor),
-            true => as_value!(self.deserialize_newtype_struct(name, visitor)),
-            false => visitor.visit_newtype_struct(self),
+        if [VALUE, FUNCTION, BIGINT, DATE, ERROR, RAW].contains(&name) {
+            if name == RAW && self.is_raw() {
+                visit_raw(self.raw()?, visitor)
+            } else {
+                as_value!(self.deserialize_newtype_struct(name, visitor))
+            }
+        } else {
+            visitor.visit_newtype_struct(self)
         }
     }
 

@@ -73,9 +73,10 @@ impl Writer {
     #[inline]
     fn open(&mut self, is_map: bool, length: Option<usize>) -> Result<Container<'_>, ConversionError> {
         let start = self.0.len();
-        let written = match is_map {
-            true => types::Map::bounded(length.unwrap_or(0), self),
-            false => types::Array::bounded(length.unwrap_or(0), self),
+        let written = if is_map {
+            types::Map::bounded(length.unwrap_or(0), self)
+        } else {
+            types::Array::bounded(length.unwrap_or(0), self)
         };
         written.map_err(ConversionError::custom)?;
         Ok(Container {

@@ -77,9 +77,10 @@ impl Handover {
 
     /// Returns the whole ring, which must not be empty, from a random member on or from the zone of `me`.
     pub(super) fn whole<P: PeerId>(ring: &Ring<P>, me: P, chance: &mut Chance) -> Handover {
-        let first = match ring.has_zones() {
-            true => zone_around(ring.position_of(me)).0,
-            false => ring.at(chance.random_range(0..ring.len() as u64) as usize).bits(),
+        let first = if ring.has_zones() {
+            zone_around(ring.position_of(me)).0
+        } else {
+            ring.at(chance.random_range(0..ring.len() as u64) as usize).bits()
         };
         Handover { first, last: first.wrapping_sub(1), skipped: Vec::new(), view: ring.digest(), repeats: 0 }
     }

@@ -218,9 +218,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Returns whether an unfit member can get one more request, and has none for this rumor that may still be in time.
     fn may_try(&self, ring: &RingView<'_, P>, id: &Id<P>, member: P) -> bool {
         let Some(traffic) = self.traffic.as_deref() else { return true };
-        let has_room = match ring.silent.contains(&member) {
-            true => traffic.sent_to(member).count() < MAX_TO_STALLED,
-            false => traffic.stuck() < STUCK_SHARE * self.config.requests.max(1),
+        let has_room = if ring.silent.contains(&member) {
+            traffic.sent_to(member).count() < MAX_TO_STALLED
+        } else {
+            traffic.stuck() < STUCK_SHARE * self.config.requests.max(1)
         };
         has_room
             && !traffic.sent_to(member).any(|sent| sent.awaits_receipt() && !sent.is_late && sent.what.id() == Some(id))
@@ -233,11 +234,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let members = ring.members;
         let paths = self.paths();
         let is_fit = |other: P| other != self.me && other != peer && !unfit.contains(&other) && members.contains(other);
-        let is_well_placed = |other: P| match members.separates(self.me, peer) {
-            true => {
+        let is_well_placed = |other: P| {
+            if members.separates(self.me, peer) {
                 members.separates(self.me, other) && members.separates(peer, other) && !paths.is_zone_cut_off(other)
+            } else {
+                !members.separates(self.me, other)
             }
-            false => !members.separates(self.me, other),
         };
         let mut draw = |fits: &dyn Fn(P) -> bool| {
             let linked = ring.linked.and_then(|linked| linked.draw(0..linked.len(), turn.chance, fits));
@@ -266,9 +268,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         (to, arc): Part<P>,
         may_have: bool,
     ) -> Option<&mut Sent<P>> {
-        let sent = match may_have && self.store.get(id)?.size.wire > self.config.eager_bytes {
-            true => self.offer_one(turn, to, id),
-            false => self.push(turn, to, id, false),
+        let sent = if may_have && self.store.get(id)?.size.wire > self.config.eager_bytes {
+            self.offer_one(turn, to, id)
+        } else {
+            self.push(turn, to, id, false)
         };
         sent?.arc = Some(arc);
         self.watch_last(turn, ring);

@@ -94,9 +94,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         let Some(ring) = self.ring(turn).filter(|ring| ring.linked.is_some()) else { return };
         // the way into another zone may simply be longer
-        let leads = match ring.members.has_zones() {
-            true => [2 * self.lateness(), self.long_crossing_time()],
-            false => [Duration::ZERO; 2],
+        let leads = if ring.members.has_zones() {
+            [2 * self.lateness(), self.long_crossing_time()]
+        } else {
+            [Duration::ZERO; 2]
         };
         let comparable = answered.bytes.max(self.config.eager_bytes).saturating_mul(2);
         let me = self.me;
@@ -147,9 +148,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             // one offer shows whether a link moves
             let awaits_result = sent.arc.is_some() && !sent.awaits_receipt();
             if wait == Wait::Stalled && awaits_result && ring.linked.is_some() && !behind.contains(&sent.to) {
-                match asked.contains(&sent.to) {
-                    true => wait = Wait::Until(now + patience.margin),
-                    false => asked.push(sent.to),
+                if asked.contains(&sent.to) {
+                    wait = Wait::Until(now + patience.margin);
+                } else {
+                    asked.push(sent.to)
                 }
             }
             match wait {

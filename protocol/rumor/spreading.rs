@@ -227,9 +227,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             None => AROUND + if is_small { self.config.pushes } else { self.config.offers },
         };
         let (ids, from) = if is_small || calm { (Arc::from([id]), from) } else { self.gather(id, from) };
-        let peers = match calm {
-            true => self.calm_peers(turn, from),
-            false => choose_around(turn.view, self.me, neighbours_among(count), count, from, turn.chance),
+        let peers = if calm {
+            self.calm_peers(turn, from)
+        } else {
+            choose_around(turn.view, self.me, neighbours_among(count), count, from, turn.chance)
         };
         if is_small {
             for peer in self.pass_over_silent(turn, &ids[0], peers, false) {

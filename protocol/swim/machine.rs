@@ -295,10 +295,8 @@ impl<P: PeerId> Swim<P> {
     #[must_use = "the outputs are the protocol"]
     pub fn correct_life(&mut self, now: Duration, is_refused: bool) -> Vec<Output<P>> {
         let life = self.incarnation.life;
-        let next = match is_refused {
-            true => self.lives.abandon_refused(now, life),
-            false => self.lives.abandon_unbelieved(now, life),
-        };
+        let next =
+            if is_refused { self.lives.abandon_refused(now, life) } else { self.lives.abandon_unbelieved(now, life) };
         if let Some(next) = next {
             self.change_incarnation(now, Incarnation::of_life(next));
         }

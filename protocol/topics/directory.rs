@@ -123,9 +123,10 @@ impl Directory {
 
     /// Notes that an own statement has changed, and whether it still exists.
     pub(super) fn note(&mut self, key: Key, exists: bool) {
-        match exists {
-            true => self.own.insert(key.clone()),
-            false => self.own.remove(&key),
+        if exists {
+            self.own.insert(key.clone());
+        } else {
+            self.own.remove(&key);
         };
         self.changes.push_back(key);
         self.version += 1;

@@ -90,9 +90,10 @@ impl Part {
                 // A relay may fail only because its part is too large. One that has broken off may be a new process without its answer.
                 let asks_relay = places.len() > 1 && why.kind != ErrorKind::Interrupted;
                 if !asks_relay {
-                    let why = match was_refused && is_repeated {
-                        true => CallError::new(ErrorKind::Interrupted, format!("{why}; a relay may have reached it")),
-                        false => why,
+                    let why = if was_refused && is_repeated {
+                        CallError::new(ErrorKind::Interrupted, format!("{why}; a relay may have reached it"))
+                    } else {
+                        why
                     };
                     settled.replies.push((relay, Err(why)));
                 }

@@ -273,9 +273,10 @@ impl Comparison {
             return Err(CallError::new(ErrorKind::BadAnswer, "a page of values is empty"));
         }
         self.has_had_full_page = entries.iter().map(|(key, entry)| entry.bytes(key)).sum::<usize>() >= PAGE_BYTES;
-        match dead.is_empty() {
-            true => self.brought.extend(entries.iter().map(|(_, entry)| entry.dot)),
-            false => self.brought.clear(),
+        if dead.is_empty() {
+            self.brought.extend(entries.iter().map(|(_, entry)| entry.dot));
+        } else {
+            self.brought.clear();
         }
         // the entries come first, so that a watcher sees no removal of a key that was only replaced
         for (key, entry) in entries {

@@ -214,10 +214,12 @@ impl Schedule {
                 let near = self.near.filter(|member| is_first && members.contains(member));
                 let preferred =
                     near.or_else(|| self.preferred.take()).filter(|member| members.contains(member) && is_free(member));
-                match self.source.is_some() || self.asking.len() >= AT_ONCE {
-                    true => None,
-                    false if is_first => preferred.or(random),
-                    false => preferred.or_else(|| search.next((me, members), &self.asking, is_due, draw)),
+                if self.source.is_some() || self.asking.len() >= AT_ONCE {
+                    None
+                } else if is_first {
+                    preferred.or(random)
+                } else {
+                    preferred.or_else(|| search.next((me, members), &self.asking, is_due, draw))
                 }
             }
             (None, None) if is_due => {

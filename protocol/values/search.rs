@@ -95,13 +95,12 @@ impl Search {
     /// Returns whether nothing is left to ask of so many other members.
     pub(super) fn is_over(&self, peers: usize) -> bool {
         let is_unknown = |outcome: &Outcome| *outcome == Outcome::Silent || outcome.is_failure() && !self.has_witness;
-        match self.is_brief {
-            true => self.outcomes.len() >= peers.min(MOST_ASKED),
-            false => {
-                self.outcomes.len() >= peers
-                    && (self.has_witness || !self.has_lost)
-                    && !self.outcomes.values().any(is_unknown)
-            }
+        if self.is_brief {
+            self.outcomes.len() >= peers.min(MOST_ASKED)
+        } else {
+            self.outcomes.len() >= peers
+                && (self.has_witness || !self.has_lost)
+                && !self.outcomes.values().any(is_unknown)
         }
     }
 

@@ -86,9 +86,10 @@ async fn call_groups(net: Net, call: EditCall) -> Result<Receipt, CallError> {
                 None => name,
             };
             let members = members.iter().map(|member| net.addr(*member));
-            let set = match array {
-                true => Vec::from_iter(members.map(|member| member.to_value())).into(),
-                false => Group::from_iter(members).to_value(),
+            let set = if *array {
+                Vec::from_iter(members.map(|member| member.to_value())).into()
+            } else {
+                Group::from_iter(members).to_value()
             };
             ("put", vec![config, set])
         }

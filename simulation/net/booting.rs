@@ -192,9 +192,10 @@ impl Net {
         environment.zones.clone_from(&self.0.zones);
         environment.settings = settings;
         environment.services = self.0.setup.services.iter().cloned().chain(services).chain([record]).collect();
-        environment.group_services = match distributed.is_empty() {
-            true => self.0.group_services.clone(),
-            false => GroupServices::with(self.0.setup.distributed.iter().cloned().chain(distributed)),
+        environment.group_services = if distributed.is_empty() {
+            self.0.group_services.clone()
+        } else {
+            GroupServices::with(self.0.setup.distributed.iter().cloned().chain(distributed))
         };
         environment.parts = parts;
         environment.groups = view.map(|view| (self.0.group.clone(), view.clone())).into_iter().collect();

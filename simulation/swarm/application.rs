@@ -315,9 +315,10 @@ impl Swarm {
             // an application relies on its group, which edits would take away
             kinds.remove(&Kind::Edits);
         }
-        let mut scenario = match application.is_tested {
-            true => Scenario::day(seed, &self.kinds, sizes.clone(), generator(seed, SCENARIO, 3)),
-            false => Scenario::drawn_among(seed, &kinds, sizes.clone()),
+        let mut scenario = if application.is_tested {
+            Scenario::day(seed, &self.kinds, sizes.clone(), generator(seed, SCENARIO, 3))
+        } else {
+            Scenario::drawn_among(seed, &kinds, sizes.clone())
         };
         scenario.limit_nodes(*sizes.end());
         scenario.watch.get_or_insert(PERIOD);

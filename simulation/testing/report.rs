@@ -172,8 +172,9 @@ fn counted(count: usize, noun: &str) -> String {
 
 /// Returns a text as one word of a shell.
 fn quoted(text: &str) -> String {
-    match text.chars().all(|one| one.is_alphanumeric() || "_-./:".contains(one)) {
-        true => text.to_owned(),
-        false => format!("'{}'", text.replace('\'', r"'\''")),
+    if text.chars().all(|one| one.is_alphanumeric() || "_-./:".contains(one)) {
+        text.to_owned()
+    } else {
+        format!("'{}'", text.replace('\'', r"'\''"))
     }
 }

@@ -64,9 +64,12 @@ impl AnswerBytes {
         check_length(announced.unwrap_or(0), bounds)?;
         let mut answer = AnswerBytes::default();
         loop {
-            let next = poll_fn(|task| match answer.has_given_way(task) {
-                true => Poll::Ready(Some(Err(CallError::no_room_for_answer(from)))),
-                false => body.poll_next_unpin(task).map_err(|why| broke_off(why.to_string())),
+            let next = poll_fn(|task| {
+                if answer.has_given_way(task) {
+                    Poll::Ready(Some(Err(CallError::no_room_for_answer(from))))
+                } else {
+                    body.poll_next_unpin(task).map_err(|why| broke_off(why.to_string()))
+                }
             });
             let Some(part) = next.await else { break };
             answer.push(&part?, from, bounds)?;

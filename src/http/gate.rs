@@ -210,10 +210,7 @@ impl Gate {
             {
                 return Ok(admitted(session.rights.and(rights_of(key.role())), Some(&key)));
             }
-            return match self.admits_unsigned(from) {
-                true => Ok(admitted(Rights::ALL, None)),
-                false => Err(unsigned(UNSIGNED)),
-            };
+            return if self.admits_unsigned(from) { Ok(admitted(Rights::ALL, None)) } else { Err(unsigned(UNSIGNED)) };
         };
         if let Some((scheme, secret)) = header.to_str().ok().and_then(|header| header.split_once(' '))
             && scheme.eq_ignore_ascii_case("bearer")
@@ -300,9 +297,10 @@ impl Gate {
         };
         let roles =
             if is_private { &[KeyRole::Reader, KeyRole::Tool, KeyRole::Cluster][..] } else { &[KeyRole::Reader] };
-        let unknown = match is_private {
-            true => "the text after Bearer is no secret of this node",
-            false => "the text after Bearer is not the secret of readers (--reader-secret-file)",
+        let unknown = if is_private {
+            "the text after Bearer is no secret of this node"
+        } else {
+            "the text after Bearer is not the secret of readers (--reader-secret-file)"
         };
         roles.iter().find_map(with_role).ok_or_else(|| self.refuse(unknown))
     }
@@ -388,12 +386,11 @@ impl Gate {
         let challenge = self.sessions.lock().unwrap_or_else(PoisonError::into_inner).challenge(self.began.elapsed());
         let now = milliseconds();
         let off = now.abs_diff(stamp.time);
-        let clock = match off > MAX_AGE.as_millis() as u64 {
-            true => {
-                let way = if stamp.time < now { "behind" } else { "ahead of" };
-                format!("; the clock of the sender is {} s {way} the clock of this node", off / 1_000)
-            }
-            false => String::new(),
+        let clock = if off > MAX_AGE.as_millis() as u64 {
+            let way = if stamp.time < now { "behind" } else { "ahead of" };
+            format!("; the clock of the sender is {} s {way} the clock of this node", off / 1_000)
+        } else {
+            String::new()
         };
         let error = CallError::new(ErrorKind::Unauthorized, format!("{why}{clock}"));
         Unauthorized { challenge: Some(challenge), ..Unauthorized::new(error) }

@@ -106,19 +106,18 @@ async fn serve(mut request: ServiceRequest, hosted: Rc<Hosted>) -> Result<Servic
             let body = request.take_payload();
             let head = Head::from(&request);
             let prefix = guest.prefix.as_str();
-            match is_call {
-                false => {
-                    let response = Box::pin(answer_other(head, body, Some(prefix), served)).await;
-                    if response.status() == StatusCode::METHOD_NOT_ALLOWED {
-                        hosted.warn_of_collision(&request);
-                    }
-                    response
-                }
-                true => match answer_call(head, body, prefix, served).await {
+            if is_call {
+                match answer_call(head, body, prefix, served).await {
                     Answer::Now(response) => response,
                     Answer::Refusal(response) => response.await,
                     Answer::Later(reply, performed) => performed.respond(reply.await, head, served),
-                },
+                }
+            } else {
+                let response = Box::pin(answer_other(head, body, Some(prefix), served)).await;
+                if response.status() == StatusCode::METHOD_NOT_ALLOWED {
+                    hosted.warn_of_collision(&request);
+                }
+                response
             }
         }
     };

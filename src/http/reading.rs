@@ -321,11 +321,10 @@ async fn gather(
 fn path(path: &str, prefix: &str) -> Result<(Gid, Text, Text), String> {
     let shown = || -> String { path.chars().take(128).collect() };
     let decode = |segment| -> Result<Cow<'_, str>, String> {
-        match path.contains('%') {
-            true => {
-                percent_decode_str(segment).decode_utf8().map_err(|_| format!("the path is not UTF-8: {}", shown()))
-            }
-            false => Ok(Cow::Borrowed(segment)),
+        if path.contains('%') {
+            percent_decode_str(segment).decode_utf8().map_err(|_| format!("the path is not UTF-8: {}", shown()))
+        } else {
+            Ok(Cow::Borrowed(segment))
         }
     };
     let rest = path.strip_prefix(prefix).unwrap_or(path);

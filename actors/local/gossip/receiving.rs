@@ -101,9 +101,10 @@ impl Gossip {
         if has_taken_arc && (quiet || method == peer::Method::Offer) {
             self.keep_outcomes(&gid, performed);
             // a link lets the receipt of a leaf wait, and that of a relay follows its pushes
-            return Ok(match !relays && matches!(answer, rumor::Answer::Fresh) {
-                true => Response::Now(Ok(peer::Answer::receipt())),
-                false => Response::Later(Box::pin(let_woken_tasks_run().map(|()| Ok(peer::Answer::receipt())))),
+            return Ok(if !relays && matches!(answer, rumor::Answer::Fresh) {
+                Response::Now(Ok(peer::Answer::receipt()))
+            } else {
+                Response::Later(Box::pin(let_woken_tasks_run().map(|()| Ok(peer::Answer::receipt()))))
             });
         }
         // Otherwise each bundle would wait until the one before it has spread.

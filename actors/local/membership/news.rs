@@ -98,13 +98,13 @@ impl Membership {
 
     /// Returns the arguments of the rumors that carry pages of news.
     fn write_news(&self, membership: &MembershipState, mut pages: Vec<Vec<Entry>>) -> Vec<Vec<Value>> {
-        let mut extract =
-            |least: usize, fits: fn(&Entry) -> bool| match pages.iter().flatten().filter(|entry| fits(entry)).count()
-                >= least
-            {
-                true => pages.iter_mut().flat_map(|page| page.extract_if(.., move |entry| fits(entry))).collect(),
-                false => Vec::new(),
-            };
+        let mut extract = |least: usize, fits: fn(&Entry) -> bool| {
+            if pages.iter().flatten().filter(|entry| fits(entry)).count() >= least {
+                pages.iter_mut().flat_map(|page| page.extract_if(.., move |entry| fits(entry))).collect()
+            } else {
+                Vec::new()
+            }
+        };
         let alive = extract(ROSTER, |entry| entry.update.claim == Claim::Alive && !entry.has_many_groups());
         let accused = extract(ACCUSATIONS, |entry| matches!(entry.update.claim, Claim::Suspect | Claim::Dead));
         let with_facts = |entry| (entry, self.introduction(membership, entry));

@@ -189,10 +189,12 @@ impl Rounds {
     }
 
     fn ask(&self, errands: &mut Errands, (seed, lead): (Seed, Lead), node: NodeAddr) {
-        match self.tell(|joining, now| joining.follows(now, &lead)) {
-            true if node.is_same_node(&self.state.me) => self.tell(|joining, now| joining.is_myself(now, &lead)),
-            true => self.ask_after(errands, Duration::ZERO, (seed, lead), node),
-            false => {}
+        if self.tell(|joining, now| joining.follows(now, &lead)) {
+            if node.is_same_node(&self.state.me) {
+                self.tell(|joining, now| joining.is_myself(now, &lead))
+            } else {
+                self.ask_after(errands, Duration::ZERO, (seed, lead), node)
+            }
         }
     }
 

@@ -110,13 +110,14 @@ fn says_farewell(pong: &Pong) -> bool {
 /// The outcome of a relayed probe, and what the probed peer stated.
 pub(crate) fn relay_outcome(reply: &peer::Reply) -> (Outcome, Option<Statement>) {
     match reply {
-        Ok(peer::Answer::Relayed(relayed)) => match relayed.reached {
-            true => {
+        Ok(peer::Answer::Relayed(relayed)) => {
+            if relayed.reached {
                 let peer = relayed.peer.as_ref().map(|peer| peer.statement);
                 (Outcome::Answered(relayed.stated.statement), peer)
+            } else {
+                (Outcome::Unreachable(relayed.stated.statement), None)
             }
-            false => (Outcome::Unreachable(relayed.stated.statement), None),
-        },
+        }
         Ok(_) => (Outcome::Lost, None),
         // The relay has restarted without membership, so it is passive now.
         Err(error) if error.kind == ErrorKind::UnknownMethod => (Outcome::Unreachable(Statement::default()), None),

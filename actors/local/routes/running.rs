@@ -84,9 +84,10 @@ impl Handler<AddGroup> for Routes {
         for service in services.iter() {
             let methods = service.methods.clone();
             let instance = service.instance.clone();
-            match service.is_fallback {
-                true => table.insert_fallback(&gid, &service.name, methods, instance),
-                false => table.insert(&gid, &service.name, Kind::BuiltIn, methods, instance),
+            if service.is_fallback {
+                table.insert_fallback(&gid, &service.name, methods, instance)
+            } else {
+                table.insert(&gid, &service.name, Kind::BuiltIn, methods, instance)
             }
         }
     }

@@ -47,9 +47,10 @@ pub(super) async fn ask(
     let sealed = envelope::seal(gid, &doors.me.key(), &question);
     let target = target.clone();
     // the answer to the first question of a comparison is small
-    let (answer_bytes, time_left) = match is_first {
-        true => (0, doors.paths.patience(Some(member)).long_timeout()),
-        false => (MOST_VALUE_BYTES, DEFAULT_DEADLINE),
+    let (answer_bytes, time_left) = if is_first {
+        (0, doors.paths.patience(Some(member)).long_timeout())
+    } else {
+        (MOST_VALUE_BYTES, DEFAULT_DEADLINE)
     };
     let request = Request { member, target, method: "compare", sealed, answer_bytes, time_left, follows: false };
     let text = if has_substitute { request.send_directly(doors).await? } else { send(doors, request, || {}).await? };

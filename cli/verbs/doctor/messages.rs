@@ -45,16 +45,14 @@ pub(super) fn examine(members: &[(String, Metrics)], findings: &mut Findings) {
             );
         }
         for (part, what) in &metrics.troubles {
-            let advice = match part.starts_with("entities.") {
-                true => {
-                    "Repair the store or the handler; the host retries by itself. `chinwag entities show GROUP KIND KEY` lists the messages \
+            let advice = if part.starts_with("entities.") {
+                "Repair the store or the handler; the host retries by itself. `chinwag entities show GROUP KIND KEY` lists the messages \
                      that an entity has yet to deliver, and `chinwag entities drop GROUP KIND KEY ID` gives one up. \
                      `chinwag entities delete GROUP KIND KEY` deletes a state that cannot be read."
-                }
-                false if part == "singleton actors" => {
-                    "Start or reconnect members of its group. It then runs again by itself."
-                }
-                false => "It is a part of the application, whose log may say more.",
+            } else if part == "singleton actors" {
+                "Start or reconnect members of its group. It then runs again by itself."
+            } else {
+                "It is a part of the application, whose log may say more."
             };
             findings.wrong(format!("{part} on {sid} has trouble: {what}"), advice);
         }

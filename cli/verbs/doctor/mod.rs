@@ -167,15 +167,16 @@ async fn about(client: &Client, members: &[Member], findings: &mut Findings) -> 
     }
     for (target, why) in &outcome.failed {
         let sid = target.sids.join(", ");
-        match why.is_answer() && remedy_for_access(why).is_none() {
-            true => findings.wrong(
+        if why.is_answer() && remedy_for_access(why).is_none() {
+            findings.wrong(
                 format!("{sid} does not say its version"),
                 "It is an older one, or of the JavaScript reference. Upgrade it.",
-            ),
-            false => findings.wrong(
+            )
+        } else {
+            findings.wrong(
                 format!("{} cannot call {sid} at {}: {}", client.node, target.node, named(why)),
                 remedy_for_access(why).unwrap_or(HANGS),
-            ),
+            )
         }
     }
     match versions.len() {
@@ -234,9 +235,10 @@ async fn links(client: &Client, me: &NodeAddr, members: &[Member], findings: &mu
     let calls = stream::iter(pairs.into_iter().filter(|(from, to)| from.sid != to.sid)).map(|(from, to)| async move {
         let get = Remote::new("status", "get");
         let sid = vec![Value::from("sid")];
-        let (member, remote, arguments) = match from.node.is_same_node(me) {
-            true => (to, get, sid),
-            false => (from, Remote::new("comm", "send"), vec![sid.into(), get.on(to.node.clone()).to_value()]),
+        let (member, remote, arguments) = if from.node.is_same_node(me) {
+            (to, get, sid)
+        } else {
+            (from, Remote::new("comm", "send"), vec![sid.into(), get.on(to.node.clone()).to_value()])
         };
         (from, to, quick.ask_member(&member.node, &remote, arguments).await.err())
     });
@@ -253,10 +255,14 @@ async fn links(client: &Client, me: &NodeAddr, members: &[Member], findings: &mu
     for (from, to, why) in &cut {
         let one = format!("{} at {}", from.sid, from.node);
         let other = format!("{} at {}", to.sid, to.node);
-        let what = match cut.iter().any(|(back, forth, _)| back.sid == to.sid && forth.sid == from.sid) {
-            true if from.sid > to.sid => continue,
-            true => format!("{one} and {other} cannot reach each other, although other members reach both"),
-            false => format!("{one} cannot reach {other}, although other members do"),
+        let what = if cut.iter().any(|(back, forth, _)| back.sid == to.sid && forth.sid == from.sid) {
+            if from.sid > to.sid {
+                continue;
+            } else {
+                format!("{one} and {other} cannot reach each other, although other members reach both")
+            }
+        } else {
+            format!("{one} cannot reach {other}, although other members do")
         };
         findings.wrong(
             what,

@@ -59,9 +59,10 @@ pub(super) async fn run(args: TopArgs) -> Result<Ended, Failure> {
     if once || json || !std::io::stdout().is_terminal() {
         sleep(every).await;
         let interval = Interval { before: first, now: Rc::new(Counts::read(&client, None).await?) };
-        match json {
-            true => print_json(&interval.figures())?,
-            false => page::print(&client.node, &interval)?,
+        if json {
+            print_json(&interval.figures())?;
+        } else {
+            page::print(&client.node, &interval)?;
         }
         return Ok(ExitCode::SUCCESS.into());
     }

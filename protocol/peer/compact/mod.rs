@@ -48,9 +48,10 @@ impl Request {
         last: &mut Option<Member>,
     ) -> Result<(Request, Option<Handover>), CallError> {
         let Some(bytes) = message.as_blob() else { return Ok((Request::unpack(method, message)?, None)) };
-        let (request, arc) = match Method::of_name(method).is_some_and(|method| method.is_gossip()) {
-            true => gossip::read_request(&bytes, last)?,
-            false => (membership::read_request(&bytes, last)?, None),
+        let (request, arc) = if Method::of_name(method).is_some_and(|method| method.is_gossip()) {
+            gossip::read_request(&bytes, last)?
+        } else {
+            (membership::read_request(&bytes, last)?, None)
         };
         if request.method().name() != method {
             return Err(fields::bad("it belongs to another method"));

@@ -196,12 +196,11 @@ async fn open_topic(group: &Group, request: Head<'_>, server: &ServerState) -> R
         messages.watch_progress(socket, client, server.stall_time);
     }
     let tracked = if let Some(key) = given.get("track") { Some(topic.track(key, state).await?) } else { None };
-    let changes = match shows_presence {
-        false => stream::empty().boxed_local(),
-        true => {
-            let changes = topic.changes::<Value>();
-            entries(server, move |task, read| changes.poll_with(task, read).map(|change| Some(change?.to_value())))
-        }
+    let changes = if shows_presence {
+        let changes = topic.changes::<Value>();
+        entries(server, move |task, read| changes.poll_with(task, read).map(|change| Some(change?.to_value())))
+    } else {
+        stream::empty().boxed_local()
     };
     // the connection ends with the messages
     let events = stream::select(messages.map(Some).chain(stream::iter([None])), changes.map(Some));
