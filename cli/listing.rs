@@ -67,7 +67,9 @@ impl Listing {
     pub(crate) fn remove(&mut self, name: &str) {
         if let Some(index) = self.columns.iter().position(|(column, _)| *column == name) {
             self.columns.remove(index);
-            self.rows.iter_mut().for_each(|(_, cells)| drop(cells.remove(index)));
+            for (_, cells) in self.rows.iter_mut() {
+                drop(cells.remove(index));
+            }
         }
     }
 

@@ -328,7 +328,9 @@ mod tests {
         lines.state().own = LevelFilter::Info;
         add(&lines, Level::Info, "first", true);
         let last = lines.after(0, None).last;
-        (0..10_000).for_each(|number| add(&lines, Level::Debug, &format!("{number}"), false));
+        for number in 0..10_000 {
+            add(&lines, Level::Debug, &format!("{number}"), false);
+        }
         assert_eq!(shown(&lines.after(0, None)), ["first"]);
         let answer = lines.after(last, Some(Level::Debug));
         assert!(answer.missing && shown(&answer).ends_with(&["9999"]));

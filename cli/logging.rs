@@ -153,7 +153,9 @@ impl Log {
             let trace = std::backtrace::Backtrace::capture();
             log::error!(target: "chinwag::panic", "{panic}");
             if trace.status() == BacktraceStatus::Captured {
-                trace.to_string().lines().for_each(|line| log::error!(target: "chinwag::panic", "{line}"));
+                for line in trace.to_string().lines() {
+                    log::error!(target: "chinwag::panic", "{line}");
+                }
             }
         }));
     }

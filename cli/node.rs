@@ -277,7 +277,9 @@ pub(super) fn configuration(mut args: NodeArgs) -> Result<Config, StartError> {
     for seed in args.join.iter().flatten() {
         config.join(seed)?;
     }
-    args.join_file.iter().for_each(|file| config.join_file(file));
+    for file in args.join_file.iter() {
+        config.join_file(file);
+    }
     for name in args.join_srv.iter().flatten() {
         config.join_srv(name)?;
     }

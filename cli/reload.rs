@@ -53,9 +53,11 @@ pub(crate) async fn reload(
             Err(why) => log::error!(target: "chinwag::node", cause:% = why; "the settings stay as they are: {why}"),
         }
         match node.read_secrets() {
-            Ok(files) => files.iter().for_each(|file| {
-                log::info!(target: "chinwag::node", "the secrets in {} have changed, and are used", file.display());
-            }),
+            Ok(files) => {
+                for file in files.iter() {
+                    log::info!(target: "chinwag::node", "the secrets in {} have changed, and are used", file.display());
+                }
+            }
             Err(why) => log::error!(target: "chinwag::node", cause:% = why; "the secrets stay as they are: {why}"),
         }
         // a node without membership has no seeds

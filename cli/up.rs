@@ -287,7 +287,9 @@ async fn run_group(
     if let Some(count) = args.zones {
         let borders = zones::crossings(&patient, &spawned, count.into()).await?;
         say(&format_args!("crossings between the {} zones: {}", count.min(nodes), borders.len()));
-        borders.iter().take(LISTED).for_each(|border| say(&format_args!("  {border}")));
+        for border in borders.iter().take(LISTED) {
+            say(&format_args!("  {border}"));
+        }
         crossings = Some(borders.len());
     }
     if let Some(interval) = probe_interval(nodes, cores()) {
@@ -298,7 +300,9 @@ async fn run_group(
             "nodes": everyone, "heard": heard, "launch_ms": launch, "rumor_ms": rumor,
             "fanout": fanout.to_string(), "peers": peers, "tick_ms": TICK,
         });
-        crossings.into_iter().for_each(|crossings| figures["crossings"] = crossings.into());
+        for crossings in crossings {
+            figures["crossings"] = crossings.into();
+        }
         out.line(figures);
     } else {
         out.line(views(asking, gid, &spawned).await);

@@ -185,7 +185,9 @@ impl Effects {
             let now = self.store.clock().now().max(wanted.released);
             has_cancelled = wanted.letters.extract_if(.., |letter| letter.is_named(&name)).count() > 0;
             let named = delayed.iter().filter(|letter| letter.delayed_until > Some(now) && letter.is_named(&name));
-            named.filter_map(|letter| letter.id.clone()).for_each(|id| has_cancelled |= wanted.cancelled.insert(id));
+            for id in named.filter_map(|letter| letter.id.clone()) {
+                has_cancelled |= wanted.cancelled.insert(id);
+            }
             Ok(())
         });
         has_cancelled

@@ -225,7 +225,9 @@ impl Part for Built {
     }
 
     fn report(&self, report: &mut PartReport) {
-        self.host.get().into_iter().for_each(|host| host.report(report));
+        for host in self.host.get() {
+            host.report(report);
+        }
     }
 }
 
@@ -383,6 +385,8 @@ impl Part for HostPart {
         self.setup.status.report(report);
         let failure = self.offered.borrow().clone().and_then(Result::err).map(|why| why.message);
         let mismatch = self.setup.sender.hosts().mismatch.as_ref().map(|mismatch| mismatch.why.clone());
-        failure.or(mismatch).into_iter().for_each(|why| report.trouble(why));
+        for why in failure.or(mismatch) {
+            report.trouble(why);
+        }
     }
 }

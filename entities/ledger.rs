@@ -314,7 +314,9 @@ mod tests {
     #[test]
     fn ids_stay_until_their_deadlines_and_the_last_ones_for_a_day() {
         let mut ledger = Ledger::default();
-        (1..=MOST_IDS).for_each(|id| ledger.add(&with_id(id as u64, id), "a", 0));
+        for id in 1..=MOST_IDS {
+            ledger.add(&with_id(id as u64, id), "a", 0);
+        }
         let is_known = |ledger: &Ledger, id| ledger.find(&with_id(u64::MAX, id), 0) == Known::Answered(Some("a"));
         ledger.trim(4_999);
         assert!(is_known(&ledger, 1));
@@ -329,7 +331,9 @@ mod tests {
     fn large_answers_make_room_and_their_calls_stay_known() {
         let mut ledger = Ledger::default();
         let large = "x".repeat(MAX_BYTES);
-        (1..=2).for_each(|number| ledger.add(&call(1, number, 1), &large, 0));
+        for number in 1..=2 {
+            ledger.add(&call(1, number, 1), &large, 0);
+        }
         ledger.trim(0);
         let found = [1, 2].map(|number| ledger.find(&call(1, number, 1), 0));
         assert!(found == [Known::Answered(None), Known::Answered(Some(&large))]);

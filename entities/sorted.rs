@@ -44,7 +44,11 @@ impl Items {
     }
 
     fn push_value(&mut self, value: &(impl Serialize + ?Sized)) -> Result<()> {
-        sorted_json(value).map(|text| self.texts.last_mut().into_iter().for_each(|key| key.push_str(&text)))
+        sorted_json(value).map(|text| {
+            for key in self.texts.last_mut() {
+                key.push_str(&text);
+            }
+        })
     }
 
     fn finish(mut self) -> Result<String> {

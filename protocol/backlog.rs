@@ -89,7 +89,9 @@ impl Backlog {
         if held > self.most && bytes > own.bytes {
             gone = self.give_way(entry, own.client, held - self.most, bytes - own.bytes, now).ok_or(Full)?;
         }
-        gone.iter().for_each(|gone| self.close(*gone));
+        for gone in gone.iter() {
+            self.close(*gone);
+        }
         self.held = self.held - own.bytes + bytes;
         self.entries.insert(entry, Held { bytes, moved: now, ..own });
         Ok(gone)
@@ -111,7 +113,9 @@ impl Backlog {
             .map(|(k, v)| (*k, *v))
             .collect();
         let mut of_clients: BTreeMap<Client, usize> = BTreeMap::new();
-        self.entries.values().for_each(|held| *of_clients.entry(held.client).or_default() += held.bytes);
+        for held in self.entries.values() {
+            *of_clients.entry(held.client).or_default() += held.bytes;
+        }
         let own = of_clients.get(&client).copied().unwrap_or(0) + growth;
         let mut stalled: BTreeSet<(Duration, Entry)> = movable
             .iter()

@@ -305,7 +305,9 @@ mod tests {
             // the peers may have run for long, or a liar may have forced them into lives that are ahead of their clocks
             for life in [BORN - 100 * day, BORN + TAKEN] {
                 let mut own = Lives::new(born);
-                (1..=2).for_each(|peer| own.compare_clocks(now, peer, life, Some(right.own_clock(now))));
+                for peer in 1..=2 {
+                    own.compare_clocks(now, peer, life, Some(right.own_clock(now)));
+                }
                 assert_eq!(
                     own.limits(10_000 * now),
                     LifeLimits { born, ..right.limits(10_000 * now) },
@@ -330,7 +332,9 @@ mod tests {
         alone.set_clock(now, right.own_clock(now));
         assert_eq!(alone.limits(now).claimed, right.limits(now).claimed);
         let mut member = right.clone();
-        (1..=2).for_each(|peer| member.compare_clocks(now, peer, BORN, Some(right.own_clock(now))));
+        for peer in 1..=2 {
+            member.compare_clocks(now, peer, BORN, Some(right.own_clock(now)));
+        }
         member.set_clock(now, BORN - day);
         assert_eq!(member.limits(now), right.limits(now));
         assert_eq!(member.abandon_unbelieved(now, BORN), None);
@@ -343,7 +347,9 @@ mod tests {
         let abandoned = |own: u64, peers: &[(u64, u64)]| {
             let mut lives = Lives::new(fast);
             lives.set_clock(now, own);
-            (1..).zip(peers).for_each(|(peer, (life, clock))| lives.compare_clocks(now, peer, *life, Some(*clock)));
+            for (peer, (life, clock)) in (1..).zip(peers) {
+                lives.compare_clocks(now, peer, *life, Some(*clock));
+            }
             (lives.clone().abandon_unbelieved(now, fast), lives.abandon_refused(now, fast))
         };
         assert_eq!(abandoned(BORN, &[(BORN, BORN)]), (Some(BORN), Some(BORN)));
@@ -368,7 +374,9 @@ mod tests {
         let now = Duration::ZERO;
         let moved = |answers: &[(u64, u64)]| {
             let mut own = Lives::new(BORN);
-            answers.iter().for_each(|(peer, clock)| own.compare_clocks(now, *peer, BORN, Some(*clock)));
+            for (peer, clock) in answers.iter() {
+                own.compare_clocks(now, *peer, BORN, Some(*clock));
+            }
             assert!(own.witnesses.len() <= WITNESSES);
             own.limits(now).claimed - BORN - CLAIMED
         };

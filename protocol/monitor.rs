@@ -90,7 +90,9 @@ mod tests {
         endings.add("cart", Down::Withdrawn);
         let heard = [0, 1, 2, 3].map(|seen| endings.since(seen, "cart"));
         assert_eq!(heard, [News::Down(Down::Restarted), News::Down(Down::Withdrawn), News::Nothing, News::Unknown]);
-        (0..NAMED).for_each(|_| endings.add("other", Down::Stopped));
+        for _ in 0..NAMED {
+            endings.add("other", Down::Stopped);
+        }
         assert_eq!([1, 2].map(|seen| endings.since(seen, "cart")), [News::Unknown, News::Nothing]);
     }
 }

@@ -156,7 +156,9 @@ impl Overlay {
             Overlay::RandomRegular(degree) => random_regular(nodes, degree, chance)?,
         };
         let mut lists: Vec<Vec<u32>> = lists;
-        lists.iter_mut().for_each(|list| list.sort_unstable());
+        for list in lists.iter_mut() {
+            list.sort_unstable();
+        }
         Ok(Neighbours::Lists(lists))
     }
 }

@@ -206,7 +206,9 @@ mod tests {
         let second = fill(&mut pool, client(2));
         assert_eq!(second.len(), 256);
         // what the first gives back goes to the others until each has as much
-        first.into_iter().for_each(|place| pool.give_back(place));
+        for place in first {
+            pool.give_back(place);
+        }
         let more = fill(&mut pool, client(2));
         assert_eq!(second.len() + more.len(), 512);
     }
@@ -232,7 +234,9 @@ mod tests {
         let mut pool = Pool::new(1_000);
         let places: Vec<Place> = (1..=30).map(|amount| pool.take(Client::NODE, amount).unwrap()).collect();
         assert_eq!(pool.held(), 465);
-        places.into_iter().for_each(|place| pool.give_back(place));
+        for place in places {
+            pool.give_back(place);
+        }
         assert_eq!((pool.held(), pool.held_by(Client::NODE)), (0, 0));
         assert!(pool.take(client(1), 1_001).is_err());
         assert!(pool.take(client(1), 1_000).is_ok());

@@ -131,7 +131,9 @@ mod tests {
         let first = records.share((key(0), 1));
         assert!(records.clone().share((key(0), 1)).is(&first));
         let later = records.share((key(0), 2));
-        (1..1_000).for_each(|number| drop(records.share((key(number), 1))));
+        for number in 1..1_000 {
+            drop(records.share((key(number), 1)));
+        }
         assert!(records.share((key(0), 2)).is(&later) && first.1 == 1);
         assert!(records.0.lock().unwrap().records.len() < 8);
     }

@@ -236,7 +236,9 @@ mod tests {
 
         fn settle(&mut self) {
             for _ in 0..6 {
-                (0..NODES).for_each(|node| self.step(node));
+                for node in 0..NODES {
+                    self.step(node);
+                }
                 self.now += STEADY;
             }
         }

@@ -297,8 +297,12 @@ impl Engine {
             state.report(task, state.meter.error(reason));
         }
         let (timers, callbacks) = state.remove_pending_of(task);
-        timers.into_iter().for_each(|(realm, number)| self.forget(realm, "forgetTimer", number as f64));
-        callbacks.into_iter().for_each(|(realm, number)| self.forget(realm, "forgetCallback", number as f64));
+        for (realm, number) in timers {
+            self.forget(realm, "forgetTimer", number as f64);
+        }
+        for (realm, number) in callbacks {
+            self.forget(realm, "forgetCallback", number as f64);
+        }
     }
 
     fn is_memory_full(&self) -> bool {

@@ -82,7 +82,9 @@ impl Originals {
             numbers.into_iter().filter_map(|number| kept.remove(&number)).collect()
         };
         let mut quota = self.quota.borrow_mut();
-        dropped.iter().for_each(|kept| quota.give_back(kept.account));
+        for kept in dropped.iter() {
+            quota.give_back(kept.account);
+        }
     }
 
     /// Drops the functions of a realm, because it ends.

@@ -96,8 +96,16 @@ fn each_function(value: &Value, position: &mut u32, visit: &mut impl FnMut(u32, 
             visit(*position, function);
             *position += 1;
         }
-        Value::Array(array) => array.iter().flatten().for_each(|element| each_function(element, position, visit)),
-        Value::Object(object) => object.values().for_each(|member| each_function(member, position, visit)),
+        Value::Array(array) => {
+            for element in array.iter().flatten() {
+                each_function(element, position, visit);
+            }
+        }
+        Value::Object(object) => {
+            for member in object.values() {
+                each_function(member, position, visit);
+            }
+        }
         Value::Error(error) => each_function(&error.cause, position, visit),
         _ => {}
     }
@@ -111,9 +119,15 @@ pub(super) fn each_function_mut(value: &mut Value, position: &mut u32, visit: &m
             *position += 1;
         }
         Value::Array(array) => {
-            array.iter_mut().flatten().for_each(|element| each_function_mut(element, position, visit));
+            for element in array.iter_mut().flatten() {
+                each_function_mut(element, position, visit);
+            }
         }
-        Value::Object(object) => object.iter_mut().for_each(|(_, member)| each_function_mut(member, position, visit)),
+        Value::Object(object) => {
+            for (_, member) in object.iter_mut() {
+                each_function_mut(member, position, visit);
+            }
+        }
         Value::Error(error) => each_function_mut(&mut error.cause, position, visit),
         _ => {}
     }

@@ -195,7 +195,9 @@ mod tests {
             last += 1;
             queue.push(of(last, service(last)), of(last, service(last)), now);
         };
-        (0..3).for_each(|_| come(&mut queue, now));
+        for _ in 0..3 {
+            come(&mut queue, now);
+        }
         let known = of(1, 1);
         for turn in 0..200 {
             if turn == 20 {
@@ -230,7 +232,9 @@ mod tests {
         let busy = of(1, 1);
         let other = of(2, 2);
         let mut queue = TurnQueue::default();
-        (0..100).for_each(|_| queue.push(busy, busy, now));
+        for _ in 0..100 {
+            queue.push(busy, busy, now);
+        }
         for _ in 0..20 {
             assert_eq!(queue.pop(now), Some(busy));
             // the other one comes while the turn runs, and is the next

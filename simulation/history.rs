@@ -288,7 +288,9 @@ impl History {
         let lately = |merge: &&mut Merge| merge.told_at.is_none_or(|at| net.now() < at);
         let this = (node, net.life(node));
         let its = self.merges.iter_mut().filter(|merge| (merge.on, merge.life) == this || merge.member == this);
-        its.filter(lately).for_each(|merge| merge.untold = true);
+        for merge in its.filter(lately) {
+            merge.untold = true;
+        }
     }
 
     /// The cluster that a node is certainly in: the one in which it began, or one with which it was merged.

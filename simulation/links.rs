@@ -238,7 +238,9 @@ impl link::Network for NodeTransport {
                 mending: None,
                 turn: None,
             };
-            [from, to].into_iter().for_each(|node| network.work(node, OPENING));
+            for node in [from, to] {
+                network.work(node, OPENING);
+            }
             let called = Box::new(Called(end(to, from, 1), server, node));
             let (accept, accepted) = oneshot::channel::<()>();
             process.spawn_reader(async move {

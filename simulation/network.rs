@@ -225,7 +225,9 @@ impl Network {
 
     /// Makes a node spend the time of so many messages, if it is slow.
     pub(super) fn work(&self, index: usize, messages: u32) {
-        self.slots.borrow().get(index).into_iter().for_each(|slot| slot.process.work(messages));
+        for slot in self.slots.borrow().get(index) {
+            slot.process.work(messages);
+        }
     }
 
     /// Starts a process, whose first code is `begin`.
@@ -433,7 +435,9 @@ impl NodeTransport {
 
     /// Notes that the node keeps its link to a peer open, so that the peer notices its end.
     pub(super) fn note_kept(&self, to: &NodeAddr) {
-        index(to).into_iter().for_each(|to| self.network.kept.keep(self.index, to));
+        for to in index(to) {
+            self.network.kept.keep(self.index, to);
+        }
     }
 
     pub(super) fn request(&self, to: &NodeAddr, outbound: Outbound) -> LocalBoxFuture<'static, peer::Reply> {

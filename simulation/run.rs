@@ -331,7 +331,9 @@ impl Scenario {
             let _ = net.set_loss(0.0);
         }
         self.set_links(net, false);
-        (0..net.len()).filter(|node| net.lives(*node) && !net.is_up(*node)).for_each(|node| net.resume(node));
+        for node in (0..net.len()).filter(|node| net.lives(*node) && !net.is_up(*node)) {
+            net.resume(node);
+        }
         if !self.seeds.is_empty() {
             restore(net).await;
         }
@@ -475,17 +477,25 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
             return Some(runtime::spawn(strike(net.clone(), target, damage, Duration::from_millis(lasts))));
         }
         Action::Resume { node } => net.resume(*node),
-        Action::Slow { nodes, each } => nodes.iter().for_each(|node| net.slow(*node, Duration::from_millis(*each))),
+        Action::Slow { nodes, each } => {
+            for node in nodes.iter() {
+                net.slow(*node, Duration::from_millis(*each));
+            }
+        }
         Action::Partition { sides } => {
             history.split(net, true);
             net.partition(sides.iter().map(|side| side.iter().copied()));
         }
         Action::Cut { from, to } => net.cut(*from, *to),
         Action::Lag { from, to, by } => {
-            pairs(from, to).for_each(|(from, to)| net.lag(from, to, Duration::from_millis(*by)))
+            for (from, to) in pairs(from, to) {
+                net.lag(from, to, Duration::from_millis(*by));
+            }
         }
         Action::Sever { sides: [one, other] } => {
-            pairs(one, other).chain(pairs(other, one)).for_each(|(from, to)| net.cut(from, to))
+            for (from, to) in pairs(one, other).chain(pairs(other, one)) {
+                net.cut(from, to);
+            }
         }
         // a link may lose everything
         Action::Break { from, to } => drop(net.set_link_loss(*from, *to, 1.0)),

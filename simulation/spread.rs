@@ -226,7 +226,9 @@ impl Spread {
             let from = rng.random_range(0..nodes);
             let wait = tick + Duration::from_millis(rng.random_range(0..tick.as_millis() as u64));
             net.advance(wait).await;
-            self.draw_silent(seed, from).into_iter().for_each(|node| net.vanish(node));
+            for node in self.draw_silent(seed, from) {
+                net.vanish(node);
+            }
             net.0.recorder.expect_without(nodes - self.living());
             let start = net.now();
             let before = net.counts();

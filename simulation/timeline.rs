@@ -143,7 +143,9 @@ impl Timeline {
         if lasts {
             self.spans.push(Span { fault, from: now, to: Duration::MAX });
         } else {
-            self.spans.iter_mut().filter(|span| span.fault == fault).for_each(|span| span.to = span.to.min(now));
+            for span in self.spans.iter_mut().filter(|span| span.fault == fault) {
+                span.to = span.to.min(now);
+            }
         }
         self.set(now, Fault::NoSeed, !self.seeds.iter().any(|seed| self.serves(*seed)));
     }
@@ -155,7 +157,9 @@ impl Timeline {
             .spans
             .iter_mut()
             .filter(|span| matches!(span.fault, Fault::Partition | Fault::Cut(..) | Fault::Lag(..)));
-        healed.for_each(|span| span.to = span.to.min(now));
+        for span in healed {
+            span.to = span.to.min(now);
+        }
     }
 
     /// Notes that the cluster has formed, and forgets the faults that are over, which are those of the first start.

@@ -89,9 +89,13 @@ impl RealisticTransport {
         };
         self.plain().network.count_crossings(ends, || reply.as_ref().map_or(0, rumors_in));
         if let Ok(peer::Answer::Gossip(rumor::Answer::Rumors { rumors, .. })) = &mut reply {
-            rumors.iter_mut().for_each(|rumor| self.plain().network.payloads.share(rumor));
+            for rumor in rumors.iter_mut() {
+                self.plain().network.payloads.share(rumor);
+            }
         }
-        noted.into_iter().for_each(|noted| noted.answered(&reply));
+        for noted in noted {
+            noted.answered(&reply);
+        }
         Some(Some(reply))
     }
 

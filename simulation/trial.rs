@@ -62,7 +62,9 @@ impl Simulation {
             })
         });
         let mut trial = trial?;
-        trial.recording.iter_mut().for_each(|recording| recording.add(&findings));
+        for recording in trial.recording.iter_mut() {
+            recording.add(&findings);
+        }
         Ok(Trial { findings, ..trial })
     }
 }

@@ -86,7 +86,9 @@ pub(crate) mod srv {
 
     fn resolver_of(server: SocketAddr) -> Result<TokioResolver, NetError> {
         let mut only = NameServerConfig::udp_and_tcp(server.ip());
-        only.connections.iter_mut().for_each(|connection| connection.port = server.port());
+        for connection in only.connections.iter_mut() {
+            connection.port = server.port();
+        }
         let config = ResolverConfig::from_parts(None, Vec::new(), vec![only]);
         Resolver::builder_with_config(config, TokioRuntimeProvider::default()).build()
     }

@@ -163,7 +163,9 @@ impl Facts {
                         Some(facts) => members.insert(nid, facts.clone()),
                         None => members.remove(&nid),
                     };
-                    former.iter().for_each(|former| remember_keyed(keyed, former));
+                    for former in former.iter() {
+                        remember_keyed(keyed, former);
+                    }
                     let [stated, former] = [facts, former.as_ref()].map(|facts| facts?.entries.get(ZONE));
                     if stated != former {
                         zones.take();

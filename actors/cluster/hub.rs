@@ -282,7 +282,9 @@ impl Hubs {
 
     /// Notes that the node misses writes from now on, because it leaves its groups.
     pub(crate) fn note_absence(&self) {
-        locked(&self.whole).values_mut().for_each(|whole| *whole = false);
+        for whole in locked(&self.whole).values_mut() {
+            *whole = false;
+        }
     }
 
     /// Notes that values may have changed.

@@ -68,7 +68,9 @@ impl Owner<Offers> {
     /// Removes all actors, because the node ends.
     pub(crate) fn withdraw_all(&self) {
         let removed = std::mem::take(&mut *self.offered.write().unwrap_or_else(PoisonError::into_inner));
-        removed.into_values().for_each(|removed| removed.withdraw());
+        for removed in removed.into_values() {
+            removed.withdraw();
+        }
     }
 }
 

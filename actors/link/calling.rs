@@ -121,7 +121,9 @@ impl<N: Network> fmt::Debug for Links<N> {
 
 impl<N: Network> Drop for Pool<N> {
     fn drop(&mut self) {
-        self.links.get_mut().values().for_each(|link| link.close_after(Duration::ZERO));
+        for link in self.links.get_mut().values() {
+            link.close_after(Duration::ZERO);
+        }
     }
 }
 
@@ -397,7 +399,9 @@ impl<N: Network> Drop for Running<N> {
         };
         let waiting = self.link.waiting.take().into_iter().map(|waiting| waiting.replier);
         let under_way = self.link.end.borrow_mut().end();
-        waiting.chain(under_way.map(|ended| ended.caller)).for_each(|replier| replier.reply(Err(broken())));
+        for replier in waiting.chain(under_way.map(|ended| ended.caller)) {
+            replier.reply(Err(broken()));
+        }
     }
 }
 
@@ -438,16 +442,24 @@ impl<N: Network> Running<N> {
                 pool.grace.set(link.end.borrow().grace());
                 let counter = pool.count.borrow().clone().map(|count| (count, to.key()));
                 drop(pool);
-                let count = |sent, received| counter.iter().for_each(|(count, peer)| count(peer, sent, received));
+                let count = |sent, received| {
+                    for (count, peer) in counter.iter() {
+                        count(peer, sent, received);
+                    }
+                };
                 link.run(socket, || self.retire(), count).await;
                 self.retire();
             }
             Some(Dialled::Failed(why)) => {
-                link.take_waiting().into_iter().for_each(|waiting| waiting.replier.reply(Err(why.clone())));
+                for waiting in link.take_waiting() {
+                    waiting.replier.reply(Err(why.clone()));
+                }
             }
             Some(refusal) => {
                 pool.note_refusal(to, matches!(refusal, Dialled::Unsupported));
-                link.take_waiting().into_iter().for_each(|waiting| pool.without_link(to, waiting));
+                for waiting in link.take_waiting() {
+                    pool.without_link(to, waiting);
+                }
             }
         }
     }

@@ -59,7 +59,9 @@ impl LoadSources {
                 *fullest = fill;
             }
         };
-        calls(state).into_iter().for_each(|(name, fill)| put(name, fill));
+        for (name, fill) in calls(state) {
+            put(name, fill);
+        }
         let [.., posts] = state.admission.limiters();
         put("postCalls", posts.fill());
         let (under_way, waiting) = self.lanes.fullest();

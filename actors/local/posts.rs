@@ -193,7 +193,9 @@ impl Posts {
         let end = post.first.saturating_add(count as u64);
         // the inbox reports what becomes of each message
         self.inbox.add(accepted, None, move |_| {
-            posts.upgrade().iter().for_each(|posts| posts.note_passed(stream, end, bytes))
+            for posts in posts.upgrade().iter() {
+                posts.note_passed(stream, end, bytes);
+            }
         });
         Ok(())
     }

@@ -135,7 +135,9 @@ async fn ask_all(
         progress.waits_for(format!("the acknowledgement of {first}{more}"));
         let Some((answer, member)) = answers.next().await else { return };
         awaited.remove(&member.to_string());
-        answer.iter().for_each(|()| noted(&member));
+        for () in answer.iter() {
+            noted(&member);
+        }
     }
 }
 

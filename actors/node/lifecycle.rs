@@ -204,8 +204,12 @@ impl Handler<Close> for Lifecycle {
             doors.group_changes.report();
             state.scripts.close();
             let Running { groups, closers, .. } = running.take();
-            groups.into_values().for_each(|supervisor| supervisor.close());
-            closers.into_iter().for_each(|close| close());
+            for supervisor in groups.into_values() {
+                supervisor.close();
+            }
+            for close in closers {
+                close();
+            }
         })
     }
 }

@@ -49,7 +49,9 @@ impl Actor for Supervisor {
 
 impl Drop for Supervisor {
     fn drop(&mut self) {
-        self.running.iter().for_each(|service| (service.close)());
+        for service in self.running.iter() {
+            (service.close)();
+        }
     }
 }
 

@@ -38,7 +38,9 @@ impl Doors {
 pub(super) async fn withdraw(doors: &Arc<Doors>, service: Text) -> Result<(), CallError> {
     let offered = doors.offers.find(&service);
     let has_stopped = offered.as_ref().is_some_and(|offered| !offered.is_connected());
-    offered.iter().for_each(|offered| offered.has_stopped.store(has_stopped, Ordering::Relaxed));
+    for offered in offered.iter() {
+        offered.has_stopped.store(has_stopped, Ordering::Relaxed);
+    }
     let why = if has_stopped { Down::Stopped } else { Down::Withdrawn };
     if is_unlisted(&service) {
         doors.outboxes.close(&Key::of_node(&doors.me, service.clone()));
@@ -50,7 +52,9 @@ pub(super) async fn withdraw(doors: &Arc<Doors>, service: Text) -> Result<(), Ca
         return Ok(());
     }
     // these facts leave together
-    offered.iter().for_each(|_| doors.facts.change_endings(doors.me.key(), |endings| endings.add(&service, why)));
+    for _ in offered.iter() {
+        doors.facts.change_endings(doors.me.key(), |endings| endings.add(&service, why));
+    }
     for key in [keyed_key(&service), program_key(&service)] {
         // an error means that the name is too long for such a fact
         let _ = doors.facts.set(doors.me.key(), &key, None);

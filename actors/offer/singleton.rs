@@ -89,7 +89,9 @@ impl Part for SingletonsPart {
     }
 
     fn report(&self, report: &mut PartReport) {
-        self.0.reports.idle().into_iter().for_each(|why| report.trouble(why));
+        for why in self.0.reports.idle() {
+            report.trouble(why);
+        }
     }
 }
 
@@ -474,7 +476,9 @@ impl Candidate {
 /// Notes the answers to the roll call as they come. Never ends.
 async fn take_answers(questions: &mut Questions, roll_call: &mut RollCall<Nid>) {
     while let Some(answer) = questions.next().await {
-        answer.into_iter().for_each(|(member, asked)| roll_call.answered(member, asked));
+        for (member, asked) in answer {
+            roll_call.answered(member, asked);
+        }
     }
     std::future::pending().await
 }

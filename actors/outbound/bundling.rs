@@ -99,7 +99,9 @@ pub(crate) async fn spread_alone(caller: &Caller, gid: &Gid, message: impl Fn() 
     let node = doors.clone();
     doors.post(Box::pin(async move {
         let (service, method, _) = sample.calls();
-        outcome_of(replies.await).err().into_iter().for_each(|why| report(&node, 1, (service, method), &why));
+        for why in outcome_of(replies.await).err() {
+            report(&node, 1, (service, method), &why);
+        }
         drop(permit);
     }))
 }

@@ -302,7 +302,11 @@ where
             }
             undelivered.push(batch);
         }
-        self.with(|queue| undelivered.into_iter().rev().for_each(|batch| queue.put_back(batch)));
+        self.with(|queue| {
+            for batch in undelivered.into_iter().rev() {
+                queue.put_back(batch);
+            }
+        });
     }
 
     /// Reports the first letters as lost, or all if their node does not answer or their actor has ended for good.
@@ -352,7 +356,9 @@ where
                 Err(why) if why.is_refusal() => return self.give_up(&why),
                 reply => {
                     self.with(Queue::drop_letter);
-                    reply.err().into_iter().for_each(|why| self.report_lost(1, &method, &why));
+                    for why in reply.err() {
+                        self.report_lost(1, &method, &why);
+                    }
                 }
             }
         }

@@ -160,7 +160,11 @@ fn enqueue_call(to: Destination<'_>, typed: Typed, mut replier: Replier) {
     });
     match step {
         Either::Left((transport, typed, replier)) => transport.send(&target.node, typed, replier),
-        Either::Right(new) => new.into_iter().for_each(|index| Pump::start(to, index, here.carrying(index))),
+        Either::Right(new) => {
+            for index in new {
+                Pump::start(to, index, here.carrying(index));
+            }
+        }
     }
 }
 
@@ -182,7 +186,9 @@ pub(crate) fn post(
         let room = queue.room(pacing);
         (queue.push(Item::Letter(outgoing)).then_some(index), room)
     });
-    new.into_iter().for_each(|index| Pump::start((doors, target, outbox), index, here.carrying(index)));
+    for index in new {
+        Pump::start((doors, target, outbox), index, here.carrying(index));
+    }
     Ok(room)
 }
 

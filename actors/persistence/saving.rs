@@ -294,7 +294,9 @@ impl Saving {
         self.freeze();
         self.begin_no_more();
         let write = async || {
-            self.leave.borrow().iter().for_each(|leave| leave());
+            for leave in self.leave.borrow().iter() {
+                leave();
+            }
             self.write().await;
         };
         // the process may be killed while it waits

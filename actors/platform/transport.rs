@@ -223,7 +223,9 @@ impl Replier {
     /// Passes the answer on.
     pub fn reply(self, answer: Result<Bytes, CallError>) {
         drop(self.permit);
-        self.observer.into_iter().for_each(|observer| observer.see(&answer));
+        for observer in self.observer {
+            observer.see(&answer);
+        }
         // an error means that the caller no longer waits
         let _ = self.sender.send(answer);
     }

@@ -255,7 +255,9 @@ impl Letters<'_> {
     pub(crate) fn one_by_one(self, invoke: impl Fn(Request, Packed) -> Response<Packed>) -> Outcomes {
         let begin = |index: usize| {
             let mut request = Request::one_way(self.call.clone(), self.clock);
-            self.causes.of_letter(index).into_iter().for_each(|cause| cause.apply(&mut request.call.context));
+            for cause in self.causes.of_letter(index) {
+                cause.apply(&mut request.call.context);
+            }
             // the code that reads a message is the application's, and may panic
             let begun = catch_unwind(AssertUnwindSafe(|| invoke(request, self.all[index].message.clone())));
             let begun = begun.unwrap_or_else(|_| Response::Now(Err(crashed(self.call))));

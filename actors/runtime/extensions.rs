@@ -27,7 +27,9 @@ impl Extensions {
         let made = Arc::new(make());
         let mut values = lock();
         find(&values).unwrap_or_else(|| {
-            values.iter_mut().for_each(|values| values.push(made.clone()));
+            for values in values.iter_mut() {
+                values.push(made.clone());
+            }
             made
         })
     }

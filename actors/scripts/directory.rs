@@ -237,17 +237,23 @@ mod tests {
         let copy = Directory::new(true);
         original.change(set("local", "before"));
         original.change(Change::AddGroup("empty".to_owned()));
-        original.record().into_iter().for_each(|change| copy.change(change));
+        for change in original.record() {
+            copy.change(change);
+        }
         assert_eq!(*original.names(), *copy.names());
         original.change(set("local", "after"));
         original.change(set("g", "s"));
         original.change(Change::RemoveService { gid: "local".to_owned(), service: "before".to_owned() });
         original.change(Change::RemoveGroup("empty".to_owned()));
-        original.take_changes().into_iter().for_each(|change| copy.change(change));
+        for change in original.take_changes() {
+            copy.change(change);
+        }
         assert_eq!(*original.names(), *copy.names());
         assert!(original.take_changes().is_empty());
         original.change(Change::Clear);
-        original.take_changes().into_iter().for_each(|change| copy.change(change));
+        for change in original.take_changes() {
+            copy.change(change);
+        }
         assert!(copy.names().is_empty());
     }
 
@@ -262,7 +268,9 @@ mod tests {
         }
         let changes = original.take_changes();
         assert!(changes.len() <= MAX_CHANGES + 8, "{}", changes.len());
-        changes.into_iter().for_each(|change| copy.change(change));
+        for change in changes {
+            copy.change(change);
+        }
         assert_eq!(*original.names(), *copy.names());
     }
 

@@ -49,6 +49,8 @@ impl Scripts {
 
     /// See [`Interpreter::close`].
     pub(crate) fn close(&self) {
-        self.interpreter.iter().for_each(|interpreter| interpreter.close());
+        for interpreter in self.interpreter.iter() {
+            interpreter.close();
+        }
     }
 }

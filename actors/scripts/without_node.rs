@@ -35,7 +35,9 @@ pub async fn run_without_node(
 ) -> Reply {
     let clock = setup.clock;
     let scripts = Scripts::new(make, setup);
-    scripts.interpreter.iter().for_each(|interpreter| interpreter.attach(Rc::new(TransportOnly(transport.clone()))));
+    for interpreter in scripts.interpreter.iter() {
+        interpreter.attach(Rc::new(TransportOnly(transport.clone())));
+    }
     let gid = "local".to_owned();
     let service = "comm".to_owned();
     let methods = vec!["send".to_owned()];

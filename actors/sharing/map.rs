@@ -71,7 +71,9 @@ impl Group {
 impl NameInGroup<Values> {
     pub(super) fn of_values(group: &Group, name: Text) -> Arc<NameInGroup<Values>> {
         let place = NameInGroup::new(group, name, |doors, gid| values::hub(doors, gid, Saved::default()));
-        place.hub().into_iter().for_each(|hub| hub.with(|values| values.is_used = true));
+        for hub in place.hub() {
+            hub.with(|values| values.is_used = true);
+        }
         place
     }
 
@@ -258,7 +260,9 @@ pub struct MapChanges<K, V>(Map<K, V>, u64);
 impl<K, V> Drop for MapChanges<K, V> {
     fn drop(&mut self) {
         let MapChanges(Map(place, _), id) = &*self;
-        place.hub().into_iter().for_each(|hub| hub.remove(*id, |values| values.replica.unwatch(&place.name, *id)));
+        for hub in place.hub() {
+            hub.remove(*id, |values| values.replica.unwatch(&place.name, *id));
+        }
     }
 }
 

@@ -129,7 +129,9 @@ pub struct PresenceChanges<S>(InTopic, PhantomData<fn() -> S>);
 impl<S: DeserializeOwned> PresenceChanges<S> {
     pub(super) fn new(place: Arc<NameInGroup<Topics>>) -> PresenceChanges<S> {
         let id = place.hub().map(|hub| hub.with(|topics| topics.watch(hub.now(), &place.name)));
-        place.hub().into_iter().for_each(|hub| hub.work.notify_one());
+        for hub in place.hub() {
+            hub.work.notify_one();
+        }
         PresenceChanges(InTopic { id: id.unwrap_or_default(), place }, PhantomData)
     }
 

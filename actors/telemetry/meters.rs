@@ -54,7 +54,9 @@ impl TimeCounts {
     fn count_many(&self, count: u64, took: Duration) {
         let (micros, class) = classify(took);
         add(&self.micros, micros.saturating_mul(count));
-        self.classes.get(class).into_iter().for_each(|counter| add(counter, count));
+        for counter in self.classes.get(class) {
+            add(counter, count);
+        }
     }
 
     pub(crate) fn read(&self) -> Times {

@@ -402,7 +402,9 @@ impl Queue {
     /// Leaves the queue to the node's thread, because its own thread has ended with its requests.
     pub(crate) fn abandon(&mut self) {
         self.carrier = None;
-        self.stream.iter_mut().for_each(|stream| stream.window.go_back());
+        for stream in self.stream.iter_mut() {
+            stream.window.go_back();
+        }
     }
 
     /// Takes out the items for which something holds.

@@ -91,7 +91,9 @@ impl Seeds {
 
     /// Makes the next look call the functions again, unless they run at present.
     pub(crate) fn outdate(&self) {
-        self.found.iter().flat_map(Mutex::try_lock).for_each(|mut found| found.0 = None);
+        for mut found in self.found.iter().flat_map(Mutex::try_lock) {
+            found.0 = None;
+        }
     }
 
     /// Returns the nodes that the seed at this place of the settings stands for: itself, or all that its function finds.

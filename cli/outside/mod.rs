@@ -120,7 +120,9 @@ pub(crate) fn offers(methods: &[Outside]) -> Result<Vec<AnyOffer>, String> {
     }
     let guardian = Arc::<Guardian>::default();
     let mut by_name: BTreeMap<&str, Vec<&Outside>> = BTreeMap::new();
-    methods.iter().for_each(|method| by_name.entry(&method.name).or_default().push(method));
+    for method in methods.iter() {
+        by_name.entry(&method.name).or_default().push(method);
+    }
     let offer = |(name, methods): (&str, Vec<&Outside>)| {
         let running = |of: &&Outside| {
             (of.method.clone(), Method { handler: of.handler.clone(), places: Semaphore::new(AT_ONCE) })

@@ -55,7 +55,9 @@ pub(super) fn measure(args: &SimulateArgs, spread: &Spread) -> Result<ExitCode, 
     };
     let runs = each(args.runs.saturating_mul(cases.len() as u64), "runs", one, |run| matches!(run, Some(Err(_))));
     let mut runs = runs.into_iter().flatten().collect::<Result<Vec<Run>, SimulationError>>()?.into_iter();
-    cases.iter_mut().for_each(|case| case.runs = runs.by_ref().take(args.runs as usize).collect());
+    for case in cases.iter_mut() {
+        case.runs = runs.by_ref().take(args.runs as usize).collect();
+    }
 
     let setting = args.sweep.as_ref().map(|Sweep(setting, _)| *setting);
     print(&if args.json { json(&cases.iter().map(Row::of).collect::<Vec<_>>())? } else { table(&cases, setting) })?;
@@ -108,7 +110,9 @@ fn table(cases: &[Case], setting: Option<Setting>) -> String {
                 .chain(report.crossings.map(|crossings| format!("{crossings:.1}"))),
         );
     }
-    table.column_iter_mut().for_each(|column| column.set_cell_alignment(CellAlignment::Right));
+    for column in table.column_iter_mut() {
+        column.set_cell_alignment(CellAlignment::Right);
+    }
     let crossings = if has_zones(cases) { "\ncrossings: the payloads that went from one zone to another" } else { "" };
     format!(
         "{table}\nlatencies: to the last node, the median of the complete runs; mean: the latencies to the average node\n\

@@ -46,7 +46,9 @@ impl Protocol {
             }
             Protocol::NoZones => {
                 let mut spread = spread.clone();
-                spread.zones.iter_mut().for_each(|zones| zones.stated = Some(0));
+                for zones in spread.zones.iter_mut() {
+                    zones.stated = Some(0);
+                }
                 spread.run(run, false)
             }
             Protocol::Push => spread.run_protocol(&Push, run),

@@ -320,9 +320,9 @@ impl Cluster {
         // Nodes without tags are numbered in the order of their SIDs. Those that have failed keep their numbers.
         if found.iter().all(|node| node.number.is_none()) {
             let all: BTreeSet<String> = found.iter().map(|node| node.sid.clone()).chain(absent).collect();
-            found
-                .iter_mut()
-                .for_each(|node| node.number = Some(all.iter().take_while(|sid| **sid != node.sid).count() as u64));
+            for node in found.iter_mut() {
+                node.number = Some(all.iter().take_while(|sid| **sid != node.sid).count() as u64);
+            }
         }
         found.sort_by_key(|node| (node.number.unwrap_or(u64::MAX), node.sid.clone()));
         Ok(Cluster { nodes: found, watch, json })
@@ -409,7 +409,9 @@ impl Cluster {
                 Ok(format!("each message takes {millis} ms longer"))
             }
             Fault::Heal => {
-                self.nodes.iter_mut().for_each(|node| node.cut.clear());
+                for node in self.nodes.iter_mut() {
+                    node.cut.clear();
+                }
                 self.set(|node| vec![("cut", cut(node)), ("loss", 0.into()), ("delay", 0.into())]).await?;
                 Ok("the network is as it was".to_owned())
             }

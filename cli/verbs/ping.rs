@@ -83,7 +83,9 @@ pub(super) async fn run(args: PingArgs) -> Result<(), Failure> {
             client.ask_member(&node, &remote, vec!["sid".into()]).await.map(drop)
         })
         .await;
-        times.answered.iter_mut().for_each(|time| *time = (*time - own).max(0.0));
+        for time in times.answered.iter_mut() {
+            *time = (*time - own).max(0.0);
+        }
         all.push(times);
     }
     shown.finish_and_clear();

@@ -58,8 +58,12 @@ impl<R, T> Batches<R, T> {
                 Ok(results) if results.is_empty() || results.len() > requests.len() => {}
                 Ok(results) => {
                     let rest = requests.split_off(results.len()).into_iter().zip(waiting.split_off(results.len()));
-                    rest.rev().for_each(|(request, to)| self.queue.borrow_mut().push_front((request, 0, to)));
-                    waiting.into_iter().zip(results).for_each(|(to, result)| drop(to.send(Ok(result))));
+                    for (request, to) in rest.rev() {
+                        self.queue.borrow_mut().push_front((request, 0, to));
+                    }
+                    for (to, result) in waiting.into_iter().zip(results) {
+                        drop(to.send(Ok(result)));
+                    }
                 }
                 Err(why) => {
                     // what has collected meanwhile would wait as long for the same failure

@@ -97,6 +97,8 @@ async fn send(host: &Host, lane: &Lane, batch: &[Rc<Letter>]) -> Result<Reply, C
         }
     });
     let mut call = calls.next().unwrap_or_default();
-    call.post.iter_mut().for_each(|post| post.more.extend(&mut calls));
+    for post in call.post.iter_mut() {
+        post.more.extend(&mut calls);
+    }
     Sender::of(&own.node, &own.gid, kind).exchange(call, LETTER_TIME, None).await
 }

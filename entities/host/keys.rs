@@ -90,7 +90,9 @@ impl Keys {
     }
 
     pub(super) fn doubt(&mut self, key: &str) {
-        self.slots.get_mut(key).into_iter().for_each(|slot| slot.is_doubted = true);
+        for slot in self.slots.get_mut(key) {
+            slot.is_doubted = true;
+        }
     }
 
     /// Adds a job. Returns the key if it now needs a task.

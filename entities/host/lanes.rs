@@ -88,7 +88,9 @@ impl Lanes {
     /// Gives the lanes of a key the messages of its committed row. Returns those that now need a task.
     pub(super) fn fill(self: &Rc<Lanes>, key: &Arc<str>, outbox: &Outbox, is_jammed: bool) -> Vec<Rc<Lane>> {
         // a lane whose messages have left the row must not go on sending them
-        self.of_sender(key).iter().for_each(|lane| lane.set(Vec::new()));
+        for lane in self.of_sender(key).iter() {
+            lane.set(Vec::new());
+        }
         let fill = |letters: Vec<&Rc<Letter>>| {
             let lane = self.find_or_open((key.clone(), (letters[0].kind.clone(), letters[0].key.clone())))?;
             lane.is_jammed.set(is_jammed);

@@ -97,7 +97,11 @@ impl Setup {
         let outcome =
             outcome.map_err(|why| StoreError::new(format!("the store of {} fails: {}", self.sender.kind, brief(why))));
         match &outcome {
-            Ok(_) if subject == COMMITS => [COMMITS, PURGES].into_iter().for_each(|subject| self.status.clear(subject)),
+            Ok(_) if subject == COMMITS => {
+                for subject in [COMMITS, PURGES] {
+                    self.status.clear(subject);
+                }
+            }
             Ok(_) => self.status.clear(subject),
             Err(why) => {
                 count(&self.status.counts.store_failures);

@@ -89,7 +89,9 @@ mod tests {
         let letter = r#"[{"id": "1", "kind": "k", "key": "b", "method": "m", "body": "", "failing": {"since": 0, "error": "no"}}]"#;
         let outbox = Outbox::read(Some(letter)).unwrap();
         let mut stuck = Stuck::default();
-        (0..2_003).for_each(|key| stuck.note("k", &key.to_string().into(), &outbox, 60_000));
+        for key in 0..2_003 {
+            stuck.note("k", &key.to_string().into(), &outbox, 60_000);
+        }
         assert_eq!(stuck.troubles()[MOST_NAMED..], ["further entities with stuck messages: 2000"]);
     }
 }

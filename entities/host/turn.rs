@@ -238,9 +238,9 @@ impl Activation {
                     None
                 }
                 Job::Confirmed(marks) => {
-                    marks
-                        .iter()
-                        .for_each(|(from, number)| self.is_changed |= self.record.watermarks.forget(from, *number));
+                    for (from, number) in marks.iter() {
+                        self.is_changed |= self.record.watermarks.forget(from, *number);
+                    }
                     self.should_confirm |= !marks.is_empty();
                     None
                 }
@@ -404,7 +404,9 @@ impl Activation {
 
     /// Tells subscribers and watchers of the record that has just been committed. It waits for none of them.
     fn announce_commit(&mut self) {
-        self.publications.drain(..).for_each(|publication| self.host.publishing.push(publication));
+        for publication in self.publications.drain(..) {
+            self.host.publishing.push(publication);
+        }
         if std::mem::take(&mut self.has_new_state) {
             self.host.watchers.note_change(&self.key, &self.host.setup.sender);
         }

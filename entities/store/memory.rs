@@ -127,7 +127,9 @@ impl Memory {
 
     fn with_late_commits(&mut self) -> &mut Memory {
         let landed: Vec<_> = self.late.extract_if(.., |(time, ..)| *time <= Instant::now()).collect();
-        landed.iter().for_each(|(_, kind, writes)| drop(self.write(kind, writes)));
+        for (_, kind, writes) in landed.iter() {
+            drop(self.write(kind, writes));
+        }
         self
     }
 

@@ -132,7 +132,9 @@ impl Feeds {
 
     fn each_of(&self, key: &str, visit: impl Fn(&Feed)) {
         let first = [key, "", ""].map(str::to_owned);
-        self.open().range(first..).take_while(|([other, ..], _)| other == key).for_each(|(_, feed)| visit(feed));
+        for (_, feed) in self.open().range(first..).take_while(|([other, ..], _)| other == key) {
+            visit(feed);
+        }
     }
 
     /// Takes the notifications of hosts, and renews the watches.
@@ -141,7 +143,9 @@ impl Feeds {
         let Sender { node, gid, kind, .. } = &*self.sender;
         let offer = AnyOffer::from_fn(watcher_name(kind), [CHANGED], move |incoming| {
             if let Some((feeds, keys)) = feeds.upgrade().zip(incoming.message.deserialize::<Vec<String>>().ok()) {
-                keys.iter().for_each(|key| feeds.each_of(key, |feed| feed.stale.notify_one()));
+                for key in keys.iter() {
+                    feeds.each_of(key, |feed| feed.stale.notify_one());
+                }
             }
             ready(Ok(Value::Null))
         });
@@ -171,7 +175,9 @@ impl Feeds {
             let query = Renew { watcher: self.sender.node.addr().bare(), keys: part.to_vec() };
             match self.ask::<Vec<Option<i64>>>(&part[0], RENEW, &query).await {
                 Ok(tokens) => {
-                    part.iter().zip(tokens).for_each(|(key, token)| self.each_of(key, |feed| feed.compare(token)))
+                    for (key, token) in part.iter().zip(tokens) {
+                        self.each_of(key, |feed| feed.compare(token));
+                    }
                 }
                 // each feed finds out whether it can be served, and tells its watchers if not
                 Err(_) => return keys.iter().for_each(|key| self.each_of(key, |feed| feed.stale.notify_one())),

@@ -130,7 +130,9 @@ impl Session {
     fn note(&mut self, number: u64) {
         if number > self.highest {
             let skipped = (number - self.highest).min(WINDOW);
-            (0..skipped).for_each(|back| self.set(number - back, false));
+            for back in 0..skipped {
+                self.set(number - back, false);
+            }
             self.highest = number;
         }
         self.set(number, true);

@@ -202,7 +202,9 @@ impl MemberList {
                 _ => continue,
             };
             // that an earlier life has left the group no longer counts
-            self.removed.get_mut(&nid).into_iter().for_each(|removed| removed.groups.retain(|of| of.gid != gid));
+            for removed in self.removed.get_mut(&nid) {
+                removed.groups.retain(|of| of.gid != gid);
+            }
             self.expect(&config, &removed, me, groups, swim);
         }
         changed
@@ -412,7 +414,9 @@ impl MemberList {
             Some(Status::Left) => {
                 // it has said farewell after the verdict
                 let life = swim.incarnation_of(nid).map_or(0, |incarnation| incarnation.life);
-                removed.groups.iter_mut().for_each(|of| of.left = of.left.or(Some(life)));
+                for of in removed.groups.iter_mut() {
+                    of.left = of.left.or(Some(life));
+                }
                 true
             }
             Some(_) => true,

@@ -174,7 +174,9 @@ pub fn apply(changes: &[Change], entries: &mut Entries) {
             Change::RemoveAll(beginning) => {
                 let doomed = entries.range(beginning.clone()..).take_while(|(key, _)| key.starts_with(beginning));
                 let doomed: Vec<String> = doomed.map(|(key, _)| key.clone()).collect();
-                doomed.iter().for_each(|key| drop(entries.remove(key)));
+                for key in doomed.iter() {
+                    drop(entries.remove(key));
+                }
             }
         }
     }

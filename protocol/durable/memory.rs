@@ -115,7 +115,9 @@ impl Memory {
         memory.groups.sort_by_key(|(config, _)| !config.gid.is_all());
         let life = memory.life;
         memory.former_life = life;
-        memory.gossip.values_mut().for_each(|gossip| gossip.life = life);
+        for gossip in memory.gossip.values_mut() {
+            gossip.life = life;
+        }
         Ok(memory)
     }
 

@@ -315,7 +315,9 @@ impl Recorder {
 
     /// Records the shared values of a group.
     pub fn values(&mut self, gid: &Gid, replica: &mut Replica) {
-        values::changes(gid, replica).into_iter().for_each(|change| self.take_in(change));
+        for change in values::changes(gid, replica) {
+            self.take_in(change);
+        }
     }
 
     /// Forgets the gossip of groups that the node no longer remembers.
@@ -324,7 +326,9 @@ impl Recorder {
         for gid in forgotten {
             self.gossip.remove(&gid);
             self.remove(entry::gossip_key(&gid));
-            entry::seen_in(&gid).into_iter().for_each(|beginning| self.clear(beginning));
+            for beginning in entry::seen_in(&gid) {
+                self.clear(beginning);
+            }
         }
     }
 

@@ -320,7 +320,9 @@ impl Lifecycle {
                 self.run_parts(Task::HandOverLast, &mut out);
             }
             (Draining, Input::Stop) => {
-                self.departure.iter_mut().for_each(|departure| departure.ends = departure.ends.min(now + STOP_TIME))
+                for departure in self.departure.iter_mut() {
+                    departure.ends = departure.ends.min(now + STOP_TIME);
+                }
             }
             (_, Input::Timer) => self.expire(now, &mut out),
             (_, Input::Start | Input::Override | Input::Leave | Input::Drain | Input::Stop) => {}
@@ -362,7 +364,9 @@ impl Lifecycle {
     }
 
     fn run_parts(&mut self, task: fn(Text) -> Task, out: &mut Vec<Output>) {
-        self.parts.clone().into_iter().for_each(|part| self.run(task(part), out));
+        for part in self.parts.clone() {
+            self.run(task(part), out);
+        }
     }
 
     /// Whether a drain has yet to see its last call.

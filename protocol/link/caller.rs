@@ -276,7 +276,9 @@ impl<T> CallerEnd<T> {
             let (id, reply) = read_answer(&message, self.frames.last_length())?;
             has_moved |= id != NOTICE || reply.as_ref().is_ok_and(|report| !report.is_empty());
             if self.renewal == Renewal::Asked(id) {
-                self.pending.iter_mut().for_each(|pending| pending.is_ordered = false);
+                for pending in self.pending.iter_mut() {
+                    pending.is_ordered = false;
+                }
             }
             if let Some(pending) = self.take(id) {
                 self.round_trip = self.round_trip.min(now.saturating_sub(pending.began));

@@ -301,12 +301,16 @@ impl Causes {
 
     /// Notes that the first letters of the post were removed.
     pub fn skip(&mut self, letters: usize) {
-        self.0.iter_mut().for_each(|(index, _)| *index = index.saturating_sub(letters));
+        for (index, _) in self.0.iter_mut() {
+            *index = index.saturating_sub(letters);
+        }
     }
 
     /// Makes each letter one call deeper.
     pub fn deepen(&mut self) {
-        self.0.iter_mut().for_each(|(_, cause)| cause.depth = cause.depth.saturating_add(1));
+        for (_, cause) in self.0.iter_mut() {
+            cause.depth = cause.depth.saturating_add(1);
+        }
     }
 
     /// Returns about how many bytes of memory they take.

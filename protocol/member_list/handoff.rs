@@ -185,7 +185,9 @@ impl Handoff {
         let mut numbers: Vec<u64> = self.peers.values().flat_map(|waiting| waiting.hints.keys().copied()).collect();
         if let Some(excess) = numbers.len().checked_sub(MAX_HINTS) {
             let oldest = *numbers.select_nth_unstable(excess).1;
-            self.peers.values_mut().for_each(|waiting| waiting.hints.retain(|number, _| *number >= oldest));
+            for waiting in self.peers.values_mut() {
+                waiting.hints.retain(|number, _| *number >= oldest);
+            }
         }
     }
 

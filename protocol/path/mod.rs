@@ -121,7 +121,9 @@ impl<P: PeerId> Paths<P> {
             Outcome::Silent if table.has_answered(peer, sent) || sent < table.resumed => {}
             Outcome::Silent => {
                 table.note_unanswered(peer, sent);
-                table.stall(peer, now).into_iter().for_each(|stall| stall.since = now);
+                for stall in table.stall(peer, now) {
+                    stall.since = now;
+                }
             }
             // a firewall refuses, too
             Outcome::Refused if table.stalls.get(&peer).is_some_and(|stall| stall.via.is_some()) => {}

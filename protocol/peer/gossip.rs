@@ -314,7 +314,9 @@ impl Gossip {
     /// Returns the form on the wire. A passive node states nothing.
     pub(super) fn to_object(&self, from: Option<&NodeAddr>, stated: &Stated, arc: Option<&Handover>) -> Object {
         let mut stated = if stated.statement.is_passive() { Object::new() } else { object(stated) };
-        arc.into_iter().for_each(|arc| handover::add(&mut stated, arc));
+        for arc in arc {
+            handover::add(&mut stated, arc);
+        }
         let mut form =
             IdsForm { ids: None, hash: None, after: None, gid: self.gid.clone(), from: from.map(NodeAddr::to_string) };
         match &self.request {

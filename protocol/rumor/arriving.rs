@@ -78,7 +78,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Notes that a long push is still under way. Its peer can tell how long it has taken only from a request that has
     /// [overtaken](super::Transits) it, so a probe does that unless another request has.
     pub(super) fn note_slow(&mut self, turn: &mut Turn<'_, P, M>, push: &Sent<P>) {
-        push.what.id().into_iter().for_each(|id| self.note_hop(turn.now, id, turn.now.saturating_sub(push.at)));
+        for id in push.what.id() {
+            self.note_hop(turn.now, id, turn.now.saturating_sub(push.at));
+        }
         if !self.paths().has_answered(push.to, push.at) {
             self.probe(turn, push.to);
         }

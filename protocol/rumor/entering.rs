@@ -359,7 +359,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             known.until = until;
             known.merge(history, &self.config);
         }
-        self.entry.iter_mut().for_each(|entry| entry.promised = entry.promised.min(now));
+        for entry in self.entry.iter_mut() {
+            entry.promised = entry.promised.min(now);
+        }
         turn.out.push(Output::Entered);
         // A node that asks for replay has not asked for the history.
         if self.histories().next().is_none() && self.store.len() == 0 && !self.config.replay {
@@ -390,10 +392,14 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 let last = first.entry(key).or_insert(sequence);
                 *last = sequence.max(*last);
             };
-            self.seen.lives_after(from, matters).take(limit + 1).for_each(|(key, sequence)| add(key, sequence));
+            for (key, sequence) in self.seen.lives_after(from, matters).take(limit + 1) {
+                add(key, sequence);
+            }
             for earlier in self.histories() {
                 let range = earlier.lives.range((from, Bound::Unbounded)).take(limit + 1);
-                range.for_each(|(key, sequence)| add(*key, *sequence));
+                for (key, sequence) in range {
+                    add(*key, *sequence);
+                }
             }
             let own = (self.me, self.incarnation);
             let is_after = match from {

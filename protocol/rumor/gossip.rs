@@ -152,7 +152,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub fn lower(&mut self, now: Duration, incarnation: u64) {
         if incarnation < self.incarnation {
             let own: Vec<_> = self.store.between(None, None).filter(|id| self.is_own(id)).cloned().collect();
-            own.iter().for_each(|id| drop(self.store.remove(id)));
+            for id in own.iter() {
+                drop(self.store.remove(id));
+            }
             self.continue_in(now, incarnation);
         }
     }

@@ -86,7 +86,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         let count = parts.len();
         for (peer, part) in parts {
-            self.push(turn, peer, id, true).into_iter().for_each(|sent| sent.arc = Some(part.clone()));
+            for sent in self.push(turn, peer, id, true) {
+                sent.arc = Some(part.clone());
+            }
             self.watch_last(turn, ring);
         }
         count
@@ -126,7 +128,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     fn enqueue_arc(&mut self, id: &Id<P>, size: Size, arc: Handover, failed: Option<P>) {
-        self.store.get_mut(id).into_iter().for_each(|held| held.waiting = true);
+        for held in self.store.get_mut(id) {
+            held.waiting = true;
+        }
         self.enqueue(Queue::Main, QueuedRumor { id: id.clone(), size, from: failed, arc: Some(arc) });
     }
 
@@ -210,7 +214,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             if self.may_try(ring, id, member) {
                 let position = ring.members.position_of(member);
                 let sent = self.give(turn, ring, id, (member, arc.part(position, position)), true);
-                sent.into_iter().for_each(|sent| sent.excused = None);
+                for sent in sent {
+                    sent.excused = None;
+                }
             }
         }
     }

@@ -248,7 +248,9 @@ impl<P: Copy + Ord, T> Order<P, T> {
 
     /// Notes that a rumor without a place was performed, such as one that a node of an earlier release has passed on.
     pub fn passed(&mut self, origin: P) {
-        self.done.range_mut((origin, 0)..=(origin, u64::MAX)).for_each(|(_, done)| done.number = None);
+        for (_, done) in self.done.range_mut((origin, 0)..=(origin, u64::MAX)) {
+            done.number = None;
+        }
     }
 
     /// Returns the origins whose rumors wait.
@@ -294,7 +296,9 @@ impl<P: Copy + Ord, T> Order<P, T> {
                 // the numbers also count the messages that this process is spared
                 previous = due;
                 first.get_mut().place.previous = due;
-                known.iter_mut().for_each(|done| done.number = None);
+                for done in known.iter_mut() {
+                    done.number = None;
+                }
             }
             let mut done = known.as_deref().copied().unwrap_or_default();
             let is_known = |sequence| past.knows(&id(sequence));
@@ -481,7 +485,9 @@ mod tests {
         assert_eq!(member.receive(0), [Step::Perform(0)]);
         assert_eq!(member.receive(3), []);
         let (missing, _) = member.order.missing(0).unwrap();
-        (1..DENIALS).for_each(|_| member.order.denied(&missing));
+        for _ in 1..DENIALS {
+            member.order.denied(&missing);
+        }
         assert_eq!(member.steps(), []);
         member.order.denied(&missing);
         assert_eq!(member.steps(), [Step::Gap(6), Step::Perform(3)]);
@@ -504,11 +510,15 @@ mod tests {
         let mut member = Member::default();
         assert_eq!(member.receive(1), []);
         let (missing, _) = member.order.missing(0).unwrap();
-        (0..DENIALS).for_each(|_| member.order.denied_in_partition(&missing));
+        for _ in 0..DENIALS {
+            member.order.denied_in_partition(&missing);
+        }
         assert_eq!(member.steps(), []);
         let place = Place { life: 2, ..Place::default() };
         member.order.add(member.now, 0, 1, Arrival { place, messages: 1, bytes: 10, rumor: Some(7) });
-        (0..DENIALS).for_each(|_| member.order.denied_in_partition(&missing));
+        for _ in 0..DENIALS {
+            member.order.denied_in_partition(&missing);
+        }
         assert_eq!(member.steps(), [Step::Gap(3), Step::Perform(1), Step::Perform(7)]);
     }
 
@@ -516,7 +526,9 @@ mod tests {
     fn a_full_member_still_takes_the_rumor_that_the_others_wait_for() {
         let mut member = Member::default();
         let config = GossipConfig { queue_count: 2, ..GossipConfig::default() };
-        (1..5).for_each(|index| drop(member.receive(index)));
+        for index in 1..5 {
+            drop(member.receive(index));
+        }
         let refuses = |sequence| member.order.refuses(&Id::Numbered { origin: 0, incarnation: 1, sequence }, &config);
         assert_eq!([2, 12].map(refuses), [false, true]);
     }

@@ -169,8 +169,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 }
             }
         }
-        next.into_iter().for_each(|next| traffic.wake_in(now, next, turn.out));
-        slow.iter().for_each(|push| self.note_slow(turn, push));
+        for next in next {
+            traffic.wake_in(now, next, turn.out);
+        }
+        for push in slow.iter() {
+            self.note_slow(turn, push);
+        }
         for (token, sent, over) in late {
             match sent.what {
                 Sending::Pull(_) => self.failed(turn, token, sent),

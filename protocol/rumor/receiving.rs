@@ -322,7 +322,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     pub(super) fn supply(&mut self, turn: &Turn<'_, P, M>, to: Option<P>, ids: &[Id<P>]) -> Answer<P, M> {
-        ids.iter().for_each(|id| self.note_if_own(turn, id));
+        for id in ids.iter() {
+            self.note_if_own(turn, id);
+        }
         let mut reissued = None;
         let mut rumors = Vec::new();
         let mut total = 0usize;
@@ -401,7 +403,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             // an offer is rejected as a whole, although only its rumors of earlier lives are stale
             let is_fresh = |id: &Id<P>| matches!(*id, Id::Numbered { incarnation: life, .. } if life == incarnation);
             let stale = ids.iter().filter(|id| ids.len() == 1 || !is_fresh(id));
-            stale.for_each(|id| self.refused_as_stale(turn, id, incarnation));
+            for id in stale {
+                self.refused_as_stale(turn, id, incarnation);
+            }
         }
         // A first peer that has the rumor has its arc, too, or starts an epidemic. One without a link may be a reference node.
         let is_linked = self.ring(turn).is_some_and(|ring| ring.linked.is_none_or(|linked| linked.contains(sent.to)));
@@ -414,7 +418,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Notes that nothing listens at the address of a peer, so that it is not asked again for what it has offered.
     #[doc(hidden)]
     pub fn forget_offerer(&mut self, peer: P) {
-        self.traffic.iter_mut().for_each(|traffic| traffic.wants.forget_offerer(peer));
+        for traffic in self.traffic.iter_mut() {
+            traffic.wants.forget_offerer(peer);
+        }
     }
 
     pub(super) fn failed(&mut self, turn: &mut Turn<'_, P, M>, token: Token, sent: Sent<P>) {

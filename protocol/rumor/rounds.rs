@@ -37,7 +37,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 let is_notice = !turn.view.is_reference(peer);
                 if has_room && !turn.view.is_silent(peer) {
                     for (id, _) in &young {
-                        self.push(turn, peer, id, false).into_iter().for_each(|sent| sent.is_notice = is_notice);
+                        for sent in self.push(turn, peer, id, false) {
+                            sent.is_notice = is_notice;
+                        }
                     }
                 }
             }

@@ -307,7 +307,9 @@ impl<P: Copy + Ord> Seen<P> {
             Id::Numbered { origin, incarnation, .. } => self.note_life((*origin, *incarnation)),
             Id::Opaque(text) => drop(changed.opaque.insert(text.clone(), self.opaque.get(text).copied())),
         }
-        former.iter().for_each(|former| self.reserve(former));
+        for former in former.iter() {
+            self.reserve(former);
+        }
     }
 
     /// Returns what has changed since the last call. `earlier` is the highest sequence of a life in the history from

@@ -237,9 +237,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 self.push(turn, peer, &ids[0], false);
             }
         } else if calm {
-            peers.into_iter().for_each(|peer| self.offer(turn, peer, &ids, REPLACEMENTS));
+            for peer in peers {
+                self.offer(turn, peer, &ids, REPLACEMENTS);
+            }
         } else {
-            peers.into_iter().for_each(|peer| self.offer_in_time(turn, peer, &ids));
+            for peer in peers {
+                self.offer_in_time(turn, peer, &ids);
+            }
         }
     }
 
@@ -259,7 +263,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             }
         }
         let ids = Arc::from([id.clone()]);
-        silent.into_iter().for_each(|peer| self.offer(turn, peer, &ids, 0));
+        for peer in silent {
+            self.offer(turn, peer, &ids, 0);
+        }
         peers
     }
 

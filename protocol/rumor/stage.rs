@@ -139,7 +139,9 @@ impl<P: Copy + Ord> Earlier<P> {
         for ((origin, incarnation), sequence) in other.lives {
             self.add(Id::Numbered { origin, incarnation, sequence }, config);
         }
-        other.opaque.into_iter().for_each(|text| self.add(Id::Opaque(text), config));
+        for text in other.opaque {
+            self.add(Id::Opaque(text), config);
+        }
     }
 
     pub(super) fn add(&mut self, id: Id<P>, config: &GossipConfig) {

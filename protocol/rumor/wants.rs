@@ -199,17 +199,23 @@ mod tests {
     fn a_peer_that_has_ended_is_not_asked_again() {
         let mut wants = Wants::default();
         let [lost, held] = [1, 2].map(|sequence| Id::Numbered { origin: 1, incarnation: 1, sequence });
-        [(&lost, 1), (&held, 1), (&held, 2)].into_iter().for_each(|(id, from)| wants.note(id, from, false, 100));
+        for (id, from) in [(&lost, 1), (&held, 1), (&held, 2)] {
+            wants.note(id, from, false, 100);
+        }
         let (_, asked) = wants.next(1, 64).unwrap();
         wants.forget_offerer(1);
-        asked.iter().for_each(|id| wants.unanswered(id, 1, 1, Unanswered::Failed));
+        for id in asked.iter() {
+            wants.unanswered(id, 1, 1, Unanswered::Failed);
+        }
         assert_eq!((wants.next(2, 64), wants.len()), (Some((2, vec![held])), 1));
     }
 
     #[test]
     fn pulls_shrink_after_a_full_answer_and_grow_again() {
         let mut wants = Wants::default();
-        (1..=100).for_each(|sequence| wants.note(&Id::Numbered { origin: 1, incarnation: 1, sequence }, 1, true, 100));
+        for sequence in 1..=100 {
+            wants.note(&Id::Numbered { origin: 1, incarnation: 1, sequence }, 1, true, 100);
+        }
         wants.note_answer(1, true);
         let asked = [1, 2, 3, 4].map(|number| {
             let count = wants.next(number, 64).unwrap().1.len();

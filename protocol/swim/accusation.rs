@@ -50,7 +50,9 @@ impl<P: PeerId> Swim<P> {
             self.call_witnesses(update, &others, chance);
             self.arm_retry(now, peer);
         } else {
-            others.into_iter().for_each(|leader| self.tell(leader, update));
+            for leader in others {
+                self.tell(leader, update);
+            }
             self.retry_at(takeover, peer);
         }
         self.judge(now, peer);
@@ -72,7 +74,9 @@ impl<P: PeerId> Swim<P> {
         witnesses.extend(
             self.draw(wanted - witnesses.len(), chance, |member| can_confirm(member) && !member.has_answered()),
         );
-        witnesses.into_iter().for_each(|witness| self.tell(witness, accusation));
+        for witness in witnesses {
+            self.tell(witness, accusation);
+        }
     }
 
     /// Probes a peer that another node accuses, unless this node leads a case of its own, to which the other node has just contributed.

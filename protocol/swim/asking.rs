@@ -199,7 +199,9 @@ impl<P: PeerId> Swim<P> {
             }
             self.asking.budget.1 += 1;
             self.probe(now, peer, false);
-            self.flights.values_mut().filter(|flight| flight.peer == peer).for_each(|flight| flight.introduces = true);
+            for flight in self.flights.values_mut().filter(|flight| flight.peer == peer) {
+                flight.introduces = true;
+            }
             if is_unheard {
                 // Ask again after a while. All nodes that list the peer take turns.
                 let listed = (self.known + self.unheard + 1) as f64;

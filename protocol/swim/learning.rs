@@ -236,7 +236,9 @@ impl<P: PeerId> Swim<P> {
             self.members[at].errands.welcome = true;
         }
         // The answer to a welcome that is under way does not count for this one.
-        self.flights.values_mut().filter(|flight| flight.peer == *peer).for_each(|flight| flight.welcome = false);
+        for flight in self.flights.values_mut().filter(|flight| flight.peer == *peer) {
+            flight.welcome = false;
+        }
     }
 
     /// Reports a change of status as events.

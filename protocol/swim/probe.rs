@@ -457,7 +457,9 @@ impl<P: PeerId> Swim<P> {
         }
         let units = u32::try_from(late.as_nanos() / unit.as_nanos().max(1)).unwrap_or(u32::MAX);
         self.worsen(units);
-        self.flights.values_mut().filter(|flight| flight.health < units).for_each(|flight| flight.hasty = true);
+        for flight in self.flights.values_mut().filter(|flight| flight.health < units) {
+            flight.hasty = true;
+        }
     }
 
     /// Notices that this node's own process stood still, which Lifeguard leaves to its health counter. If an own timer

@@ -61,7 +61,9 @@ impl<P: PeerId> Swim<P> {
         let (reported, most) = self.reported();
         if reported > most / 2 {
             let sample = self.draw(SAMPLE.min(self.config.asks as usize), chance, |member| !member.has_answered());
-            sample.iter().for_each(|peer| self.probe(now, *peer, false));
+            for peer in sample.iter() {
+                self.probe(now, *peer, false);
+            }
             self.vouching.sample = (sample, reported);
         }
     }

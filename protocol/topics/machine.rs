@@ -277,7 +277,9 @@ impl Topics {
 
     /// Finds out whether a member still is the process that it was.
     pub fn contact(&mut self, member: &Nid) {
-        self.peers.get_mut(member).into_iter().for_each(|peer| peer.feed.contact());
+        for peer in self.peers.get_mut(member) {
+            peer.feed.contact();
+        }
         self.busy.0.extend(self.peers.contains_key(member).then_some(*member));
     }
 
@@ -301,7 +303,9 @@ impl Topics {
     /// Makes the node greet all members, when it first uses topics.
     fn activate(&mut self, now: Duration) {
         if !std::mem::replace(&mut self.is_active, true) {
-            self.peers.values_mut().filter_map(|peer| peer.unknown_since.as_mut()).for_each(|since| *since = now);
+            for since in self.peers.values_mut().filter_map(|peer| peer.unknown_since.as_mut()) {
+                *since = now;
+            }
         }
     }
 
@@ -549,7 +553,9 @@ impl Topics {
     /// Tells the members that this node stops, after its last messages.
     pub fn end(&mut self) {
         if !std::mem::replace(&mut self.is_ending, true) && self.is_active {
-            self.peers.values_mut().for_each(|peer| peer.feed.push(Item::End));
+            for peer in self.peers.values_mut() {
+                peer.feed.push(Item::End);
+            }
             self.busy.0.extend(self.peers.keys());
         }
     }

@@ -176,7 +176,9 @@ impl Gathered {
 
     pub(super) fn moved_by(mut self, first: usize) -> Gathered {
         let places = self.replies.iter_mut().map(|(place, _)| place);
-        places.chain(&mut self.unable).for_each(|place| *place += first);
+        for place in places.chain(&mut self.unable) {
+            *place += first;
+        }
         self
     }
 }

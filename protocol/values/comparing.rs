@@ -76,7 +76,9 @@ enum Told {
 impl Replica {
     fn hashes_of_parts(&self) -> Vec<u64> {
         let mut hashes = vec![0; WIDTH];
-        self.buckets.iter().for_each(|(index, bucket)| hashes[usize::from(*index) / WIDTH] ^= bucket.hash);
+        for (index, bucket) in self.buckets.iter() {
+            hashes[usize::from(*index) / WIDTH] ^= bucket.hash;
+        }
         hashes
     }
 

@@ -200,7 +200,9 @@ impl Replica {
             largest: None,
         };
         if let Some(Saved { entries, seen }) = saved {
-            entries.into_iter().for_each(|(key, entry)| replica.apply(Duration::ZERO, key, entry));
+            for (key, entry) in entries {
+                replica.apply(Duration::ZERO, key, entry);
+            }
             replica.see(&seen);
             replica.unsaved = Some(Unsaved::default());
         }
@@ -229,7 +231,9 @@ impl Replica {
         self.writer = writer;
         self.written = 0;
         self.seen = Seen::default();
-        self.unsaved.iter_mut().for_each(|unsaved| *unsaved = Unsaved { is_cleared: true, ..Unsaved::default() });
+        for unsaved in self.unsaved.iter_mut() {
+            *unsaved = Unsaved { is_cleared: true, ..Unsaved::default() };
+        }
     }
 
     /// Returns the watchers that have something to take.
@@ -459,7 +463,9 @@ impl Replica {
 
     pub(super) fn see(&mut self, seen: &Seen) {
         for (writer, ranges) in &seen.0 {
-            ranges.iter().for_each(|(first, last)| self.see_range(*writer, *first, *last));
+            for (first, last) in ranges.iter() {
+                self.see_range(*writer, *first, *last);
+            }
         }
     }
 

@@ -93,7 +93,9 @@ impl Schedule {
 
     /// Notes that a node outside of the group has answered.
     pub fn note_witness(&mut self) {
-        self.search.iter_mut().for_each(|search| search.has_witness = true);
+        for search in self.search.iter_mut() {
+            search.has_witness = true;
+        }
     }
 
     /// Returns whether the group has had another member.
@@ -263,7 +265,9 @@ impl Schedule {
     /// Notes the end of the comparison with a peer.
     pub fn ended(&mut self, now: Duration, peer: Nid, members: &Group, outcome: Outcome) {
         self.note(now, peer, outcome);
-        self.search.iter_mut().for_each(|search| search.retain(members));
+        for search in self.search.iter_mut() {
+            search.retain(members);
+        }
     }
 
     fn note(&mut self, now: Duration, peer: Nid, outcome: Outcome) {

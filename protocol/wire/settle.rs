@@ -147,11 +147,15 @@ fn assign(value: &mut Value, settled: &mut Vec<Reference>) {
         }
         Value::Array(array) => {
             let elements = array.iter_mut().flatten();
-            elements.for_each(|element| assign(element, settled));
+            for element in elements {
+                assign(element, settled);
+            }
         }
         Value::Object(object) => {
             let members = object.iter_mut();
-            members.for_each(|(_, member)| assign(member, settled));
+            for (_, member) in members {
+                assign(member, settled);
+            }
         }
         _ => {}
     }

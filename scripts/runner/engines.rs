@@ -54,7 +54,9 @@ impl Runner {
         let scripts = std::mem::take(&mut *self.scripts.borrow_mut());
         let is_other = |turn: &QueuedTurn| !matches!(turn, QueuedTurn::Run { id, .. } if scripts.contains(id));
         drop(self.queue.borrow_mut().remove(is_other));
-        scripts.into_iter().for_each(|id| self.answer(id, Err(interrupted())));
+        for id in scripts {
+            self.answer(id, Err(interrupted()));
+        }
     }
 
     /// Returns the number of the engine, and starts one if none runs.

@@ -177,7 +177,11 @@ pub(super) async fn handle_outputs(runner: Weak<Runner>, engine: u64, mut output
 /// Prints lines off the node's thread, because a reader that does not read must hold up only the engine. An inline engine
 /// shares the node's thread, and prints there, so that its run can be repeated.
 async fn print(console: Console, lines: Vec<(ConsoleLevel, String)>, is_inline: bool) {
-    let print = move || lines.iter().for_each(|(level, line)| console(*level, line));
+    let print = move || {
+        for (level, line) in lines.iter() {
+            console(*level, line);
+        }
+    };
     if is_inline {
         return print();
     }

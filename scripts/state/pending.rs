@@ -99,7 +99,9 @@ impl EngineState {
         });
         let timers = self.timers.borrow_mut().remove_all_of(task);
         let mut quota = self.timer_quota.borrow_mut();
-        timers.iter().for_each(|_| quota.give_back(task.account));
+        for _ in timers.iter() {
+            quota.give_back(task.account);
+        }
         (timers, callbacks)
     }
 

@@ -42,7 +42,9 @@ fn follow(net: &Net, ledger: &Ledger, subscriber: &Subscriber) -> Result<BTreeMa
         match item {
             Err(gap) => {
                 let is_meant = |(node, _): &Process| gap.publisher.is_none_or(|nid| nid == net.addr(*node).nid());
-                next.iter_mut().filter(|(publisher, _)| is_meant(publisher)).for_each(|(_, next)| *next = None);
+                for (_, next) in next.iter_mut().filter(|(publisher, _)| is_meant(publisher)) {
+                    *next = None;
+                }
             }
             Ok((publisher, number)) => {
                 if last.insert(publisher, number) >= Some(number) {

@@ -200,7 +200,9 @@ impl Cluster {
             Incident::Loss | Incident::Churn => nodes.div_ceil(100),
         };
         let mut is_affected = vec![false; nodes];
-        drawn[..affected].iter().for_each(|node| is_affected[*node] = true);
+        for node in drawn[..affected].iter() {
+            is_affected[*node] = true;
+        }
         let (is_lasting, false_removals, missed_events, told) = Default::default();
         Rc::new(Cluster { net, incident, keys, drawn, is_affected, is_lasting, false_removals, missed_events, told })
     }
@@ -274,7 +276,9 @@ impl Cluster {
                 cluster.tell();
             })),
             Incident::Half | Incident::Stretch => {
-                self.affected().for_each(|node| net.vanish(node));
+                for node in self.affected() {
+                    net.vanish(node);
+                }
                 self.tell();
             }
             Incident::Partition => {
@@ -312,7 +316,9 @@ impl Cluster {
     fn set_loss(&self, share: f64) {
         for to in self.affected() {
             // the share is valid
-            (0..self.net.len()).for_each(|from| drop(self.net.set_link_loss(from, to, share)));
+            for from in 0..self.net.len() {
+                drop(self.net.set_link_loss(from, to, share));
+            }
         }
     }
 

@@ -374,9 +374,13 @@ impl Pauses {
         loop {
             let mut paused = index::sample(&mut rng, net.len(), count).into_vec();
             paused.retain(|node| net.is_up(*node));
-            paused.iter().for_each(|node| net.pause(*node));
+            for node in paused.iter() {
+                net.pause(*node);
+            }
             net.advance(self.length).await;
-            paused.iter().for_each(|node| net.resume(*node));
+            for node in paused.iter() {
+                net.resume(*node);
+            }
             net.advance(self.every - self.length).await;
         }
     }

@@ -320,7 +320,9 @@ impl Net {
         self.chronicle(Occurrence::Heal);
         self.0.timeline.borrow_mut().heal(self.now());
         self.0.network.sides.borrow_mut().clear();
-        self.0.network.links.borrow_mut().values_mut().for_each(|link| (link.cut, link.lag) = (false, Duration::ZERO));
+        for link in self.0.network.links.borrow_mut().values_mut() {
+            (link.cut, link.lag) = (false, Duration::ZERO);
+        }
         self.0.network.mended.notify_waiters();
     }
 

@@ -30,7 +30,9 @@ pub struct Push;
 
 impl Protocol for Push {
     fn heard(&mut self, node: &mut Peer<'_>, _: Option<u32>) {
-        node.sample(node.fanout()).into_iter().for_each(|peer| node.push(peer));
+        for peer in node.sample(node.fanout()) {
+            node.push(peer);
+        }
     }
 }
 
@@ -44,7 +46,9 @@ impl Protocol for PushInRounds {
     }
 
     fn round(&mut self, node: &mut Peer<'_>) {
-        node.sample(1).into_iter().for_each(|peer| node.push(peer));
+        for peer in node.sample(1) {
+            node.push(peer);
+        }
         node.wait_for_round();
     }
 }
@@ -97,8 +101,12 @@ pub struct Plumtree {
 impl Protocol for Plumtree {
     fn heard(&mut self, node: &mut Peer<'_>, from: Option<u32>) {
         let (eager, lazy) = node.links();
-        eager.into_iter().filter(|peer| Some(*peer) != from).for_each(|peer| node.push(peer));
-        lazy.into_iter().filter(|peer| Some(*peer) != from).for_each(|peer| node.announce(peer));
+        for peer in eager.into_iter().filter(|peer| Some(*peer) != from) {
+            node.push(peer);
+        }
+        for peer in lazy.into_iter().filter(|peer| Some(*peer) != from) {
+            node.announce(peer);
+        }
     }
 
     fn announced(&mut self, node: &mut Peer<'_>, from: u32) {
@@ -114,7 +122,9 @@ impl Protocol for Plumtree {
         }
         // a round is two latencies long
         if self.rounds > 0 && self.rounds.is_multiple_of(TIMEOUT as u32 / 2) {
-            self.announcers.front().into_iter().for_each(|peer| node.ask(*peer));
+            for peer in self.announcers.front() {
+                node.ask(*peer);
+            }
             self.announcers.rotate_left(1);
         }
         self.rounds += 1;
@@ -152,6 +162,8 @@ pub struct Flood;
 
 impl Protocol for Flood {
     fn heard(&mut self, node: &mut Peer<'_>, from: Option<u32>) {
-        node.sample(usize::MAX).into_iter().filter(|peer| Some(*peer) != from).for_each(|peer| node.push(peer));
+        for peer in node.sample(usize::MAX).into_iter().filter(|peer| Some(*peer) != from) {
+            node.push(peer);
+        }
     }
 }

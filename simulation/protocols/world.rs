@@ -201,7 +201,9 @@ impl World {
 
     /// Notes that a node has the rumor for the first time.
     fn reach(&mut self, node: u32, hops: u32) {
-        self.arrivals.get_mut(node as usize).into_iter().for_each(|slot| *slot = Some(Arrival { at: self.now, hops }));
+        for slot in self.arrivals.get_mut(node as usize) {
+            *slot = Some(Arrival { at: self.now, hops });
+        }
         self.run.reached += 1;
         self.run.last_hop = self.run.last_hop.max(hops);
         let now = Duration::from_millis(self.now);
@@ -245,9 +247,13 @@ impl Spread {
             },
         };
         let mut protocols = vec![Some(protocol.clone()); nodes];
-        self.draw_silent(seed, origin as usize).into_iter().for_each(|node| protocols[node] = None);
+        for node in self.draw_silent(seed, origin as usize) {
+            protocols[node] = None;
+        }
         for (number, protocol) in (0..).zip(&mut protocols) {
-            protocol.iter_mut().for_each(|protocol| protocol.start(&mut Peer { number, world: &mut world }));
+            for protocol in protocol.iter_mut() {
+                protocol.start(&mut Peer { number, world: &mut world });
+            }
         }
         let end = (TICKS * TICK * self.mean_latency()) as u64;
         while let Some((now, event, number)) = world.next_until(end) {

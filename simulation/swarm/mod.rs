@@ -90,7 +90,9 @@ impl Scenario {
     }
 
     fn with_kinds(mut self, kinds: impl Iterator<Item = Kind> + Clone) -> Scenario {
-        Kind::ALL.iter().filter(|kind| kinds.clone().any(|own| own == **kind)).for_each(|kind| kind.draw(&mut self));
+        for kind in Kind::ALL.iter().filter(|kind| kinds.clone().any(|own| own == **kind)) {
+            kind.draw(&mut self);
+        }
         Scenario { shuffle: true, ..self }
     }
 
@@ -161,7 +163,9 @@ impl Action {
                 let (one, two) = away.split_at(rng.random_range(1..=away.len()));
                 let mut sides = vec![one.to_vec(), two.to_vec()];
                 sides.retain(|side| !side.is_empty());
-                sides.iter_mut().for_each(|side| side.sort_unstable());
+                for side in sides.iter_mut() {
+                    side.sort_unstable();
+                }
                 Action::Partition { sides }
             }
             18 => Action::Cut { from: node, to: other(node, nodes, rng) },
@@ -397,7 +401,9 @@ mod tests {
             links: vec![Link { from: 1, to: 0, latency: Some(Latency::Constant(90)), loss: Some(0.5) }],
         };
         // each halving of the times takes a run
-        scenario.events.iter_mut().for_each(|event| event.at /= sized(40, 1));
+        for event in scenario.events.iter_mut() {
+            event.at /= sized(40, 1);
+        }
         let found = scenario.run(false).unwrap().violations;
         assert_eq!(found.len(), 1, "{found:?}");
         assert!(found[0].what.contains(&format!("and node {middle} has not")), "{found:?}");

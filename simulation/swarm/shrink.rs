@@ -146,7 +146,11 @@ fn simpler(scenario: &Scenario) -> Vec<Change> {
         |smaller| smaller.bandwidth = smaller.bandwidth.filter(|_| !smaller.realistic),
         |smaller| smaller.clocks.clear(),
         |smaller| smaller.disks.clear(),
-        |smaller| smaller.disks.iter_mut().for_each(|disk| disk.write = Latency::Constant(1)),
+        |smaller| {
+            for disk in smaller.disks.iter_mut() {
+                disk.write = Latency::Constant(1);
+            }
+        },
         |smaller| smaller.watch = None,
         |smaller| smaller.early = false,
         |smaller| smaller.retained = None,
@@ -156,9 +160,15 @@ fn simpler(scenario: &Scenario) -> Vec<Change> {
     let mut changes: Vec<Change> = whole.into_iter().map(|change| -> Change { Box::new(change) }).collect();
     changes.push(Box::new(|smaller| {
         let first = smaller.events.iter().map(|event| event.at).min().unwrap_or_default();
-        smaller.events.iter_mut().for_each(|event| event.at -= first);
+        for event in smaller.events.iter_mut() {
+            event.at -= first;
+        }
     }));
-    changes.push(Box::new(|smaller| smaller.events.iter_mut().for_each(|event| event.at /= 2)));
+    changes.push(Box::new(|smaller| {
+        for event in smaller.events.iter_mut() {
+            event.at /= 2;
+        }
+    }));
     for at in 0..scenario.events.len() {
         for change in [shorten, thin_out] {
             changes.push(Box::new(move |smaller| change(&mut smaller.events[at].what)));
@@ -319,9 +329,13 @@ fn keep(scenario: &mut Scenario, wanted: impl Fn(usize) -> bool) {
         number(&mut link.to);
     }
     scenario.clocks.retain(|skew| kept.contains(&skew.node));
-    scenario.clocks.iter_mut().for_each(|skew| number(&mut skew.node));
+    for skew in scenario.clocks.iter_mut() {
+        number(&mut skew.node);
+    }
     scenario.disks.retain(|disk| kept.contains(&disk.node));
-    scenario.disks.iter_mut().for_each(|disk| number(&mut disk.node));
+    for disk in scenario.disks.iter_mut() {
+        number(&mut disk.node);
+    }
     let mut first = scenario.nodes;
     for size in &mut scenario.beside {
         let clique = first..first + *size;

@@ -113,11 +113,15 @@ impl Links {
     fn make_room(&self) -> bool {
         let links: Vec<Rc<Link>> = self.links.borrow().values().filter_map(Weak::upgrade).collect();
         let mut of_clients: BTreeMap<Client, usize> = BTreeMap::new();
-        links.iter().for_each(|link| *of_clients.entry(link.client).or_default() += 1);
+        for link in links.iter() {
+            *of_clients.entry(link.client).or_default() += 1;
+        }
         let mut waiting: Vec<&Rc<Link>> = links.iter().filter(|link| !link.has_calls()).collect();
         waiting.sort_by_key(|link| (std::cmp::Reverse(of_clients.get(&link.client)), link.since.get()));
         waiting.truncate((self.most / 16).max(1));
-        waiting.iter().for_each(|link| link.close());
+        for link in waiting.iter() {
+            link.close();
+        }
         !waiting.is_empty()
     }
 

@@ -103,7 +103,9 @@ impl Exchange {
 
     /// Records that the answer is a stream of events.
     pub(super) fn stream(&self) {
-        self.0.over.borrow().iter().for_each(|state| state.is_stream.set(true));
+        for state in self.0.over.borrow().iter() {
+            state.is_stream.set(true);
+        }
     }
 
     /// Records that the answer is complete, and how long its server keeps the connection.

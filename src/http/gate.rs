@@ -443,7 +443,9 @@ impl Unauthorized {
         if let Ok(value) = HeaderValue::from_str(format!("{SCHEME}{challenge}").trim_end()) {
             response.headers_mut().insert(WWW_AUTHENTICATE, value);
         }
-        self.bearer.into_iter().for_each(|bearer| response.headers_mut().append(WWW_AUTHENTICATE, bearer));
+        for bearer in self.bearer {
+            response.headers_mut().append(WWW_AUTHENTICATE, bearer);
+        }
         response
     }
 }

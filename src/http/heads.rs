@@ -107,7 +107,9 @@ mod tests {
             (&[("PUT /\r\n", 0), ("\r\n[]G", 0)], 2, true),
         ] {
             let mut timer = HeadTimer::new();
-            reads.iter().for_each(|(text, line_end)| timer.note_read(text.as_bytes(), *line_end, true));
+            for (text, line_end) in reads.iter() {
+                timer.note_read(text.as_bytes(), *line_end, true);
+            }
             timer.begin_request(BodyLength::Bytes(body));
             timer.end_request(false);
             assert_eq!(timer.is_due, is_due, "{reads:?}");

@@ -110,7 +110,9 @@ impl Inbox {
                 may_cross = alike.is_empty();
             }
             if started.meter.is_some() {
-                (first..alike.start).for_each(|_| self.pipeline.state.meters.count_served());
+                for _ in first..alike.start {
+                    self.pipeline.state.meters.count_served();
+                }
             }
             let (ended, is_over) = started.poll(&mut Context::from_waker(Waker::noop()));
             let mut note_taken = |is_taken: bool| {

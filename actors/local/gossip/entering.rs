@@ -56,7 +56,9 @@ impl Handler<StatedHashes> for Gossip {
                 continue;
             }
             if self.shared.hash(&gid, self.state.now()) == hash {
-                self.shared.groups.borrow_mut().get_mut(&gid).into_iter().for_each(|group| group.note_equal_hash());
+                for group in self.shared.groups.borrow_mut().get_mut(&gid) {
+                    group.note_equal_hash();
+                }
                 continue;
             }
             // A deleted group has nothing to compare.

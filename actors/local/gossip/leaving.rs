@@ -22,10 +22,18 @@ impl Gossip {
         let backlog = Backlog::new(
             saving.clone(),
             left.last().map_or(0, |left| left.number),
-            Box::new(move |gid, id| of_reserve().iter().for_each(|(shared, state)| shared.reserve(gid, id, state))),
+            Box::new(move |gid, id| {
+                for (shared, state) in of_reserve().iter() {
+                    shared.reserve(gid, id, state);
+                }
+            }),
         );
         self.shared.backlog.get_or_init(|| Rc::new(backlog));
-        saving.leave_with(move || both().iter().for_each(|(shared, state)| leave(shared, state)));
+        saving.leave_with(move || {
+            for (shared, state) in both().iter() {
+                leave(shared, state);
+            }
+        });
         for LeftRumor { number, gid, mut rumor, purpose, .. } in left {
             match purpose {
                 Purpose::Perform { begun } => self.perform_left(&gid, rumor, (number, begun)),

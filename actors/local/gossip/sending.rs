@@ -210,7 +210,9 @@ impl Gossip {
         if let Ok(peer::Answer::Gossip(rumor::Answer::Rumors { rumors, .. })) = &reply {
             let now = self.state.now();
             let hearings = rumors.iter().filter_map(|rumor| Hearing::of(&gid, rumor, Some(to), now));
-            hearings.for_each(|hearing| self.shared.heard.borrow_mut().note(hearing, Way::Pulled));
+            for hearing in hearings {
+                self.shared.heard.borrow_mut().note(hearing, Way::Pulled);
+            }
         }
         let handled = self.drive(&gid, |group, entry, state, out| {
             if let Some(id) = missing.filter(|id| denies(&reply, id)) {

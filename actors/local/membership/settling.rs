@@ -226,7 +226,9 @@ impl Rounds {
                     // so that newcomers do not all join through the first
                     state.chance(|chance| nodes.shuffle(chance));
                 }
-                nodes.into_iter().for_each(|node| self.resolve(errands, node));
+                for node in nodes {
+                    self.resolve(errands, node);
+                }
             }
             Found::Addresses(seed, addresses) => {
                 looked_up(&seed, addresses.as_ref().map(Vec::len));
@@ -246,7 +248,9 @@ impl Rounds {
                         }
                     }
                     Heard::Seeds(seeds) => {
-                        seeds.iter().flat_map(|seed| seed.parse()).for_each(|seed| self.resolve(errands, seed));
+                        for seed in seeds.iter().flat_map(|seed| seed.parse()) {
+                            self.resolve(errands, seed);
+                        }
                     }
                 }
             }

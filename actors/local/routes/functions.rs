@@ -146,6 +146,8 @@ impl Host for Rc<Functions> {
 
     fn unregister(&self, names: &[String]) {
         let mut table = self.table.borrow_mut();
-        names.iter().for_each(|name| drop(table.remove(name)));
+        for name in names.iter() {
+            drop(table.remove(name));
+        }
     }
 }

@@ -137,7 +137,9 @@ impl RouteMethods {
         let table = Rc::new(table);
         table.borrow_mut().open_group(&Gid::local());
         let functions = Rc::new(Functions::new(state.clone(), caller.clone(), table.clone()));
-        state.scripts.interpreter.iter().for_each(|interpreter| interpreter.attach(Rc::new(functions.clone())));
+        for interpreter in state.scripts.interpreter.iter() {
+            interpreter.attach(Rc::new(functions.clone()));
+        }
         RouteMethods {
             state,
             caller,

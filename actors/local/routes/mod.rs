@@ -143,7 +143,9 @@ impl Handler<StartService> for Routes {
     type Result = ();
 
     fn handle(&mut self, StartService(name): StartService, _: &mut Context<Routes>) {
-        self.starters.iter().filter(|(of, _)| *of == name).for_each(|(_, start)| start());
+        for (_, start) in self.starters.iter().filter(|(of, _)| *of == name) {
+            start();
+        }
     }
 }
 

@@ -36,7 +36,9 @@ impl RouteMethods {
 
     fn end(&self, name: &str) {
         let close = self.closers.borrow_mut().remove(name);
-        close.iter().for_each(|close| close());
+        for close in close.iter() {
+            close();
+        }
     }
 }
 
@@ -80,7 +82,9 @@ impl Handler<AddGroup> for Routes {
         let state = &self.routes.state;
         let mut table = self.routes.table.borrow_mut();
         table.open_group(&gid);
-        state.groups.borrow().entry(&gid).iter().for_each(|entry| state.scripts.directory.configure(&entry.config));
+        for entry in state.groups.borrow().entry(&gid).iter() {
+            state.scripts.directory.configure(&entry.config);
+        }
         for service in services.iter() {
             let methods = service.methods.clone();
             let instance = service.instance.clone();
@@ -108,6 +112,8 @@ impl Handler<Close> for Routes {
         self.routes.table.borrow_mut().clear();
         self.routes.offers.withdraw_all();
         let closers = self.routes.closers.take();
-        closers.values().for_each(|close| close());
+        for close in closers.values() {
+            close();
+        }
     }
 }

@@ -44,8 +44,11 @@ async fn run(mut view: View<Topics>) {
         for Sending { to, token, request } in requests {
             let sealed = envelope::seal(&view.hub.gid, &view.me, &request);
             let hub = Arc::downgrade(&view.hub);
-            let moves =
-                move || hub.upgrade().into_iter().for_each(|hub| hub.with(|topics| topics.moves(hub.now(), &to)));
+            let moves = move || {
+                for hub in hub.upgrade() {
+                    hub.with(|topics| topics.moves(hub.now(), &to));
+                }
+            };
             let follows = request.follows_others();
             let sent = view.target(to).map(|target| {
                 let request = Request {
@@ -90,9 +93,11 @@ async fn run(mut view: View<Topics>) {
             Some(Notice::Changed) if view.read().await => {
                 view.hub.with(|topics| topics.set_members(view.hub.now(), view.keys()))
             }
-            Some(Notice::Restarted(members)) => {
-                view.hub.with(|topics| members.iter().for_each(|member| topics.contact(member)))
-            }
+            Some(Notice::Restarted(members)) => view.hub.with(|topics| {
+                for member in members.iter() {
+                    topics.contact(member);
+                }
+            }),
             _ => {}
         }
         if view.members.is_none() && view.doors.hubs.topics.remove_unused(&view.hub) {

@@ -192,9 +192,11 @@ fn is_needless(view: &View<Values>) -> bool {
 
 async fn take_notice(view: &mut View<Values>, notice: Notice) {
     match notice {
-        Notice::Restarted(members) => {
-            view.hub.with(|values| members.into_iter().for_each(|member| values.schedule.restarted(member)))
-        }
+        Notice::Restarted(members) => view.hub.with(|values| {
+            for member in members {
+                values.schedule.restarted(member);
+            }
+        }),
         Notice::Declared => view.hub.with(|values| values.schedule.declare_caught_up()),
         Notice::Changed => {
             let has_changed = view.read().await;

@@ -315,10 +315,9 @@ async fn lifecycles(client: &Client, mut members: Vec<Member>, findings: &mut Fi
             format!("{} cannot call {} at {}: {}", client.node, target.sids.join(", "), target.node, named(why)),
             HANGS,
         );
-        members
-            .iter_mut()
-            .filter(|member| target.sids.contains(&member.sid))
-            .for_each(|member| member.status = SILENT.into());
+        for member in members.iter_mut().filter(|member| target.sids.contains(&member.sid)) {
+            member.status = SILENT.into();
+        }
     }
     answers.sort_by(|(one, _), (other, _)| one.sids.cmp(&other.sids));
     for (target, lifecycle) in answers {

@@ -29,7 +29,9 @@ pub(super) async fn examine(
         |groups: &Value| Vec::from_iter(groups.as_object().into_iter().flat_map(Object::keys).flat_map(Gid::new));
     let mut holders = BTreeMap::from_iter(names(&own).into_iter().map(|gid| (gid, Vec::new())));
     for (target, groups) in &known.done {
-        names(groups).into_iter().for_each(|gid| holders.entry(gid).or_default().push(target.clone()));
+        for gid in names(groups) {
+            holders.entry(gid).or_default().push(target.clone());
+        }
     }
     let silent = members.iter().filter(|member| [SILENT, "suspect"].contains(&member.status.as_str()));
     let silent = BTreeSet::from_iter(silent.map(|member| member.node.key()));

@@ -241,7 +241,9 @@ impl Backend for Postgres {
                 match self.commit_at_once(kind, part.iter().map(|index| &writes[*index]).collect()).await {
                     Ok(tokens) => {
                         let is_written = |index: usize| tokens.binary_search(&writes[index].change.row.token).is_ok();
-                        part.into_iter().for_each(|index| results[index] = is_written(index).into());
+                        for index in part {
+                            results[index] = is_written(index).into();
+                        }
                     }
                     Err(fault) => {
                         let outcome = of_row(&fault).ok_or(fault)?;

@@ -222,7 +222,9 @@ impl Pool {
 
 impl Shared {
     fn close_idle(&self, time: Duration) {
-        self.servers.iter().for_each(|server| lock(&server.idle).retain(|(_, since)| since.elapsed() < time));
+        for server in self.servers.iter() {
+            lock(&server.idle).retain(|(_, since)| since.elapsed() < time);
+        }
     }
 
     /// Makes the next attempts begin at the server after this one.

@@ -437,9 +437,9 @@ impl Backend for Sqlite {
             let close = move || {
                 // an operation that has yet to get its connection would open it again
                 let is_used = || connections.iter().any(|connection| Arc::strong_count(connection) > 2);
-                (0..CLOSE_TIME.as_millis())
-                    .take_while(|_| is_used())
-                    .for_each(|_| std::thread::sleep(Duration::from_millis(1)));
+                for _ in (0..CLOSE_TIME.as_millis()).take_while(|_| is_used()) {
+                    std::thread::sleep(Duration::from_millis(1));
+                }
                 let mut open = connections.each_ref().map(|connection| connection.blocking_lock());
                 let [writer, reader] = open.each_mut().map(|connection| connection.take());
                 let _sharing = lock(&file.sharing).take();

@@ -26,7 +26,9 @@ impl Topics {
         let round = ROUND.min(self.config.stall_time / 2).max(ROUND / 10);
         if has_statements && now >= self.round.1 + round {
             let next = self.peers.keys().find(|peer| Some(**peer) > self.round.0).or(self.peers.keys().next()).copied();
-            next.iter().for_each(|member| self.contact(member));
+            for member in next.iter() {
+                self.contact(member);
+            }
             self.round = (next, now);
         }
         let mut requests = Vec::new();
@@ -71,7 +73,9 @@ impl Topics {
 
     /// Notes that a slow link still carries the request to a member, which therefore is not silent.
     pub fn moves(&mut self, now: Duration, member: &Nid) {
-        self.peers.get_mut(member).into_iter().for_each(|peer| peer.feed.moves(now));
+        for peer in self.peers.get_mut(member) {
+            peer.feed.moves(now);
+        }
     }
 
     /// Takes the outcome of a request.

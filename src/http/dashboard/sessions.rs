@@ -116,7 +116,9 @@ mod tests {
     #[tokio::test]
     async fn the_number_of_sessions_is_bounded() {
         let sessions = Sessions::new(8080);
-        (0..=MOST).for_each(|_| drop(sessions.open(Rights::READ, KeyId::from_bytes([1; 4]))));
+        for _ in 0..=MOST {
+            drop(sessions.open(Rights::READ, KeyId::from_bytes([1; 4])));
+        }
         assert_eq!(sessions.open.lock().unwrap().len(), MOST);
     }
 }

@@ -113,12 +113,16 @@ pub(super) fn write_masked(frames: &mut BytesMut, parts: &[&[u8]]) {
     }
     frames.put_slice(&mask);
     let start = frames.len();
-    parts.iter().for_each(|part| frames.put_slice(part));
+    for part in parts.iter() {
+        frames.put_slice(part);
+    }
     let (words, rest) = frames[start..].as_chunks_mut();
     for word in words {
         *word = (u32::from_ne_bytes(*word) ^ u32::from_ne_bytes(mask)).to_ne_bytes();
     }
-    rest.iter_mut().zip(mask).for_each(|(byte, mask)| *byte ^= mask);
+    for (byte, mask) in rest.iter_mut().zip(mask) {
+        *byte ^= mask;
+    }
 }
 
 #[cfg(test)]

@@ -161,7 +161,9 @@ impl Link {
     /// Tells the connection and a server that stops whether the link has calls under way.
     fn set_busy(&mut self, is_busy: bool) {
         if std::mem::replace(&mut self.is_busy, is_busy) != is_busy {
-            self.asking.iter().for_each(|asking| asking.set_busy(is_busy));
+            for asking in self.asking.iter() {
+                asking.set_busy(is_busy);
+            }
             let under_way = &self.socket.caller.state.under_way;
             if is_busy {
                 under_way.fetch_add(1, Ordering::AcqRel)

@@ -52,8 +52,8 @@ impl Event {
 
     pub(super) fn append_to(&self, text: &mut Vec<u8>) {
         text.reserve(self.len());
-        [&self.own[..self.cut], &self.shared, &self.own[self.cut..]]
-            .into_iter()
-            .for_each(|part| text.extend_from_slice(part));
+        for part in [&self.own[..self.cut], &self.shared, &self.own[self.cut..]] {
+            text.extend_from_slice(part);
+        }
     }
 }
