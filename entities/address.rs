@@ -34,7 +34,7 @@ impl GroupExt for Group {
             sender,
             key: key.into(),
             deadline: node.deadline(),
-            trace: node.trace_context().map(Trace::new),
+            trace: node.trace_context().map(|(parent, state)| Trace::new(parent, state)),
             entity: PhantomData,
         }
     }

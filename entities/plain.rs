@@ -76,7 +76,7 @@ fn read_call(incoming: &Incoming, deletes: bool) -> Result<Envelope, CallError> 
 }
 
 async fn forward(sender: Arc<Sender>, incoming: &Incoming, deletes: bool) -> Result<Value, CallError> {
-    let trace = incoming.context.trace.map(|parent| Trace::new((parent, incoming.context.trace_state.clone())));
+    let trace = incoming.context.trace.map(|parent| Trace::new(parent, incoming.context.trace_state.clone()));
     let call = Envelope { trace, is_plain: true, ..read_call(incoming, deletes)? };
     // the rest of the time lets the reason of a failure reach the caller
     let answer = sender.finish(call, incoming.context.time_left.mul_f64(0.875), incoming.attempt).await.map_err(

@@ -15,7 +15,7 @@ pub(crate) struct Trace {
 }
 
 impl Trace {
-    pub(crate) fn new((parent, state): (TraceParent, Option<TraceState>)) -> Box<Trace> {
+    pub(crate) fn new(parent: TraceParent, state: Option<TraceState>) -> Box<Trace> {
         Box::new(Trace { parent: parent.to_string(), state: state.map(|state| state.as_str().to_owned()) })
     }
 

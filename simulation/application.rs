@@ -183,7 +183,7 @@ impl Application {
 
     /// Waits for some of the activities that are under way, within the time limit.
     pub(super) async fn finish(&self, net: &Net, witness: &Witness, is_meant: fn(&Activity) -> bool) {
-        within(self.time_limit(), (net, witness), net.0.activities.until_ended(is_meant)).await;
+        within(self.time_limit(), net, witness, net.0.activities.until_ended(is_meant)).await;
     }
 }
 
@@ -215,6 +215,6 @@ impl Property for Eventual {
     }
 
     fn find<'a>(&'a self, net: &'a Net, _: &'a History) -> CheckFuture<'a> {
-        Box::pin(within(self.limit, (net, &self.witness), net.unblocking(IDLE_TIME, self.check.run(net))))
+        Box::pin(within(self.limit, net, &self.witness, net.unblocking(IDLE_TIME, self.check.run(net))))
     }
 }

@@ -295,7 +295,7 @@ async fn operate(net: Net, ledger: Rc<RefCell<Ledger>>, entry: Entry) -> Result<
         Operation::Chain => crate::chains::send(&net, entry.process).await?,
         Operation::Spread | Operation::Tell | Operation::Flood => {
             let to = (entry.what == Operation::Tell).then(|| streams::receiver_of(&net, entry.process.0));
-            streams::send(&net, (entry.process.0, to), entry.number, entry.what.size()).await?;
+            streams::send(&net, entry.process.0, to, entry.number, entry.what.size()).await?;
         }
     }
     Ok(Seen::Nothing)

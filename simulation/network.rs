@@ -168,7 +168,8 @@ pub(super) struct Watched {
 impl Network {
     pub(super) fn new(
         recorder: Arc<Recorder>,
-        (conditions, zones): (Conditions, Option<Zones>),
+        conditions: Conditions,
+        zones: Option<Zones>,
         (rng, shuffle): (ChaCha8Rng, Option<Shuffle>),
         tracing: Tracing,
         tasks: Weak<LocalSet>,

@@ -172,7 +172,7 @@ impl Scenario {
                 let mut looks = 0;
                 tokio::select! {
                     biased;
-                    () = self.happen((&net, &witness), progress, application) => {}
+                    () = self.happen(&net, &witness, progress, application) => {}
                     () = application.keep_looking(&net, &witness, &mut looks) => {}
                 }
                 progress.results.checked += looks + application.look(&net, &witness);
@@ -235,7 +235,7 @@ impl Scenario {
     }
 
     /// Lets the events happen on a network that has started, heals it, and makes the checks.
-    async fn happen(&self, (net, witness): (&Net, &Rc<Witness>), progress: &mut Progress, application: &Application) {
+    async fn happen(&self, net: &Net, witness: &Rc<Witness>, progress: &mut Progress, application: &Application) {
         let mut always = self.checks(application);
         always.retain(|check| check.is_final() && CLIENTS.iter().all(|of| of.name != check.name()));
         net.0
@@ -264,7 +264,7 @@ impl Scenario {
             net.advance((begun + Duration::from_millis(event.at)).saturating_sub(net.now())).await;
             if event.what == (Action::Check {}) {
                 let interrupted = net.now();
-                self.settle((net, witness), std::mem::take(&mut tasks), progress, application).await;
+                self.settle(net, witness, std::mem::take(&mut tasks), progress, application).await;
                 begun += net.now() - interrupted;
             }
             let Progress { history, results, .. } = progress;
@@ -281,13 +281,14 @@ impl Scenario {
                 return;
             }
         }
-        self.settle((net, witness), tasks, progress, application).await;
+        self.settle(net, witness, tasks, progress, application).await;
     }
 
     /// Waits for these tasks, heals the network, and waits until the checks hold or their time is over.
     async fn settle(
         &self,
-        (net, witness): (&Net, &Rc<Witness>),
+        net: &Net,
+        witness: &Rc<Witness>,
         tasks: Vec<JoinHandle<()>>,
         Progress { history, results, healed_after }: &mut Progress,
         application: &Application,
@@ -565,7 +566,7 @@ fn work(net: &Net, history: &mut History, node: usize, how: Sending, handler: Ha
         }
         let told =
             Told { message: message.clone(), service: handler.names().0, node, life: net.life(node), at: net.now() };
-        if send_work(net, (node, to), (how, handler), message) {
+        if send_work(net, node, to, how, handler, message) {
             if how == Sending::Gossip && handler != Handler::Missing {
                 history.told.push(told)
             } else {
@@ -599,7 +600,7 @@ fn put(net: &Net, history: &mut History, group: &str, on: &[usize], members: &[u
 }
 
 /// Sends a message from one node to another, or to all if it is a rumor. Returns whether the node has accepted it.
-fn send_work(net: &Net, (from, to): (usize, usize), (how, handler): (Sending, Handler), message: String) -> bool {
+fn send_work(net: &Net, from: usize, to: usize, how: Sending, handler: Handler, message: String) -> bool {
     let node = net.node(from);
     let to = net.addr(to);
     let (service, method) = handler.names();

@@ -118,7 +118,8 @@ pub(super) fn receiver_of(net: &Net, node: usize) -> usize {
 /// Sends a stream from a node: to one other node, or to all.
 pub(super) async fn send(
     net: &Net,
-    (from, to): (usize, Option<usize>),
+    from: usize,
+    to: Option<usize>,
     stream: usize,
     (length, bytes): (u32, usize),
 ) -> Result<(), CallError> {

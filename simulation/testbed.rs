@@ -106,7 +106,8 @@ impl Testbed {
             let rng = generator(seed, NETWORK, 0);
             let network = Rc::new(Network::new(
                 Arc::new(Recorder::new(0)),
-                (Conditions::IDEAL, None),
+                Conditions::IDEAL,
+                None,
                 (rng, None),
                 Tracing::Off,
                 tasks,

@@ -70,11 +70,7 @@ impl Simulation {
 }
 
 /// Waits for something within a time limit. After that, it reports what still waits, and never returns.
-pub(super) async fn within<T>(
-    limit: Duration,
-    (net, witness): (&Net, &Witness),
-    awaited: impl Future<Output = T>,
-) -> T {
+pub(super) async fn within<T>(limit: Duration, net: &Net, witness: &Witness, awaited: impl Future<Output = T>) -> T {
     // the report has to include what is awaited, so that is not dropped
     let mut awaited = std::pin::pin!(awaited);
     if let Ok(result) = timeout(limit, &mut awaited).await {

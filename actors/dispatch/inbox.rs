@@ -129,7 +129,8 @@ impl Accepted {
         call: Call,
         letters: Option<Vec<Letter>>,
         origin: Client,
-        (sender, rumor_of): (u64, Option<Gid>),
+        sender: u64,
+        rumor_of: Option<Gid>,
     ) -> Accepted {
         let of_letters = letters.iter().flatten().map(|letter| size_of::<Letter>() + letter.message.bytes().len());
         let bytes = memory_bytes(&call.arguments) + of_letters.sum::<usize>();
@@ -153,7 +154,7 @@ impl Accepted {
 
     /// Returns the one-way messages of a stream. Many posts of one letter can wait, so each is also charged its own size.
     pub(crate) fn of_post(call: Call, letters: Vec<Letter>, causes: Causes, origin: Client, stream: u32) -> Accepted {
-        let accepted = Accepted::new(call, Some(letters), origin, (stream.into(), None));
+        let accepted = Accepted::new(call, Some(letters), origin, stream.into(), None);
         Accepted { bytes: accepted.bytes + causes.memory_bytes() + size_of::<Accepted>(), causes, ..accepted }
     }
 

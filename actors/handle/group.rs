@@ -212,7 +212,7 @@ impl Group {
         let arguments = arguments.into_arguments()?;
         let remote = Remote::new(service, method);
         check_for_many(&self.caller.doors().facts.known(), self.gid()?, &remote, arguments.first())?;
-        let (replies, asked) = call_members(&self.caller, (self.gid()?, &members), &remote, arguments).await;
+        let (replies, asked) = call_members(&self.caller, self.gid()?, &members, &remote, arguments).await;
         let answers = replies.map(|(sid, reply)| (sid, reply.and_then(|answer| answer.read())));
         Ok(Answers::new(answers.boxed(), asked))
     }

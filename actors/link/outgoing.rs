@@ -156,7 +156,7 @@ impl<I> Link<I> {
     /// that were sent and received.
     pub(super) async fn run(&self, mut socket: impl Socket, retire: impl Fn(), count: impl Fn(usize, usize)) {
         let mut timer = None;
-        poll_fn(|task| self.poll(&mut socket, &mut timer, (&retire, &count), task)).await;
+        poll_fn(|task| self.poll(&mut socket, &mut timer, &retire, &count, task)).await;
     }
 
     /// Receives answers and sends calls. A link at rest has no timer.
@@ -164,7 +164,8 @@ impl<I> Link<I> {
         &self,
         socket: &mut impl Socket,
         timer: &mut Option<Pin<Box<Sleep>>>,
-        (retire, count): (&impl Fn(), &impl Fn(usize, usize)),
+        retire: &impl Fn(),
+        count: &impl Fn(usize, usize),
         task: &mut Context<'_>,
     ) -> Poll<()> {
         self.task.register(task.waker());

@@ -303,7 +303,7 @@ impl<M: RemoteMessage> GroupActor<M> {
             }
         };
         let outbox = self.0.outbox.get_or_init(|| caller.doors().outboxes.of(&Key::of_group(to.0, to.1.clone())));
-        let room = bundling::spread(caller, (to, outbox), (&self.0.method, message), self.options()).await?;
+        let room = bundling::spread(caller, to, outbox, &self.0.method, message, self.options()).await?;
         drop(turn);
         if let Some(room) = room {
             // nothing is sent, and the channel closes

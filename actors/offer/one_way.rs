@@ -179,7 +179,7 @@ impl Endpoint {
         let (letter, context, options) = draft.into_parts();
         let accept = move |to: &Endpoint, permit| {
             let outgoing = Outgoing { letters: letter.into(), context, options, outcome: None, permit };
-            Ok(post(to.caller()?.doors(), &to.to.target, (outgoing, pacing))?.map_or(Pause::None, Pause::Room))
+            Ok(post(to.caller()?.doors(), &to.to.target, outgoing, pacing)?.map_or(Pause::None, Pause::Room))
         };
         match reserve(doors, self.destination(), bytes) {
             Ok(permit) => accept(self, permit),

@@ -74,8 +74,10 @@ pub(crate) async fn gossip(
 /// room.
 pub(crate) async fn spread(
     caller: &Caller,
-    (to, outbox): (Actor<'_>, &Outbox),
-    (method, message): (&Text, Vec<u8>),
+    to: Actor<'_>,
+    outbox: &Outbox,
+    method: &Text,
+    message: Vec<u8>,
     options: Option<Value>,
 ) -> Result<Option<oneshot::Receiver<()>>, CallError> {
     let draft = Draft { method, message, context: context_of(caller), options };
@@ -100,7 +102,7 @@ pub(crate) async fn spread_alone(caller: &Caller, gid: &Gid, message: impl Fn() 
     doors.post(Box::pin(async move {
         let (service, method, _) = sample.calls();
         for why in outcome_of(replies.await).err() {
-            report(&node, 1, (service, method), &why);
+            report(&node, 1, service, method, &why);
         }
         drop(permit);
     }))
@@ -176,7 +178,7 @@ fn outcome_of(reply: Reply) -> Result<(), CallError> {
 }
 
 /// Reports the failure of messages that nobody waits for. Members that refuse a rumor report that themselves.
-fn report(doors: &Doors, count: usize, (actor, method): (&str, &str), why: &CallError) {
+fn report(doors: &Doors, count: usize, actor: &str, method: &str, why: &CallError) {
     if why.kind != ErrorKind::Partial {
         doors.reports.messages_failed(count, MessageKind::Rumor, &format_args!("{actor}.{method}"), why);
     }
@@ -283,7 +285,7 @@ impl Bundling {
             match (sender, &outcome) {
                 // an error means that the sender no longer waits
                 (Some(sender), _) => drop(sender.send(outcome.clone())),
-                (None, Err(why)) => report(&self.doors, letters.count(), (&self.actor, &letters.first().method), why),
+                (None, Err(why)) => report(&self.doors, letters.count(), &self.actor, &letters.first().method, why),
                 (None, Ok(())) => {}
             }
         }

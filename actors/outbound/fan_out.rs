@@ -35,7 +35,8 @@ const UNREACHABLE_TIMEOUT: Duration = Duration::from_millis(500);
 /// the group under several SIDs is called once, under its first. Dropping the stream drops the calls.
 pub(crate) async fn call_members(
     caller: &Caller,
-    (gid, members): (&Gid, &Group),
+    gid: &Gid,
+    members: &Group,
     remote: &Remote,
     arguments: Vec<Value>,
 ) -> (impl Stream<Item = (Sid, Reply)> + Send + Unpin + use<>, usize) {
@@ -147,7 +148,7 @@ async fn bring(
     check_for_many(&caller.doors().facts.known(), gid, remote, arguments.first())?;
     let as_brought = |(sid, reply)| Brought::Reply(sid, reply);
     if group.len() <= caller.doors().most_direct {
-        return Ok(call_members(caller, (gid, group), remote, arguments).await.0.map(as_brought).boxed());
+        return Ok(call_members(caller, gid, group, remote, arguments).await.0.map(as_brought).boxed());
     }
     caller.refuse_new_work()?;
     let doors = caller.doors();
@@ -162,7 +163,7 @@ async fn bring(
             let caller = caller.with_deadline(caller.doors().clock.until(end));
             let task = task.clone();
             let calling =
-                async move { call_members(&caller, (&task.gid, &members), &task.remote, task.arguments).await.0 };
+                async move { call_members(&caller, &task.gid, &members, &task.remote, task.arguments).await.0 };
             calling.flatten_stream().map(as_brought).boxed()
         }
     };

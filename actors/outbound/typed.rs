@@ -175,7 +175,8 @@ fn enqueue_call(to: Destination<'_>, typed: Typed, mut replier: Replier) {
 pub(crate) fn post(
     doors: &Arc<Doors>,
     target: &Arc<Target>,
-    (outgoing, pacing): (Outgoing, Pacing),
+    outgoing: Outgoing,
+    pacing: Pacing,
 ) -> Result<Option<oneshot::Receiver<()>>, CallError> {
     if doors.has_ended() {
         return Err(stopping(&"this message"));

@@ -26,7 +26,8 @@ impl Drop for Running {
 
 /// Returns what a command has written when it exits. Its jobs in the background go on for as long as the node does.
 pub(super) async fn run(
-    (program, arguments): (&str, &[String]),
+    program: &str,
+    arguments: &[String],
     stated: Stated,
     message: String,
     guardian: &Guardian,

@@ -174,7 +174,7 @@ impl Handler {
         let stated = stated.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
         let (name, output) = match self {
             Handler::Command(program, arguments) => {
-                (program.clone(), command::run((program, arguments), stated, message, guardian).await)
+                (program.clone(), command::run(program, arguments, stated, message, guardian).await)
             }
             Handler::Http(url) => (url.to_string(), http::post(url, stated, message).await),
         };

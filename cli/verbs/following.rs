@@ -20,7 +20,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// goes on from the last event, unless the node refuses it for good.
 pub(super) async fn follow(
     client: &Client,
-    (gid, path): (&Gid, &str),
+    gid: &Gid,
+    path: &str,
     parameters: &[(&str, &str)],
     mut count: Option<u64>,
     show: impl Fn(&Value) -> Option<String>,
@@ -34,7 +35,7 @@ pub(super) async fn follow(
             note(&format!("the connection to {} has ended; it is opened again", client.node));
             let parameters: Vec<_> =
                 parameters.iter().copied().chain(last.as_deref().map(|last| ("after", last))).collect();
-            events = reopen(client, (gid, path), &parameters).await?;
+            events = reopen(client, gid, path, &parameters).await?;
             continue;
         };
         if matches!(text(&event, "event"), "subscribed" | "message" | "gap") && !text(&event, "id").is_empty() {
@@ -51,11 +52,7 @@ pub(super) async fn follow(
 }
 
 /// Opens a stream as soon as the node takes it, and says each new reason why it does not.
-async fn reopen(
-    client: &Client,
-    (gid, path): (&Gid, &str),
-    parameters: &[(&str, &str)],
-) -> Result<RemoteEvents, Failure> {
+async fn reopen(client: &Client, gid: &Gid, path: &str, parameters: &[(&str, &str)]) -> Result<RemoteEvents, Failure> {
     let mut said = None;
     loop {
         tokio::time::sleep(PAUSE).await;

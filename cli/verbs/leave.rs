@@ -64,7 +64,7 @@ pub(super) async fn run(args: LeaveArgs) -> Result<(), Failure> {
     let is_told = tell(&client, removed).await?;
     let removing = stream::iter(targets).map(async |target| {
         let answer =
-            remove(&client, (&target.node, find(&target.node).is_some_and(takes_part)), &node, is_told, &groups).await;
+            remove(&client, &target.node, find(&target.node).is_some_and(takes_part), &node, is_told, &groups).await;
         (target, answer.map(|()| Value::Null))
     });
     Outcome::of(removing.buffer_unordered(CALLS)).await.report(&format!("have removed {member}"), json)
@@ -119,7 +119,8 @@ async fn tell(client: &Client, member: &Member) -> Result<bool, Failure> {
 /// Makes one member remove a node from all of its groups. A member that cannot do that at once removes it from each of `groups`.
 async fn remove(
     client: &Client,
-    (on, takes_part): (&NodeAddr, bool),
+    on: &NodeAddr,
+    takes_part: bool,
     node: &NodeAddr,
     is_told: bool,
     groups: &Value,

@@ -158,7 +158,7 @@ async fn watch(Which { gid, map, connect }: Which, count: Option<u64>) -> Result
             other => plain(other),
         })
     };
-    follow(&Client::new(connect)?, (&gid, "maps/watch"), &[("map", &map)], count, show).await
+    follow(&Client::new(connect)?, &gid, "maps/watch", &[("map", &map)], count, show).await
 }
 
 #[derive(Debug, Args)]

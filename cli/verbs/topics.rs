@@ -149,5 +149,5 @@ pub(super) async fn subscribe(
         "reset" => None,
         change => Some(format!("{} {} {}", plain(change), plain(text(event, "key")), json(event.get("state")))),
     };
-    follow(&Client::new(connect)?, (&gid, "topics/subscribe"), &parameters, count, show).await
+    follow(&Client::new(connect)?, &gid, "topics/subscribe", &parameters, count, show).await
 }

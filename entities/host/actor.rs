@@ -84,7 +84,7 @@ impl HostActor {
 
     fn begin_call(&self, mut envelope: Envelope, room: Room, end: Instant) -> impl Future<Output = Reply> + use<> {
         // one-way messages store the trace, so it must have its usual size
-        envelope.trace = envelope.trace.and_then(|trace| trace.read()).map(Trace::new);
+        envelope.trace = envelope.trace.and_then(|trace| trace.read()).map(|(parent, state)| Trace::new(parent, state));
         let host = &self.host;
         let envelope = Rc::new(envelope);
         if let Some(stored) = envelope.is_cached.then(|| host.keys.borrow().copy(&envelope.key)).flatten()

@@ -138,8 +138,10 @@ impl Handover {
     /// divide the zone of `me`, and never another one.
     pub(super) fn split<P: PeerId>(
         &self,
-        (view, me): (&RingView<'_, P>, P),
-        (fanout, joins): (usize, bool),
+        view: &RingView<'_, P>,
+        me: P,
+        fanout: usize,
+        joins: bool,
         unfit: &[P],
         chance: &mut Chance,
     ) -> Vec<Part<P>> {
@@ -147,7 +149,7 @@ impl Handover {
         let linked = view.linked.map(|linked| linked.ordered_like(ring));
         let view = &RingView { linked: linked.as_deref(), ..*view };
         if !ring.has_zones() {
-            return self.divide(view, (fanout, joins), unfit, chance);
+            return self.divide(view, fanout, joins, unfit, chance);
         }
         let zones = self.zones(ring, me, unfit);
         let others = zones.iter().filter(|(_, is_own)| !is_own).count();
@@ -161,11 +163,11 @@ impl Handover {
             let (first, number) = &sharing[0];
             let (last, _) = &sharing[sharing.len() - 1];
             if number.is_none() {
-                parts.extend(first.divide(view, (fanout.saturating_sub(far_parts).max(1), joins), unfit, chance));
+                parts.extend(first.divide(view, fanout.saturating_sub(far_parts).max(1), joins, unfit, chance));
                 continue;
             }
             // for a member of the first zone, the further ones are then one range
-            let drawn = first.divide(view, (1, false), unfit, chance);
+            let drawn = first.divide(view, 1, false, unfit, chance);
             parts.extend(drawn.into_iter().map(|(peer, _)| (peer, self.part(first.first, last.last))));
         }
         parts
@@ -190,7 +192,8 @@ impl Handover {
     fn divide<P: PeerId>(
         &self,
         view: &RingView<'_, P>,
-        (fanout, joins): (usize, bool),
+        fanout: usize,
+        joins: bool,
         unfit: &[P],
         chance: &mut Chance,
     ) -> Vec<Part<P>> {
@@ -252,7 +255,7 @@ mod tests {
             let mut arc = Handover { first: ends.0, last: ends.1, skipped: Vec::new(), view: 0, repeats: 0 };
             skipped.into_iter().for_each(|member| arc.skip(member.bits()));
             let view = RingView { members: &ring, linked: linked.as_ref(), silent: &BTreeSet::new() };
-            let parts = arc.split((&view, 0), (fanout, joins), &unfit, &mut Chance::new(seed));
+            let parts = arc.split(&view, 0, fanout, joins, &unfit, &mut Chance::new(seed));
             let fit = arc.members(&ring).filter(|member| !unfit.contains(member)).count();
             prop_assert!(parts.len() == fanout.min(fit) || joins && (1..fanout).contains(&parts.len()));
             for (peer, part) in &parts {
@@ -276,7 +279,7 @@ mod tests {
             let arc = Handover { first: ends.0, last: ends.1, skipped: Vec::new(), view: 0, repeats: 0 };
             let linked = Ring::from_iter(linked);
             let view = RingView { members: &ring, linked: Some(&linked), silent: &BTreeSet::new() };
-            let parts = arc.split((&view, me), (fanout, true), &unfit, &mut Chance::new(seed));
+            let parts = arc.split(&view, me, fanout, true, &unfit, &mut Chance::new(seed));
             for (peer, part) in &parts {
                 prop_assert!(part.serves(ring.position_of(*peer)) && !unfit.contains(peer));
             }
@@ -298,7 +301,7 @@ mod tests {
             let (mut reached, mut entered) = (vec![origin], vec![origin % zones]);
             while let Some((me, mut arc)) = waiting.pop() {
                 arc.skip(ring.position_of(me));
-                let parts = arc.split((&view, me), (fanout, me != origin), &[], &mut chance);
+                let parts = arc.split(&view, me, fanout, me != origin, &[], &mut chance);
                 prop_assert!(parts.len() <= fanout);
                 reached.extend(parts.iter().map(|(peer, _)| *peer));
                 entered.extend(parts.iter().map(|(peer, _)| peer % zones).filter(|zone| *zone != me % zones));

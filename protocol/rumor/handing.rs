@@ -80,9 +80,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.note_served(turn, id, Some(&whole), true);
         // a node outside the group keeps no links to it, and would always draw those of its first rumor
         let drawn_from = RingView { linked: ring.linked.filter(|_| ring.members.contains(self.me)), ..*ring };
-        let mut parts = self.split(turn, &drawn_from, (id, &whole), &self.unfit(ring), false);
+        let mut parts = self.split(turn, &drawn_from, id, &whole, &self.unfit(ring), false);
         if parts.is_empty() {
-            parts = whole.split((&drawn_from, self.me), (turn.fanout, false), &[], turn.chance);
+            parts = whole.split(&drawn_from, self.me, turn.fanout, false, &[], turn.chance);
         }
         let count = parts.len();
         for (peer, part) in parts {
@@ -139,9 +139,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let Some(ring) = self.ring_of(turn, &arc) else { return };
         let mut unfit = self.unfit(&ring);
         unfit.extend(failed);
-        let parts = self.split(turn, &ring, (id, &arc), &unfit, true);
+        let parts = self.split(turn, &ring, id, &arc, &unfit, true);
         if parts.is_empty() {
-            return self.serve_unfit(turn, &ring, (id, arc), &unfit, failed);
+            return self.serve_unfit(turn, &ring, id, arc, &unfit, failed);
         }
         // After two relays without a receipt, the members probably lack the rumor, and an offer would cost another round trip.
         let is_short = self.store.get(id).is_some_and(|held| held.size.wire < LONG_PUSH);
@@ -165,7 +165,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         &mut self,
         turn: &mut Turn<'_, P, M>,
         ring: &RingView<'_, P>,
-        (id, arc): (&Id<P>, &Handover),
+        id: &Id<P>,
+        arc: &Handover,
         unfit: &[P],
         joins: bool,
     ) -> Vec<Part<P>> {
@@ -174,7 +175,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             may_detour && ring.members.separates(gossip.me, peer) && gossip.paths().is_zone_cut_off(peer)
         };
         let passed_over = Vec::from_iter(unfit.iter().copied().filter(|peer| !is_cut_off(self, *peer)));
-        let mut parts = arc.split((ring, self.me), (turn.fanout, joins), &passed_over, turn.chance);
+        let mut parts = arc.split(ring, self.me, turn.fanout, joins, &passed_over, turn.chance);
         if arc.repeats == 0 && !parts.is_empty() {
             self.probe_stalled(turn, ring, id, arc);
         }
@@ -194,7 +195,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         &mut self,
         turn: &mut Turn<'_, P, M>,
         ring: &RingView<'_, P>,
-        (id, mut arc): (&Id<P>, Handover),
+        id: &Id<P>,
+        mut arc: Handover,
         unfit: &[P],
         failed: Option<P>,
     ) {

@@ -225,7 +225,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
     /// Notes that the messages of a life before a place are not missing, unless more is known.
     pub(super) fn count_from(&mut self, origin: P, place: Place, config: &GossipConfig) {
         if !self.held.contains_key(&origin) && !self.done.contains_key(&(origin, place.life)) {
-            self.remember((origin, place.life), Done { number: Some(place.number), lost: 0 }, config);
+            self.remember(origin, place.life, Done { number: Some(place.number), lost: 0 }, config);
         }
     }
 
@@ -346,7 +346,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
             // the first message of a life needs no memory, so that one rumor costs a large group none
             match known {
                 Some(known) => *known = done,
-                None if done.number > Some(1) || done.lost > 0 => self.remember((origin, life), done, config),
+                None if done.number > Some(1) || done.lost > 0 => self.remember(origin, life, done, config),
                 None => {}
             }
             if step.is_some() {
@@ -355,7 +355,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
         }
     }
 
-    fn remember(&mut self, (origin, life): (P, u64), done: Done, config: &GossipConfig) {
+    fn remember(&mut self, origin: P, life: u64, done: Done, config: &GossipConfig) {
         let lives: Vec<_> = self.done.range((origin, 0)..=(origin, u64::MAX)).map(|(key, _)| *key).collect();
         if lives.len() >= config.lives.max(1) {
             self.done.remove(&lives[0]);

@@ -143,8 +143,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             let began = sent.at.saturating_sub(patience.hedge() * is_offer.into());
             // a second hedge past one peer is free, because no new request goes to it
             let may_hedge = || behind.contains(&sent.to) || paths.take_hedge(began);
-            let mut wait =
-                wait_for(sent, (from.max(patience.resumed), now), (patience, sending), stalled_for, may_hedge);
+            let mut wait = wait_for(sent, from.max(patience.resumed), now, patience, sending, stalled_for, may_hedge);
             // one offer shows whether a link moves
             let awaits_result = sent.arc.is_some() && !sent.awaits_receipt();
             if wait == Wait::Stalled && awaits_result && ring.linked.is_some() && !behind.contains(&sent.to) {
@@ -201,8 +200,10 @@ enum Wait {
 /// Decides on a request whose time counts `from` then. `stalled_for` is `None` on a network without links.
 fn wait_for<P>(
     sent: &Sent<P>,
-    (from, now): (Duration, Duration),
-    (patience, sending): (Patience, Duration),
+    from: Duration,
+    now: Duration,
+    patience: Patience,
+    sending: Duration,
     stalled_for: Option<Option<Duration>>,
     may_hedge: impl FnOnce() -> bool,
 ) -> Wait {

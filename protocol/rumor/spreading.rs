@@ -196,7 +196,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if own {
             self.start(turn, &id, calm);
         } else if !is_in_rounds {
-            self.relay(turn, id, (size, calm), from);
+            self.relay(turn, id, size, calm, from);
         }
     }
 
@@ -219,7 +219,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Passes a rumor on to the neighbours and some random peers. Most of these have it, so a large one is only offered.
-    fn relay(&mut self, turn: &mut Turn<'_, P, M>, id: Id<P>, (size, calm): (Size, bool), from: Option<P>) {
+    fn relay(&mut self, turn: &mut Turn<'_, P, M>, id: Id<P>, size: Size, calm: bool, from: Option<P>) {
         let is_small = size.wire <= self.config.eager_bytes;
         let count = match self.config.hop_limit {
             // the limit bounds the cost, and the fan-out decides how many members the rumor reaches within it

@@ -60,7 +60,7 @@ impl Net {
             if self.is_missing(index) {
                 self.stand_in(index)
             } else {
-                self.start_node((index, life), is_seeded, through, groups)
+                self.start_node(index, life, is_seeded, through, groups)
             }
         };
         let (process, Booted { node, server, clock, incarnation, entered, past }) =
@@ -123,7 +123,7 @@ impl Net {
         blueprint
     }
 
-    fn start_node(&self, (index, life): (usize, u32), is_seeded: bool, through: &[usize], groups: &[Gid]) -> Booted {
+    fn start_node(&self, index: usize, life: u32, is_seeded: bool, through: &[usize], groups: &[Gid]) -> Booted {
         self.0.building.set(Some((index, life)));
         let Blueprint { mut settings, limits, services, distributed, parts, offers, .. } =
             guest::run(|| self.blueprint(index));

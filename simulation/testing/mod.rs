@@ -79,7 +79,7 @@ fn failure(choice: &Choice, describe: &Describe<'_>, reporter: &Reporter) -> Res
             Verdict::Passed(happened) => missing.retain(|wanted| !happened.contains(wanted)),
             Verdict::Differs(difference) => return Ok(Some(reporter.unrepeatable(seed, &[], &difference))),
             Verdict::Failed(violations) => {
-                return explain(case(seed)?, (seed, &violations), choice, reporter).map(Some);
+                return explain(case(seed)?, seed, &violations, choice, reporter).map(Some);
             }
         }
     }
@@ -103,7 +103,8 @@ fn judge(case: &dyn Case, seed: u64, is_first: bool) -> Result<Verdict, Simulati
 /// Returns the report of a seed that has failed.
 fn explain(
     mut case: Box<dyn Case + '_>,
-    (seed, violations): (u64, &[Violation]),
+    seed: u64,
+    violations: &[Violation],
     choice: &Choice,
     reporter: &Reporter,
 ) -> Result<String, SimulationError> {
@@ -115,7 +116,7 @@ fn explain(
     }
     let shrunk = if choice.saved.is_none() { case.shrink(violations)? } else { choice.saved.clone() };
     let last = case.run(Verbosity { prints_panics: true, ..RECORDED })?;
-    Ok(reporter.failure((seed, violations), shrunk.as_ref(), &last))
+    Ok(reporter.failure(seed, violations, shrunk.as_ref(), &last))
 }
 
 impl Simulation {
@@ -162,11 +163,11 @@ impl<T: AsyncFn(Net)> Case for Scripted<'_, T> {
         let limit = self.simulation.setup.time_limit.unwrap_or(TIME_LIMIT);
         self.simulation.clone().trial(verbosity, |net, witness| {
             Box::pin(async move {
-                within(limit, (&net, &witness), net.until_formed(Duration::MAX)).await;
+                within(limit, &net, &witness, net.until_formed(Duration::MAX)).await;
                 net.until_all_started().await;
                 let testing = net.0.activities.run(Activity::Test, (self.test)(net.clone()).boxed_local());
                 let idle_time = (limit / 2).clamp(IDLE_TIME, IDLE_TIME_OF_TEST);
-                within(limit, (&net, &witness), net.unblocking(idle_time, testing)).await;
+                within(limit, &net, &witness, net.unblocking(idle_time, testing)).await;
             })
         })
     }

@@ -65,7 +65,8 @@ impl Reporter {
     /// Returns the report of a seed that has failed. `last` is the recorded run, of the shrunk scenario if there is one.
     pub(super) fn failure(
         &self,
-        (seed, violations): (u64, &[Violation]),
+        seed: u64,
+        violations: &[Violation],
         shrunk: Option<&Scenario>,
         last: &Trial,
     ) -> String {

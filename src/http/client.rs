@@ -271,12 +271,12 @@ impl HttpTransport {
                 }
             }
             // in a box, because most calls do not need the memory
-            Box::pin(transport.request(&to, (&call, &body), deadline, is_kept)).await
+            Box::pin(transport.request(&to, &call, &body, deadline, is_kept)).await
         })
     }
 
     /// Makes a call as a plain request. A tool opens a link beside it, if the peer is watched or was called a moment ago.
-    async fn request(&self, to: &NodeAddr, (call, body): (&Call, &Bytes), deadline: Instant, is_kept: bool) -> Reply {
+    async fn request(&self, to: &NodeAddr, call: &Call, body: &Bytes, deadline: Instant, is_kept: bool) -> Reply {
         let peer = (Text::from(to.ip()), to.port());
         let may_open = !self.is_eager && !call.is_protocol();
         if may_open && self.met.borrow().peek(&peer).is_some_and(|met| met.elapsed() < SOON_AGAIN) {
@@ -340,7 +340,7 @@ impl HttpTransport {
             let context = CallContext::new(deadline.saturating_duration_since(Instant::now()));
             let call = request.after(began.elapsed()).call().within(context);
             let (body, _held) = self.requests.body(&to, &call)?;
-            self.request(&to, (&call, &body), deadline, request.request().keeps_connection()).await
+            self.request(&to, &call, &body, deadline, request.request().keeps_connection()).await
         };
         // the body is written before there is a connection, so a push that has to wait for one is written anew
         let plain = async {

@@ -350,7 +350,7 @@ pub(super) async fn answer_other(
     }
     // nothing follows the stream
     asking.iter().for_each(RequestGuard::complete);
-    streams::answer(source, request, &admitted, (node, state), asking).await
+    streams::answer(source, request, &admitted, node, state, asking).await
 }
 
 fn open_link(
@@ -361,7 +361,7 @@ fn open_link(
     asking: Option<RequestGuard>,
 ) -> Result<(Link, actix_http::Response<()>), NoCall> {
     state.gate.check_signature(request, stated, prefix).map_err(|refused| NoCall::Unauthorized(Box::new(refused)))?;
-    Link::open(request, (node, crossing, state), asking).map_err(NoCall::Refused)
+    Link::open(request, node, crossing, state, asking).map_err(NoCall::Refused)
 }
 
 /// Returns the link that a request to the node's own server opens, or its refusal. [`serve`] answers any other request.

@@ -34,7 +34,7 @@ pub(super) fn upgrade<T: AsyncRead + AsyncWrite + Unpin + 'static>(
     *request.uri_mut() = Default::default();
     let FramedParts { io, mut codec, read_buf, mut write_buf, .. } = framed.into_parts();
     match codec.encode(Message::Item((head, BodySize::Stream)), &mut write_buf) {
-        Ok(()) => Box::pin(link.serve(io, (&read_buf, write_buf)).map(Ok)),
+        Ok(()) => Box::pin(link.serve(io, &read_buf, write_buf).map(Ok)),
         Err(_) => Box::pin(async { Ok(()) }),
     }
 }

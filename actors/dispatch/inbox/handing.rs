@@ -169,7 +169,7 @@ impl Inbox {
             let began = started.began;
             let running = started.running.pop();
             async move {
-                let reply = inbox.retry((&message, index), (began, reply), &absence).await;
+                let reply = inbox.retry(&message, index, began, reply, &absence).await;
                 inbox.end(&message, 1, reply.as_ref().err().map(|why| (index, why)));
                 drop(running);
                 reply
@@ -218,8 +218,10 @@ impl Inbox {
     /// Tries a message again for as long as its service is full, or the program may replace its actor. It was `tried` at that time.
     async fn retry(
         &self,
-        (message, index): (&Rc<Accepted>, usize),
-        (tried, mut reply): (Instant, Reply),
+        message: &Rc<Accepted>,
+        index: usize,
+        tried: Instant,
+        mut reply: Reply,
         absence: &Absence,
     ) -> Reply {
         let clock = self.pipeline.state.clock;

@@ -517,7 +517,8 @@ impl GroupGossip {
         entry: &Entry,
         state: &NodeState,
         from: Option<Nid>,
-        (request, arc): (Request<Nid, Shared>, Option<Handover>),
+        request: Request<Nid, Shared>,
+        arc: Option<Handover>,
         out: &mut Vec<Output<Nid, Shared>>,
     ) -> (Answer<Nid, Shared>, bool) {
         // A pull only responds to an offer of this node, so it does not show that the peer considers this node a member.
@@ -553,7 +554,8 @@ impl GroupGossip {
     pub(super) fn own_push(
         &self,
         me: Nid,
-        (token, to): (rumor::Token, &Nid),
+        token: rumor::Token,
+        to: &Nid,
         request: &Request<Nid, Shared>,
         members: &Group,
     ) -> Option<OwnPush> {

@@ -129,7 +129,7 @@ impl GossipPart {
         for (gid, mark, timeout) in open {
             progress.waits_for(format!("another member of {gid} to take the rumors that this node has sent"));
             let asking = RefCell::default();
-            let askers = (0..AT_ONCE).map(|_| Box::pin(self.ask_members(&gid, (mark, timeout), &asking)));
+            let askers = (0..AT_ONCE).map(|_| Box::pin(self.ask_members(&gid, mark, timeout, &asking)));
             if select_all(askers).await.0
                 && let Some(group) = self.gossip.groups.borrow_mut().get_mut(&gid)
             {
@@ -139,12 +139,7 @@ impl GossipPart {
     }
 
     /// Asks one member after another. Returns true once one has all own rumors before `mark`, and false if none is left that could.
-    async fn ask_members(
-        &self,
-        gid: &Gid,
-        (mark, timeout): (Place, Duration),
-        asking: &RefCell<Confirmations>,
-    ) -> bool {
+    async fn ask_members(&self, gid: &Gid, mark: Place, timeout: Duration, asking: &RefCell<Confirmations>) -> bool {
         loop {
             // the membership never removes an address that has answered nobody
             let unheard = Caller::new(self.doors.clone()).unreachable().await;

@@ -50,7 +50,7 @@ impl Gossip {
             return tell(outcome, Err(why));
         }
         let origin = client_of(id.origin(), members, self.state.nid);
-        let accepted = accepted(origin, (sender(&id), gid), &message, call, letters);
+        let accepted = accepted(origin, sender(&id), gid, &message, call, letters);
         if backlog.is_none() && self.inbox.hand_over_if_lone(&accepted) {
             return tell(outcome, value(Value::Null));
         }
@@ -75,7 +75,7 @@ impl Gossip {
             self.refuse(message, CallError::new(ErrorKind::Busy, why), outcome);
         } else {
             let backlog = self.shared.backlog.get().filter(|_| !call.is_protocol());
-            let accepted = accepted(Client::NODE, (sender(&id), gid), message, call, letters);
+            let accepted = accepted(Client::NODE, sender(&id), gid, message, call, letters);
             let receipt = backlog.map(|backlog| {
                 // no peer gives this rumor to the next process, so its count goes to the disk at once
                 let receipt = backlog.accept(gid, id, message.clone(), None);
@@ -98,7 +98,7 @@ impl Gossip {
         let receipt = backlog.accept(gid, id, message.clone(), Some(left));
         match to_call(&message, rights) {
             Ok((call, letters)) => {
-                self.inbox.add(accepted(origin, (sender, gid), &message, call, letters), Some(receipt), drop);
+                self.inbox.add(accepted(origin, sender, gid, &message, call, letters), Some(receipt), drop);
             }
             Err(why) => {
                 receipt.mark();
@@ -140,12 +140,13 @@ fn sender(id: &Id<Nid>) -> u64 {
 /// Returns a rumor as the inbox takes it. Its call can take more memory than its message, because the arguments share nothing.
 fn accepted(
     origin: Client,
-    (sender, gid): (u64, &Gid),
+    sender: u64,
+    gid: &Gid,
     message: &Message,
     call: Call,
     letters: Option<Vec<Letter>>,
 ) -> Accepted {
-    let mut accepted = Accepted::new(call, letters, origin, (sender, Some(gid.clone())));
+    let mut accepted = Accepted::new(call, letters, origin, sender, Some(gid.clone()));
     accepted.bytes = accepted.bytes.max(message.memory_bytes());
     accepted
 }

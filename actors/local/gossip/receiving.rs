@@ -86,7 +86,7 @@ impl Gossip {
                 }
             }
             group.is_outcome_awaited = !quiet;
-            let answer = group.respond(entry, state, nid, (request, arc), out);
+            let answer = group.respond(entry, state, nid, request, arc, out);
             Ok((answer, out.iter().any(|output| matches!(output, rumor::Output::Send { .. }))))
         })?;
         let way = match answer {

@@ -69,14 +69,14 @@ impl Gossip {
                 }
                 Output::Send { token, to, request } => {
                     self.shared.heard.borrow_mut().note_sent(&request);
-                    let own_push = group.own_push(self.state.nid, (token, &to), &request, &entry.members);
+                    let own_push = group.own_push(self.state.nid, token, &to, &request, &entry.members);
                     let address = group.address_of(&to, &entry.members);
                     let address = address.or_else(|| self.origin_address(to, &request));
                     let missing = group.flow.note_request(to, &request).map(Box::new);
                     // only a refused connection tells an origin that has ended from one that is cut off
                     let address = address.or_else(|| missing.as_ref().and_then(|_| self.liveness.last_address(&to)));
                     let writer = writer.get_or_insert_with(|| self.writer());
-                    let message = writer.message(gid, (request, group.handover(token)), own_push.is_none());
+                    let message = writer.message(gid, request, group.handover(token), own_push.is_none());
                     let method = message.request().method();
                     let timeout = group.request_timeout(method, &self.state);
                     // other requests reach a member through the third ones that hold its rumors

@@ -27,7 +27,8 @@ impl Writer {
     pub(crate) fn message(
         &mut self,
         gid: &Gid,
-        (request, arc): (Request<Nid, Shared>, Option<Handover>),
+        request: Request<Nid, Shared>,
+        arc: Option<Handover>,
         quiet: bool,
     ) -> Outgoing {
         if let Some(last) = self.last.as_ref().filter(|last| arc.is_none() && carries(last, &request, quiet)) {
@@ -94,7 +95,7 @@ mod tests {
         let stated = Stated { statement: Statement::default(), name: "west".into(), ..Stated::default() };
         let mut writer = Writer::new(Member::from(NodeAddr::new("127.0.0.1", 2)), stated);
         let message = Arc::new(Message::new(Value::Null, Remote::new("s", "m")));
-        let mut send = |request, quiet| writer.message(&Gid::all(), (request, None), quiet);
+        let mut send = |request, quiet| writer.message(&Gid::all(), request, None, quiet);
         let same = |one: &Outgoing, other: &Outgoing| std::ptr::eq(one.request(), other.request());
         let first = send(push(&message, 1), true);
         assert_eq!(first.request().stated, Stated::default(), "a passive node states nothing");

@@ -189,7 +189,7 @@ impl JoinDriver {
             let found = found.map_err(&mut fail).unwrap_or_default();
             for address in found.into_iter().filter(|address| !address.is_same_node(&state.me)) {
                 let join = async |node: &NodeAddr| join_through_address(state, &self.handle, node, Through::Seed).await;
-                let (node, joined) = at_address_or_name(state, (seed, &address), join).await;
+                let (node, joined) = at_address_or_name(state, seed, &address, join).await;
                 // the address is another one of this node, or that of a balancer, which may choose another node next time
                 if joined.as_ref().is_err_and(|why| is_own_answer(state, why)) {
                     state.transport.disconnect(&node);

@@ -50,7 +50,7 @@ impl Membership {
                         return Some(Inputs::of([Input::Outcome { token, outcome: Outcome::Lost }]));
                     };
                     let reply = reply.await;
-                    note_probe(&state, peer, (asked, opening), &reply);
+                    note_probe(&state, peer, asked, opening, &reply);
                     if let Ok(peer::Answer::Pong(pong)) = &reply {
                         handle.note_facts(peer, &pong.stated).await;
                     }
@@ -115,7 +115,7 @@ impl Membership {
 }
 
 /// Tells the path of a peer how a probe has ended that was made at a time, and may have had to open its link.
-fn note_probe(state: &NodeState, peer: Nid, (asked, opening): (Duration, Duration), reply: &peer::Reply) {
+fn note_probe(state: &NodeState, peer: Nid, asked: Duration, opening: Duration, reply: &peer::Reply) {
     let now = state.now();
     let paths = &state.paths;
     let has_stalled = || now - asked >= paths.patience(Some(peer)).stall() + opening;

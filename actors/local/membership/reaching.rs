@@ -54,7 +54,8 @@ pub(super) async fn question_within(state: &NodeState, node: &NodeAddr, least: D
 /// It is then asked by the name. Returns which of the two was used.
 pub(super) async fn at_address_or_name<T>(
     state: &NodeState,
-    (seed, address): (&Seed, &NodeAddr),
+    seed: &Seed,
+    address: &NodeAddr,
     ask: impl AsyncFn(&NodeAddr) -> Result<T, CallError>,
 ) -> (NodeAddr, Result<T, CallError>) {
     let answer = ask(address).await;

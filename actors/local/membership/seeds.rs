@@ -109,7 +109,7 @@ impl SeedWatch {
         found.retain(is_open);
         state.chance(|chance| found.shuffle(chance));
         for address in found.into_iter().take(MAX_CANDIDATES) {
-            let (node, stated) = at_address_or_name(state, (seed, &address), async |node| self.ping(node).await).await;
+            let (node, stated) = at_address_or_name(state, seed, &address, async |node| self.ping(node).await).await;
             self.membership.borrow_mut().observe(state.now(), &Lead::Address(address, seed.to_string()), &stated);
             if let Ok(stated) = stated {
                 return Some((node, stated));

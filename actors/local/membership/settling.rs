@@ -173,7 +173,7 @@ impl Rounds {
         let seeds = state.seeds.names();
         // a seed is asked as such, because joining through it merges clusters
         for member in members.into_iter().filter(|member| !seeds.contains(&Seed::from(member).to_string())) {
-            self.ask(&mut errands, (Seed::from(&member), Lead::Member(member.clone())), member);
+            self.ask(&mut errands, Seed::from(&member), Lead::Member(member.clone()), member);
         }
         errands
     }
@@ -188,7 +188,7 @@ impl Rounds {
         }
     }
 
-    fn ask(&self, errands: &mut Errands, (seed, lead): (Seed, Lead), node: NodeAddr) {
+    fn ask(&self, errands: &mut Errands, seed: Seed, lead: Lead, node: NodeAddr) {
         if self.tell(|joining, now| joining.follows(now, &lead)) {
             if node.is_same_node(&self.state.me) {
                 self.tell(|joining, now| joining.is_myself(now, &lead))
@@ -206,7 +206,7 @@ impl Rounds {
                 state.clock.sleep(pause).await;
             }
             let (node, report) =
-                at_address_or_name(&state, (&asked.0, &node), async |node| question_within(&state, node, least).await)
+                at_address_or_name(&state, &asked.0, &node, async |node| question_within(&state, node, least).await)
                     .await;
             Found::Report(asked, node, report)
         });
@@ -233,7 +233,7 @@ impl Rounds {
             Found::Addresses(seed, addresses) => {
                 looked_up(&seed, addresses.as_ref().map(Vec::len));
                 for address in addresses.unwrap_or_default() {
-                    self.ask(errands, (seed.clone(), Lead::Address(address.clone(), seed.to_string())), address);
+                    self.ask(errands, seed.clone(), Lead::Address(address.clone(), seed.to_string()), address);
                 }
             }
             Found::Report(asked, node, report) => {

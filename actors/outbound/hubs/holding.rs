@@ -42,7 +42,8 @@ pub(super) async fn ask(
     doors: &Arc<Doors>,
     (gid, member, target): (&Gid, Nid, &Arc<Target>),
     question: (&Question, Purpose),
-    (is_first, has_substitute): (bool, bool),
+    is_first: bool,
+    has_substitute: bool,
 ) -> Result<(Answer, bool, bool), CallError> {
     let sealed = envelope::seal(gid, &doors.me.key(), &question);
     let target = target.clone();
@@ -82,7 +83,7 @@ pub(super) async fn until_held(doors: &Arc<Doors>, gid: &Gid, writes: &Seen, hol
             let asked = Vec::from_iter(asked.iter().filter_map(|member| members.by_nid(member).cloned()));
             asked
                 .into_iter()
-                .map(|member| confirm(doors, (gid, member.nid, target(&member.node, "compare", gid)), writes))
+                .map(|member| confirm(doors, gid, member.nid, target(&member.node, "compare", gid), writes))
         };
         let [far, unknown] = [Distance::Far, Distance::Unknown].map(|distance| match holder {
             Holder::Any => Vec::new(),
@@ -144,13 +145,15 @@ enum Failure {
 
 async fn confirm(
     doors: &Arc<Doors>,
-    (gid, member, target): (&Gid, Nid, Arc<Target>),
+    gid: &Gid,
+    member: Nid,
+    target: Arc<Target>,
     writes: &Seen,
 ) -> Result<(), Failure> {
     let question = Question::everything();
     let mut backoff = Backoff::new(PAUSE[0], PAUSE[1]);
     loop {
-        match ask(doors, (gid, member, &target), (&question, Purpose::HandOver), (true, false)).await {
+        match ask(doors, (gid, member, &target), (&question, Purpose::HandOver), true, false).await {
             Ok((answer, _, true)) if answer.covers(writes) => return Ok(()),
             Ok((.., true)) => doors.clock.sleep(backoff.pause()).await,
             Err(why) if Outcome::of_error(&why).may_pass() => return Err(Failure::Silent),

@@ -164,7 +164,7 @@ async fn run(mut view: View<Values>) {
                 let target = view.target(peer);
                 // a third member passes the values on by its own comparisons
                 let has_substitute = members.len() > 2 && hub.with(|values| values.schedule.has_caught_up());
-                under_way.push(async move { (peer, compare(&doors, &hub, (peer, target), has_substitute).await) });
+                under_way.push(async move { (peer, compare(&doors, &hub, peer, target, has_substitute).await) });
             }
         }
         drop(hub);
@@ -228,11 +228,12 @@ async fn take_notice(view: &mut View<Values>, notice: Notice) {
 async fn compare(
     doors: &Arc<Doors>,
     hub: &Hub<Values>,
-    (peer, target): (Nid, Option<Arc<Target>>),
+    peer: Nid,
+    target: Option<Arc<Target>>,
     has_substitute: bool,
 ) -> Option<Outcome> {
     let Some(target) = target else { return Some(Outcome::Absent) };
-    let why = match pull(doors, hub, (peer, &target), has_substitute).await {
+    let why = match pull(doors, hub, peer, &target, has_substitute).await {
         Ok(outcome) => return outcome,
         Err(why) => why,
     };
@@ -258,7 +259,8 @@ async fn compare(
 async fn pull(
     doors: &Arc<Doors>,
     hub: &Hub<Values>,
-    (peer, target): (Nid, &Arc<Target>),
+    peer: Nid,
+    target: &Arc<Target>,
     has_substitute: bool,
 ) -> Result<Option<Outcome>, CallError> {
     let ((mut comparison, mut question), waits) =
@@ -301,7 +303,7 @@ impl Pulling<'_> {
     async fn ask(&self, question: &Question, is_first: bool) -> Result<(Answer, bool), CallError> {
         let to = (&self.hub.gid, self.peer, self.target);
         let (answer, has_caught_up, _) =
-            ask(self.doors, to, (question, self.purpose), (is_first, self.has_substitute)).await?;
+            ask(self.doors, to, (question, self.purpose), is_first, self.has_substitute).await?;
         Ok((answer, has_caught_up))
     }
 

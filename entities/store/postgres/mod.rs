@@ -102,7 +102,9 @@ impl Postgres {
     async fn read_within<T>(
         &self,
         statement: &'static str,
-        (kind, keys, bytes): (&str, &[Arc<str>], usize),
+        kind: &str,
+        keys: &[Arc<str>],
+        bytes: usize,
         read: fn(&tokio_postgres::Row) -> Read<T>,
     ) -> Result<Vec<T>, StoreError> {
         let mut values = kind_and_keys(kind, keys);
@@ -213,11 +215,11 @@ impl Backend for Postgres {
     }
 
     fn load_within<'a>(&'a self, kind: &'a str, keys: &'a [Arc<str>], bytes: usize) -> Pending<'a, Vec<Option<Row>>> {
-        Box::pin(self.read_within(LOAD, (kind, keys, bytes), read_row))
+        Box::pin(self.read_within(LOAD, kind, keys, bytes, read_row))
     }
 
     fn load_entries<'a>(&'a self, kind: &'a str, keys: &'a [Arc<str>], bytes: usize) -> Pending<'a, Vec<Vec<Entry>>> {
-        Box::pin(self.read_within(ENTRIES, (kind, keys, bytes), read_entries))
+        Box::pin(self.read_within(ENTRIES, kind, keys, bytes, read_entries))
     }
 
     fn tokens<'a>(&'a self, kind: &'a str, keys: &'a [Arc<str>]) -> Pending<'a, Vec<Option<i64>>> {

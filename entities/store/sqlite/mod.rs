@@ -238,7 +238,9 @@ impl Sqlite {
     fn read_each<T: Send + 'static>(
         &self,
         query: &'static str,
-        (kind, keys, bytes): (&str, &[Arc<str>], usize),
+        kind: &str,
+        keys: &[Arc<str>],
+        bytes: usize,
         size: fn(&T) -> usize,
         read: fn(&mut rusqlite::Statement<'_>, [&str; 2]) -> rusqlite::Result<T>,
     ) -> Pending<'static, Vec<T>> {
@@ -343,7 +345,7 @@ impl Backend for Sqlite {
     }
 
     fn load_within<'a>(&'a self, kind: &'a str, keys: &'a [Arc<str>], bytes: usize) -> Pending<'a, Vec<Option<Row>>> {
-        self.read_each(LOAD, (kind, keys, bytes), bytes_of_row, |query, key| {
+        self.read_each(LOAD, kind, keys, bytes, bytes_of_row, |query, key| {
             query.query_row(key, |row| Ok(read_row(row))).optional()
         })
     }
@@ -357,13 +359,15 @@ impl Backend for Sqlite {
                 })?
                 .collect()
         };
-        self.read_each(ENTRIES, (kind, keys, bytes), bytes_of_entries, read)
+        self.read_each(ENTRIES, kind, keys, bytes, bytes_of_entries, read)
     }
 
     fn tokens<'a>(&'a self, kind: &'a str, keys: &'a [Arc<str>]) -> Pending<'a, Vec<Option<i64>>> {
         self.read_each(
             TOKEN,
-            (kind, keys, 0),
+            kind,
+            keys,
+            0,
             |_| 0,
             |query, key| query.query_row(key, |row| Ok(row.get(0).unwrap_or_default())).optional(),
         )

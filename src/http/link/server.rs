@@ -61,7 +61,9 @@ impl Link {
     /// Returns the link that a request opens, and the head of the response. `asking` is held until the link ends.
     pub(in crate::http) fn open(
         request: Head<'_>,
-        (node, crossing, state): (&NodeHandle, &Crossing, &Arc<ServerState>),
+        node: &NodeHandle,
+        crossing: &Crossing,
+        state: &Arc<ServerState>,
         asking: Option<RequestGuard>,
     ) -> Result<(Link, actix_http::Response<()>), Box<HttpResponse>> {
         let bad = |why: String| refuse(StatusCode::BAD_REQUEST, CallError::new(ErrorKind::BadCall, why), Form::Plain);
@@ -105,7 +107,8 @@ impl Link {
     pub(in crate::http) fn serve<T: AsyncRead + AsyncWrite + Unpin>(
         mut self,
         io: T,
-        (arrived, response): (&[u8], BytesMut),
+        arrived: &[u8],
+        response: BytesMut,
     ) -> impl Future<Output = ()> + use<T> {
         let mut stream = Stream::new(io);
         self.socket.reader.arrived = arrived.into();

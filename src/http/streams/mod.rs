@@ -86,7 +86,8 @@ pub(super) async fn answer(
     source: Source<'_>,
     request: Head<'_>,
     admitted: &Admitted,
-    (node, state): (&NodeHandle, &Arc<ServerState>),
+    node: &NodeHandle,
+    state: &Arc<ServerState>,
     asking: Option<RequestGuard>,
 ) -> HttpResponse {
     let opening = async {
