@@ -301,9 +301,10 @@ fn an_invalid_answer_is_an_error_of_the_caller() {
         for answer in answers {
             let call = Call::new(Gid::local(), "status", "get", Vec::new());
             let error = transport.call(&there, call).await.unwrap_err();
-            let expected = match String::from_utf8_lossy(answer).contains("999999999999") {
-                true => vec![ErrorKind::Other("LimitExceeded".into())],
-                false => vec![ErrorKind::BadAnswer, ErrorKind::Interrupted],
+            let expected = if String::from_utf8_lossy(answer).contains("999999999999") {
+                vec![ErrorKind::Other("LimitExceeded".into())]
+            } else {
+                vec![ErrorKind::BadAnswer, ErrorKind::Interrupted]
             };
             assert!(expected.contains(&error.kind), "{}: {error}", String::from_utf8_lossy(answer));
         }

@@ -292,9 +292,10 @@ async fn what_the_function_of_a_timer_has_made_ends_with_the_timer() {
     };
     let at = format!("(cb) => distribution.all.gossip.at(5, {make}, cb)");
     for is_text in [false, true] {
-        let timer = match is_text {
-            true => gossip("at", vec![5.into(), function(make)]).await,
-            false => caller.run("at", &at).await.unwrap(),
+        let timer = if is_text {
+            gossip("at", vec![5.into(), function(make)]).await
+        } else {
+            caller.run("at", &at).await.unwrap()
         };
         until("the function has run", async || callbacks(&caller).await >= 100.0).await;
         gossip("del", vec![timer]).await;

@@ -159,9 +159,10 @@ async fn every_page_takes_exactly_its_callers_and_none_shows_a_reader_what_the_g
         let is_refused = status != 200 || answer.contains(r#"[{"name":"Forbidden""#);
         assert_eq!(is_refused, !may, "{request} {body} with {secret}: {answer}");
         let shows = [SUM, TEXT].iter().any(|shared| answer.contains(shared));
-        match rights.is_some_and(|rights| rights.has(Rights::CALL)) {
-            true => assert!(shows || !body.contains("values"), "{request}: {answer}"),
-            false => assert!(!shows, "{request} {body} with {secret}: {answer}"),
+        if rights.is_some_and(|rights| rights.has(Rights::CALL)) {
+            assert!(shows || !body.contains("values"), "{request}: {answer}")
+        } else {
+            assert!(!shows, "{request} {body} with {secret}: {answer}")
         }
     }
     node.stop().await;

@@ -243,9 +243,10 @@ fn a_silent_seed_keeps_new_nodes_waiting_until_it_answers_or_an_operator_overrid
                 let said = &node.waits_for()["membership"];
                 assert!(said.starts_with("the seed 10.0.0.1:1, which does not answer"), "{said}");
             }
-            match overrides {
-                true => drop(waiting[0].call(Gid::local(), "status", "ready", Vec::new()).await.unwrap()),
-                false => network.heal(),
+            if overrides {
+                drop(waiting[0].call(Gid::local(), "status", "ready", Vec::new()).await.unwrap());
+            } else {
+                network.heal();
             }
             for node in &waiting {
                 time_to_ready(node).await;

@@ -145,9 +145,10 @@ async fn topics(report: &mut Report, cases: &[(usize, bool)], quick: bool) -> Ve
             theirs.extend(has_nats.then(|| read(nats::publish(subscribers, count, is_timed))));
         }
         cluster.stop().await;
-        let what = match is_timed {
-            true => "from publisher to subscriber, µs".to_owned(),
-            false => format!("messages/s of a topic, subscribing processes: {subscribers}"),
+        let what = if is_timed {
+            "from publisher to subscriber, µs".to_owned()
+        } else {
+            format!("messages/s of a topic, subscribing processes: {subscribers}")
         };
         rows.push(row(what, median(&ours), 0, has_nats.then(|| ("NATS", median(&theirs)))));
     }

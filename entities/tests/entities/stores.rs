@@ -336,9 +336,10 @@ async fn the_log_of_sqlite_shrinks_after_a_long_read() {
         write(key, 12 << 20).await;
         assert!(log() >= 12);
         reader.execute_batch("COMMIT").unwrap();
-        match is_idle {
-            true => assert_eq!(store.backend().purge("large", 1).await.unwrap(), 0),
-            false => drop(join_all(["1", "2"].map(|key| write(key, 1))).await),
+        if is_idle {
+            assert_eq!(store.backend().purge("large", 1).await.unwrap(), 0);
+        } else {
+            drop(join_all(["1", "2"].map(|key| write(key, 1))).await);
         }
         assert!(log() <= 8, "{} MB", log());
     }
