@@ -127,7 +127,9 @@ impl Watermarks {
         let is_last = self.count_of(from, epoch) == Some(count);
         let Some(groups) = self.senders.get_mut(without_group(from)).filter(|_| is_last) else { return false };
         // a lower one of another group would let the messages above it run again
-        groups.iter_mut().for_each(|(_, counts)| _ = counts.remove(&epoch));
+        for (_, counts) in groups.iter_mut() {
+            counts.remove(&epoch);
+        }
         groups.retain(|(_, counts)| !counts.is_empty());
         if groups.is_empty() {
             self.senders.remove(without_group(from));

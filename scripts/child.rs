@@ -172,7 +172,10 @@ fn watch<W: Write>(turn: &Turn, settings: &ScriptSettings, output: &Mutex<Buffer
             }
             Some(running) if running.number != seen => {
                 interrupted_at = None;
-                (seen, began, blocked, idle) = (running.number, processor_time_of_process(), turn.blocked(), 0)
+                seen = running.number;
+                began = processor_time_of_process();
+                blocked = turn.blocked();
+                idle = 0;
             }
             Some(running) => {
                 let used = processor_time_of_process().saturating_sub(began);

@@ -85,7 +85,10 @@ impl Engine {
     pub(super) fn take(&mut self, input: Input) {
         let used = match input {
             Input::Names(changes) => {
-                return changes.into_iter().for_each(|change| self.state.config.directory.change(change));
+                for change in changes {
+                    self.state.config.directory.change(change);
+                }
+                return;
             }
             Input::Configure(config) => return self.configure(&config.0),
             Input::Waiting(waits) => return self.state.config.turn.set_node_waits(waits),

@@ -18,7 +18,9 @@ pub(super) struct Pipe {
 impl Pipe {
     pub(super) fn push(&mut self, arrival: Instant, batch: Option<Bytes>) {
         self.under_way.push_back((arrival, batch));
-        self.reader.take().into_iter().for_each(Waker::wake);
+        if let Some(reader) = self.reader.take() {
+            reader.wake();
+        }
     }
 }
 

@@ -147,7 +147,8 @@ impl Recording {
         for message in &mut self.messages[messages.clone()] {
             match direction {
                 Direction::Request => {
-                    (message.arrived, message.outcome) = (message.arrived.or(arrived), name.to_owned())
+                    message.arrived = message.arrived.or(arrived);
+                    message.outcome = name.to_owned();
                 }
                 Direction::Answer => (message.returned, message.reply) = (arrived, name.to_owned()),
             }

@@ -72,7 +72,9 @@ impl RealisticTransport {
         let answer: Result<Bytes, CallError> = match carrying.await {
             Ok(Carried::NoLink) => return None,
             Ok(Carried::Sent) => {
-                noted.into_iter().for_each(Noted::left);
+                if let Some(noted) = noted {
+                    noted.left();
+                }
                 return Some(None);
             }
             Ok(Carried::Answered(answer, _)) => Ok(answer),

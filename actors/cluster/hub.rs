@@ -105,7 +105,9 @@ impl<M: Machine> Hub<M> {
         let woken: Vec<Waker> = machine.woken().drain(..).filter_map(|id| readers.remove(&id)).collect();
         // a reader on another thread would otherwise find the lock taken
         drop(shared);
-        woken.into_iter().for_each(Waker::wake);
+        for waker in woken {
+            waker.wake();
+        }
         if has_progress {
             self.note_progress();
         }
@@ -289,7 +291,9 @@ impl Hubs {
 
     /// Notes that values may have changed.
     pub(crate) fn touch(&self) {
-        self.unsaved.iter().for_each(Notify::notify_one);
+        for unsaved in self.unsaved.iter() {
+            unsaved.notify_one();
+        }
     }
 
     pub(crate) fn topic_figures(&self) -> BTreeMap<String, TopicFigures> {

@@ -207,7 +207,9 @@ impl Posts {
         self.begin_followers(stream, end);
         let mut held = self.held.borrow_mut();
         // an error means that the post has been answered
-        held.remove(&stream).into_iter().for_each(|post| _ = post.send(()));
+        if let Some(post) = held.remove(&stream) {
+            _ = post.send(());
+        }
         release_if_empty(&mut held);
     }
 

@@ -20,7 +20,9 @@ struct Running(Option<u32>);
 
 impl Drop for Running {
     fn drop(&mut self) {
-        self.0.into_iter().for_each(kill_group);
+        if let Some(group) = self.0 {
+            kill_group(group);
+        }
     }
 }
 

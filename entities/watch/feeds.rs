@@ -180,7 +180,12 @@ impl Feeds {
                     }
                 }
                 // each feed finds out whether it can be served, and tells its watchers if not
-                Err(_) => return keys.iter().for_each(|key| self.each_of(key, |feed| feed.stale.notify_one())),
+                Err(_) => {
+                    for key in keys.iter() {
+                        self.each_of(key, |feed| feed.stale.notify_one());
+                    }
+                    return;
+                }
             }
         }
     }

@@ -245,7 +245,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let Id::Numbered { incarnation: life, .. } = *id else { return };
         if self.started_formerly(id) {
             // Peers have forgotten its life for later ones, so they would perform it again under a new id. It had all of these lives to spread.
-            return self.store.get_mut(id).into_iter().for_each(|held| held.source = Source::Regained);
+            if let Some(held) = self.store.get_mut(id) {
+                held.source = Source::Regained;
+            }
+            return;
         }
         // it may have been sent again already; without room, it waits until it is next offered
         let Some(size) =

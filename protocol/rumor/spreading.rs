@@ -59,7 +59,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                     self.watch_last(turn, &ring);
                 }
                 if self.ring(turn).is_some_and(|ring| ring.linked.is_none()) {
-                    second.into_iter().for_each(|(to, id)| _ = self.send(turn, to, Sending::Pull([id].into())));
+                    for (to, id) in second {
+                        _ = self.send(turn, to, Sending::Pull([id].into()));
+                    }
                 }
                 continue;
             }

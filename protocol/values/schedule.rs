@@ -129,7 +129,9 @@ impl Schedule {
     /// Says whether the node knows who the members are. Until it does, only a member that has caught up ends the search. Default: true.
     pub fn set_settled(&mut self, is_settled: bool) {
         if !std::mem::replace(&mut self.is_settled, is_settled) && is_settled {
-            self.search.iter_mut().for_each(Search::doubt_answers);
+            if let Some(search) = &mut self.search {
+                search.doubt_answers();
+            }
         }
     }
 

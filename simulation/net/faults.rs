@@ -321,7 +321,8 @@ impl Net {
         self.0.timeline.borrow_mut().heal(self.now());
         self.0.network.sides.borrow_mut().clear();
         for link in self.0.network.links.borrow_mut().values_mut() {
-            (link.cut, link.lag) = (false, Duration::ZERO);
+            link.cut = false;
+            link.lag = Duration::ZERO;
         }
         self.0.network.mended.notify_waiters();
     }

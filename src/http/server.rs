@@ -170,7 +170,9 @@ pub(super) async fn answer_call<'a>(request: Head<'_>, body: Payload, prefix: &s
         Ok(asked) => asked,
         Err(refusal) => return Answer::Now(refusal.response(request)),
     };
-    asking.iter().for_each(RequestGuard::complete);
+    if let Some(asking) = &asking {
+        asking.complete();
+    }
     if let Err(refused) = check_arrived(request, &call, node, form) {
         return Answer::Now(*refused);
     }

@@ -107,7 +107,9 @@ impl Gossip {
         }
         let own_outcome = own_sid.map(|sid| (sid, self.perform_own(&gid, group, id, &message, call, letters)));
         // an error means that the sender no longer waits
-        started.into_iter().for_each(|started| _ = started.send(()));
+        for started in started {
+            _ = started.send(());
+        }
         // The reply is sent an eighth early, so that the caller gets it before its own deadline.
         let left = origin.time_left();
         Ok(collect_replies(gid, replies, own_outcome, message.is_bundle(), self.state.clock.after(left - left / 8)))

@@ -80,7 +80,9 @@ impl Link {
             .insert_header((SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(protocol)))
             .insert_header((VERSION.clone(), THIS_VERSION.clone()));
         let response = response.message_body(()).map_err(|why| bad(why.to_string()))?;
-        asking.iter().for_each(RequestGuard::upgrade);
+        if let Some(asking) = &asking {
+            asking.upgrade();
+        }
         let socket = WebSocket {
             caller: Rc::new(Caller::new(request, node, crossing, state, version)),
             reader: Reader::new(true, &[]),

@@ -62,7 +62,9 @@ impl Reader {
 
     /// Answers with the events, and with a comment after each heartbeat without one, for as long as the credentials are admitted.
     pub(super) fn respond(self, request: Head<'_>, events: Events) -> HttpResponse {
-        self.asking.iter().for_each(RequestGuard::stream);
+        if let Some(asking) = &self.asking {
+            asking.stream();
+        }
         let reader = Rc::new(self);
         if let Some(connection) = request.connection() {
             // a stream whose client does not read is not polled, and cannot end itself

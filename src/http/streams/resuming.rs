@@ -171,7 +171,9 @@ impl Stream for Following {
         let polled =
             encodings.poll_event(|read| messages.poll_with(task, read).map(|item| item.map(Messages::to_event)), id);
         let Some(event) = ready!(polled) else { return Poll::Ready(None) };
-        self.progress.iter().for_each(ReadProgress::note_sent);
+        if let Some(progress) = &self.progress {
+            progress.note_sent();
+        }
         subscription.count += 1;
         while subscription.bytes > KEPT_BYTES {
             subscription.bytes -= subscription.sent.pop_front().map_or(subscription.bytes, |oldest| oldest.len());
