@@ -499,7 +499,7 @@ impl NodeHandle {
     /// ```
     pub async fn install(&self, service: impl Into<AnyService>) -> Result<(), CallError> {
         let service: AnyService = service.into();
-        let scope = Scope::new(NodeHandle::new(self.caller().doors().clone()), Gid::local());
+        let scope = Scope::new(NodeHandle::new(self.caller().wiring().clone()), Gid::local());
         self.install_instance(service.prepare(scope)).await
     }
 }

@@ -237,7 +237,7 @@ impl Inbox {
         check_rights(call)?;
         if is_unlisted(&call.service) {
             // The sender closes its address after this error, so a missing method is only counted here.
-            let offered = self.pipeline.caller.doors().offers.find(&call.service);
+            let offered = self.pipeline.caller.wiring().offers.find(&call.service);
             let runs = offered.is_some_and(|offered| offered.is_connected());
             return if runs { Ok(()) } else { Err(has_stopped(&call.service)) };
         }
@@ -322,7 +322,7 @@ impl Inbox {
             }
         }
         if !wait.is_zero() {
-            self.pipeline.caller.doors().reports.rumor_waits(&message.call, wait);
+            self.pipeline.caller.wiring().reports.rumor_waits(&message.call, wait);
         }
         queued.waits_until = (!wait.is_zero()).then(|| state.clock.after(wait));
         queued.tell(Err(why));
@@ -495,7 +495,7 @@ impl Inbox {
     /// Whether the service of a message has been withdrawn, or its actor has stopped.
     fn is_gone(&self, message: &Accepted) -> bool {
         let names = self.names_of(message);
-        let offered = self.pipeline.caller.doors().offers.find(&names.service);
+        let offered = self.pipeline.caller.wiring().offers.find(&names.service);
         let is_withdrawn = self.pipeline.lacks(&names).is_some_and(|why| why.kind != ErrorKind::UnknownMethod);
         is_withdrawn || offered.is_some_and(|offered| !offered.is_connected())
     }
@@ -503,7 +503,7 @@ impl Inbox {
     /// Returns the call of a message without its arguments. An actor that the node offers in the rumor's group comes before one that
     /// it offers everywhere.
     fn names_of(&self, Accepted { call, rumor_of, .. }: &Accepted) -> Call {
-        let offers = &self.pipeline.caller.doors().offers;
+        let offers = &self.pipeline.caller.wiring().offers;
         let group = rumor_of.as_ref().filter(|_| call.gid.is_local() && !offers.is_empty());
         let offered = group.and_then(|gid| offers.find(&name_in(gid, &call.service)));
         let service = offered.map_or_else(|| call.service.clone(), |offered| offered.name.clone());
@@ -512,13 +512,13 @@ impl Inbox {
 
     /// Whether the message is a rumor for members with other tags.
     fn is_for_others(&self, Accepted { call, rumor_of, .. }: &Accepted) -> bool {
-        let doors = self.pipeline.caller.doors();
-        check_tags(doors, call, call.arguments.get(1)).is_err_and(|why| why.kind == ErrorKind::NoOffer)
-            && rumor_of.as_ref().is_some_and(|gid| is_offered(&doors.facts.known(), gid, &call.service))
+        let wiring = self.pipeline.caller.wiring();
+        check_tags(wiring, call, call.arguments.get(1)).is_err_and(|why| why.kind == ErrorKind::NoOffer)
+            && rumor_of.as_ref().is_some_and(|gid| is_offered(&wiring.facts.known(), gid, &call.service))
     }
 
     fn has_ended(&self) -> bool {
-        self.pipeline.caller.doors().has_ended()
+        self.pipeline.caller.wiring().has_ended()
     }
 
     /// Notes that so many messages for one method have ended. A failure has the index of one, and is reported.
@@ -537,6 +537,6 @@ impl Inbox {
             return log::debug!(target: "chinwag::messages", cause:% = why; "{name} was not performed: {why}");
         }
         let kind = if message.rumor_of.is_some() { MessageKind::Rumor } else { MessageKind::OneWay };
-        self.pipeline.caller.doors().reports.messages_failed(count, kind, &name, why);
+        self.pipeline.caller.wiring().reports.messages_failed(count, kind, &name, why);
     }
 }

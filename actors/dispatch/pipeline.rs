@@ -36,7 +36,7 @@ use crate::{
         time_limit::{TimeLimit, wait},
     },
     telemetry::{meters::Meter, reports::is_missing},
-    wiring::{caller::Caller, doors::Ingress, messages::Reconcile, state::NodeState},
+    wiring::{caller::Caller, messages::Reconcile, node_wiring::Ingress, state::NodeState},
 };
 
 /// Returns a better error for a name that is not in the table, if it knows why the name is gone.
@@ -114,7 +114,7 @@ impl Pipeline {
     fn admit(&self, source: Source, call: &Call) -> Result<Option<Permit>, CallError> {
         match source {
             Source::Server => {
-                self.caller.doors().check_admits(source, call)?;
+                self.caller.wiring().check_admits(source, call)?;
                 self.state.admission.admit_served(call)
             }
             // a call that a handle has made before the node was told to stop is still performed
@@ -129,12 +129,12 @@ impl Pipeline {
             Ok(route) => route,
             Err(unknown) if call.gid.is_local() => return Err(unknown),
             Err(_) if self.is_unstarted(&call.gid) => return Ok(Routed::Unstarted),
-            Err(unknown) if is_offered(&self.caller.doors().facts.known(), &call.gid, &call.service) => {
+            Err(unknown) if is_offered(&self.caller.wiring().facts.known(), &call.gid, &call.service) => {
                 return Ok(Routed::Member(unknown));
             }
             Err(unknown) => match table.fallback(&call.gid, &call.service) {
                 Some(route) => route,
-                None if was_keyed(&self.caller.doors().facts.known(), &call.gid, &call.service) => {
+                None if was_keyed(&self.caller.wiring().facts.known(), &call.gid, &call.service) => {
                     return Ok(Routed::Member(unknown));
                 }
                 None => return Err(unknown),
@@ -158,7 +158,7 @@ impl Pipeline {
 
     /// Starts the services of a group.
     pub(crate) async fn start_group(&self, gid: Gid) -> Result<(), CallError> {
-        self.caller.doors().lifecycle.deliver(Reconcile(gid)).await
+        self.caller.wiring().lifecycle.deliver(Reconcile(gid)).await
     }
 
     /// Routes and invokes a call that has been admitted, and calls `answered` when it has its reply.
@@ -196,9 +196,9 @@ impl Pipeline {
         let context = &request.call.context;
         let is_at_limit = context.outside && context.time_left >= self.state.settings.longest_deadline;
         // the members' own requests take an unknown group for what it is
-        let is_early = context.outside && self.caller.doors().stage.is_being_built() && request.call.service != "comm";
+        let is_early = context.outside && self.caller.wiring().stage.is_being_built() && request.call.service != "comm";
         let is_of_program = matches!(&routed, Ok(Routed::Here(route, _)) if !matches!(route.kind, Kind::BuiltIn));
-        let work = (is_of_program && !request.is_one_way).then(|| self.caller.doors().stage.work.begin());
+        let work = (is_of_program && !request.is_one_way).then(|| self.caller.wiring().stage.work.begin());
         // the code that reads a message or answers it is the application's, and may panic
         let response = catch_unwind(AssertUnwindSafe(|| match routed {
             Ok(Routed::Here(route, _)) => form.invoke(&*route.service, request),
@@ -223,7 +223,7 @@ impl Pipeline {
             }
             meter.count(now - began, reply.as_ref().map_or(true, F::is_failure));
             if without_pause {
-                self.caller.doors().reports.ran_without_pause(name, now - invoked);
+                self.caller.wiring().reports.ran_without_pause(name, now - invoked);
             }
             answered();
             drop(work);
@@ -290,14 +290,14 @@ impl Pipeline {
 
     /// Reads the request of gossip or membership that a call carries, and passes it on.
     fn answer_peer(&self, request: Request) -> Response {
-        let doors = self.caller.doors();
+        let wiring = self.caller.wiring();
         let method = peer::Method::of_name(&request.call.method);
-        let request = match (method, &doors.membership) {
+        let request = match (method, &wiring.membership) {
             (Some(method), membership) if method.is_gossip() || membership.is_some() => {
                 FromPeer::read(method, &request)
             }
             (None, _) if matches!(&*request.call.method, "progress" | "positions") => {
-                return Response::delivered(doors.gossip.deliver(request));
+                return Response::delivered(wiring.gossip.deliver(request));
             }
             // the news that rumors carry
             (None, Some(membership)) => return Response::delivered(membership.deliver(request)),
@@ -306,8 +306,8 @@ impl Pipeline {
         match request {
             Ok(request) => {
                 let gid = request.request.gid();
-                let me = doors.me.clone();
-                let answer = doors.answer(request);
+                let me = wiring.me.clone();
+                let answer = wiring.answer(request);
                 Response::Later(Box::pin(async move { Ok(answer.await??.to_call_answer(&gid, &me)) }))
             }
             Err(why) => Response::Now(Err(why)),

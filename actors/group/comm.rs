@@ -83,7 +83,7 @@ fn tagged(scope: &Scope, members: Arc<Group>, with: &[(Text, Value)]) -> Arc<Gro
     if with.is_empty() {
         return members;
     }
-    let known = scope.caller().doors().facts.known();
+    let known = scope.caller().wiring().facts.known();
     let is_tagged = |key: &Nid| known.members.get(key).is_some_and(|member| has_tags(member, with));
     Arc::new(members.only(|member| is_tagged(&member.nid)))
 }
@@ -172,7 +172,7 @@ async fn each_node(
         if bytes > LARGE_ANSWER
             && let Some(member) = members.get(sid.as_str())
         {
-            match scope.caller().doors().budgets.answers.take(Client::origin(member.nid.bits()), bytes) {
+            match scope.caller().wiring().budgets.answers.take(Client::origin(member.nid.bits()), bytes) {
                 Ok(spent) => held.push(spent),
                 Err(_) => reply = Err(CallError::no_room_for_answer(&member.node)),
             }

@@ -97,7 +97,7 @@ impl Editing {
         members: Arc<Group>,
     ) -> Result<Editing, CallError> {
         let stamping = StampEdit { edit: edit.clone(), among: among.clone() };
-        let StampedEdit { order, follows } = scope.caller().doors().groups.deliver(stamping).await?;
+        let StampedEdit { order, follows } = scope.caller().wiring().groups.deliver(stamping).await?;
         let among = among.unwrap_or_else(|| edit.gid().clone());
         let includes_self = follows && among == *edit.gid();
         Ok(Editing {
@@ -126,7 +126,7 @@ impl Editing {
         let newcomer = self.newcomer(&before, &replies);
         let informant = self.informant(&replies);
         let sid = newcomer.as_ref().filter(|_| self.is_of_operator).map(|node| self.sid_for(node));
-        let patience = caller.doors().clock.after(caller.doors().paths.patience(None).timeout());
+        let patience = caller.wiring().clock.after(caller.wiring().paths.patience(None).timeout());
         let completing = outlasting(self.complete(newcomer, informant));
         if let Some(sid) = sid {
             let silent =
@@ -141,7 +141,7 @@ impl Editing {
 
     /// Calls the members until none objects.
     async fn make(&mut self, caller: &Caller) -> Result<GroupReply, CallError> {
-        let is_called = self.members.contains(&caller.doors().me.key());
+        let is_called = self.members.contains(&caller.wiring().me.key());
         let mut restamps = 0;
         loop {
             self.order.is_late = restamps == MAX_RESTAMPS;
@@ -155,7 +155,7 @@ impl Editing {
             }
             let replies = self.call(caller, &self.members, &mut objection).await?;
             let Some(after) = objection else { return Ok(replies) };
-            self.order = caller.doors().groups.deliver(StampAgain { order: self.order.clone(), after }).await?;
+            self.order = caller.wiring().groups.deliver(StampAgain { order: self.order.clone(), after }).await?;
             restamps += 1;
         }
     }
@@ -209,7 +209,7 @@ impl Editing {
     /// Returns a node that holds the group with the edit: this one if it was called, because the view of an outsider may be old.
     fn informant(&self, replies: &GroupReply) -> Option<NodeAddr> {
         let is_added = |member: &Member| matches!(&self.edit, Edit::Add(_, node) if node.key() == member.nid);
-        let me = self.scope.caller().doors().me.key();
+        let me = self.scope.caller().wiring().me.key();
         let answered = replies.values.keys().filter_map(|sid| self.members.get(sid.as_str()));
         answered.min_by_key(|member| (is_added(member), member.nid != me)).map(|member| member.node.clone())
     }
@@ -218,7 +218,7 @@ impl Editing {
     /// therefore seen by the caller of the other.
     async fn complete(mut self, newcomer: Option<NodeAddr>, informant: Option<NodeAddr>) -> Reply {
         let caller = self.scope.caller().on_its_own();
-        let me = caller.doors().me.key();
+        let me = caller.wiring().me.key();
         let now = caller.members(&self.among).await.unwrap_or_default();
         let added = newcomer.as_ref().map(NodeAddr::key);
         let is_new =
@@ -249,14 +249,14 @@ impl Editing {
         let gid = self.edit.gid();
         let question = vec![self.order.to_value(), gid.as_str().into()];
         let described =
-            caller.call_on(informant.unwrap_or(&caller.doors().me), groups_call("describe", question.clone())).await;
+            caller.call_on(informant.unwrap_or(&caller.wiring().me), groups_call("describe", question.clone())).await;
         let roster = match described.map(Answer::into_value) {
             Ok(roster) => roster,
             Err(_) => caller.call_local("groups", "describe", question).await?,
         };
         match caller.call_on(node, groups_call("receive", vec![self.order.to_value(), roster])).await {
             Err(why) if why.lacks_method() && self.is_of_operator => {
-                let entry = caller.doors().groups.deliver(Configuration(gid.clone())).await??;
+                let entry = caller.wiring().groups.deliver(Configuration(gid.clone())).await??;
                 caller.call_on(node, groups_call("put", vec![entry.config.to_value(), entry.members.to_value()])).await
             }
             reply => reply,
@@ -266,7 +266,7 @@ impl Editing {
     /// Leaves the edit for the members that are away before it is made, or afterwards for those that were `silent`.
     async fn defer(&self, silent: Option<&Group>) {
         let caller = self.scope.caller().on_its_own();
-        if caller.doors().membership.is_none() {
+        if caller.wiring().membership.is_none() {
             return;
         }
         let method = if self.is_of_operator && self.method() == "add" { "admit" } else { self.method() };

@@ -73,15 +73,15 @@ impl<T: Clone + 'static> Held<T> {
         task: impl Future<Output = ()> + 'static,
     ) -> Reply {
         let caller = scope.caller();
-        let doors = scope.caller().doors();
+        let wiring = scope.caller().wiring();
         let full = |why| {
             CallError::new(
                 ErrorKind::Busy,
                 format!("the timers and subscriptions of this node take too many bytes: {why}"),
             )
         };
-        let memory = doors.budgets.timers.take(caller.client(), defaults::TASK_BYTES + bytes).map_err(full)?;
-        let (name, _) = doors.routes.deliver(NameAndChance).await?;
+        let memory = wiring.budgets.timers.take(caller.client(), defaults::TASK_BYTES + bytes).map_err(full)?;
+        let (name, _) = wiring.routes.deliver(NameAndChance).await?;
         let held = Rc::downgrade(&self.0);
         let own = name.clone();
         let running = spawn(async move {
@@ -102,7 +102,7 @@ impl<T: Clone + 'static> Held<T> {
     ) -> Reply {
         let caller = scope.caller().on_its_own();
         let kept = keep(function);
-        let counted = scope.peer().is_none().then(|| Follower::new(caller.doors().hubs.followers.clone()));
+        let counted = scope.peer().is_none().then(|| Follower::new(caller.wiring().hubs.followers.clone()));
         let following = async move {
             caller.run_with_each(kept, events).await;
             drop(counted);

@@ -31,8 +31,8 @@ use crate::{
     request::{FromPeer, Request, Response, Source},
     runtime::{errors::crashed, thread_bound::ThreadBound},
     wiring::{
-        doors::Doors,
         messages::{Cross, Crossed, DispatchPacked},
+        node_wiring::NodeWiring,
     },
 };
 
@@ -41,7 +41,7 @@ use crate::{
 pub struct Crossing(Rc<Waiting>);
 
 struct Waiting {
-    doors: Arc<Doors>,
+    wiring: Arc<NodeWiring>,
     calls: RefCell<Vec<Crossed>>,
     has_task: Cell<bool>,
 }
@@ -68,16 +68,16 @@ impl Crossing {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub fn new(node: &NodeHandle) -> Crossing {
-        let doors = node.caller().doors().clone();
-        Crossing(Rc::new(Waiting { doors, calls: RefCell::default(), has_task: Cell::new(false) }))
+        let wiring = node.caller().wiring().clone();
+        Crossing(Rc::new(Waiting { wiring, calls: RefCell::default(), has_task: Cell::new(false) }))
     }
 
     /// Answers a call from outside, as [`NodeHandle::dispatch`] does. On the thread of the node, the answer of a service written in Rust is
     /// there at once in most cases.
     pub fn dispatch(&self, call: Call) -> Response {
         let waiting = &self.0;
-        let request = Request::new(call, waiting.doors.clock);
-        if let Some(pipeline) = waiting.doors.pipeline.get().and_then(ThreadBound::get) {
+        let request = Request::new(call, waiting.wiring.clock);
+        if let Some(pipeline) = waiting.wiring.pipeline.get().and_then(ThreadBound::get) {
             return pipeline.run(Source::Server, request);
         }
         let (answer, answered) = oneshot::channel();
@@ -108,26 +108,27 @@ impl Crossing {
         if let Err(why) = call.check_rights() {
             return Response::Now(Err(why));
         }
-        let doors = self.0.doors.clone();
+        let wiring = self.0.wiring.clone();
         let gid = request.gid();
-        let request = FromPeer { request, arc, origin: Request::new(call, doors.clock).origin() };
-        let here = doors.gossip_here.lock().unwrap_or_else(PoisonError::into_inner).as_ref().and_then(ThreadBound::get);
+        let request = FromPeer { request, arc, origin: Request::new(call, wiring.clock).origin() };
+        let here =
+            wiring.gossip_here.lock().unwrap_or_else(PoisonError::into_inner).as_ref().and_then(ThreadBound::get);
         let answer = match here.filter(|_| request.request.method().is_gossip()) {
             // a panic ends this request, and not the link
             Some(gossip) => catch_unwind(AssertUnwindSafe(|| gossip.answer(request)))
                 .unwrap_or_else(|_| Response::Now(Err(crashed(&"gossip")))),
-            None => Response::delivered(doors.answer(request)),
+            None => Response::delivered(wiring.answer(request)),
         };
-        answer.map(move |answer| answer?.pack_for(version, &gid, &doors.me))
+        answer.map(move |answer| answer?.pack_for(version, &gid, &wiring.me))
     }
 
     /// Answers a call from outside whose only argument is a typed message. Such calls reach their actors in the order in which they are made.
     pub fn dispatch_packed(&self, call: Call, message: Packed) -> Response<Packed> {
-        let doors = &self.0.doors;
-        let request = Request::new(call, doors.clock);
-        match doors.pipeline.get().and_then(ThreadBound::get) {
+        let wiring = &self.0.wiring;
+        let request = Request::new(call, wiring.clock);
+        match wiring.pipeline.get().and_then(ThreadBound::get) {
             Some(pipeline) => pipeline.run_packed(Source::Server, request, message),
-            None => Response::delivered(doors.routes.deliver(DispatchPacked(Source::Server, request, message))),
+            None => Response::delivered(wiring.routes.deliver(DispatchPacked(Source::Server, request, message))),
         }
     }
 }
@@ -137,7 +138,7 @@ impl Waiting {
         self.has_task.set(false);
         let calls = self.calls.take();
         // an error means that the node has ended, which the callers learn from the end of their channels
-        for (answer, reply) in self.doors.routes.deliver(Cross(calls)).await.unwrap_or_default() {
+        for (answer, reply) in self.wiring.routes.deliver(Cross(calls)).await.unwrap_or_default() {
             // an error means that the caller no longer waits
             let _: Result<(), Reply> = answer.send(reply);
         }

@@ -71,7 +71,7 @@ impl NodeHandle {
     /// # Errors
     /// [`ErrorKind::Stopping`](chinwag_protocol::call::ErrorKind::Stopping) if the node ends first.
     pub async fn joined(&self) -> Result<(), CallError> {
-        self.doors()
+        self.wiring()
             .until_joined()
             .await
             .then_some(())
@@ -92,21 +92,21 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn health(&self) -> Health {
-        let doors = self.caller().doors();
+        let wiring = self.caller().wiring();
         let call = Call::new(Gid::local(), "status", "get", vec!["load".into(), "calls".into()])
             .within(CallContext::new(ANSWER_TIME));
         // this bypasses the check that refuses the calls of a node that is stopping
-        let load = match timeout(ANSWER_TIME, doors.dispatch(Source::Nested, call)).await {
+        let load = match timeout(ANSWER_TIME, wiring.dispatch(Source::Nested, call)).await {
             Ok(Ok(load)) => load.into_value().deserialize::<Load>().ok(),
             _ => None,
         };
-        let phase = doors.phase();
+        let phase = wiring.phase();
         let calls = load.iter().flat_map(|load| [load.get("calls"), load.get("relayedCalls")]);
         Health {
             alive: load.is_some(),
-            joined: doors.standing.has_joined(),
+            joined: wiring.standing.has_joined(),
             phase,
-            stopping: doors.is_stopping() || phase == Phase::Draining,
+            stopping: wiring.is_stopping() || phase == Phase::Draining,
             fullness: calls.flatten().map(|fill: &Fill| fill.share()).fold(0.0, f64::max),
         }
     }

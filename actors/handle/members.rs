@@ -142,7 +142,7 @@ impl<'a> Tags<'a> {
     /// ```
     pub async fn set(&self, name: &str, value: impl Serialize) -> Result<(), CallError> {
         let value = Value::from_serialize(&value)?;
-        self.0.doors().set_fact(&facts::tag_key(name), Some(value)).await
+        self.0.wiring().set_fact(&facts::tag_key(name), Some(value)).await
     }
 
     /// Returns a tag of this node, or `None` if there is none of this name. [`NodeHandle::members`] has those of other nodes.
@@ -178,7 +178,7 @@ impl<'a> Tags<'a> {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn remove(&self, name: &str) -> Result<(), CallError> {
-        self.0.doors().set_fact(&facts::tag_key(name), None).await
+        self.0.wiring().set_fact(&facts::tag_key(name), None).await
     }
 
     /// Returns all tags of this node.
@@ -192,6 +192,6 @@ impl<'a> Tags<'a> {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub fn all(&self) -> TagMap {
-        TagMap::of(&self.0.doors().facts.known(), &self.0.doors().me.key())
+        TagMap::of(&self.0.wiring().facts.known(), &self.0.wiring().me.key())
     }
 }

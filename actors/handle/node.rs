@@ -20,8 +20,8 @@ use crate::{
     request::{Origin, script::Script},
     wiring::{
         caller::Caller,
-        doors::Doors,
         messages::{Evaluate, Install, InterruptScripts, Lasting, ScriptsIdle, Subscribe},
+        node_wiring::NodeWiring,
     },
 };
 
@@ -57,16 +57,16 @@ impl AsRef<NodeHandle> for NodeHandle {
 }
 
 impl NodeHandle {
-    pub(crate) fn new(doors: Arc<Doors>) -> NodeHandle {
-        NodeHandle { caller: Caller::new(doors) }
+    pub(crate) fn new(wiring: Arc<NodeWiring>) -> NodeHandle {
+        NodeHandle { caller: Caller::new(wiring) }
     }
 
     pub(crate) fn caller(&self) -> &Caller {
         &self.caller
     }
 
-    pub(super) fn doors(&self) -> &Arc<Doors> {
-        self.caller.doors()
+    pub(super) fn wiring(&self) -> &Arc<NodeWiring> {
+        self.caller.wiring()
     }
 
     /// Returns a handle of the same node that makes its calls on behalf of another call.
@@ -124,7 +124,7 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub fn addr(&self) -> &NodeAddr {
-        &self.doors().me
+        &self.wiring().me
     }
 
     /// The node's identifier.
@@ -137,7 +137,7 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub fn nid(&self) -> Nid {
-        self.doors().nid
+        self.wiring().nid
     }
 
     /// The first digits of the node's identifier.
@@ -150,7 +150,7 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub fn sid(&self) -> Sid {
-        self.doors().nid.sid()
+        self.wiring().nid.sid()
     }
 
     /// Calls a service of this node, or of a group that it knows.
@@ -305,7 +305,7 @@ impl NodeHandle {
     /// ```
     pub async fn members(&self) -> Result<Vec<Member>, CallError> {
         let list = self.membership().list().await?;
-        let facts = &self.doors().facts;
+        let facts = &self.wiring().facts;
         let known = facts.known();
         let member = |(sid, standing): (Sid, Standing)| {
             let key = standing.node.key();
@@ -336,7 +336,7 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn events(&self) -> Result<Events, CallError> {
-        self.doors().ask_membership(Subscribe(Client::NODE)).await?
+        self.wiring().ask_membership(Subscribe(Client::NODE)).await?
     }
 
     /// The service `comm` of this node, which calls other nodes.
@@ -381,7 +381,7 @@ impl NodeHandle {
     /// Runs an instance of a service under its name.
     pub(crate) async fn install_instance(&self, install: Install) -> Result<(), CallError> {
         self.caller.refuse_new_work()?;
-        self.doors().routes.deliver(install).await?
+        self.wiring().routes.deliver(install).await?
     }
 
     /// Makes a closure a function that other nodes can call like one of their own, when they get it as an argument, in a
@@ -448,7 +448,7 @@ impl NodeHandle {
     pub async fn evaluate(&self, script: impl Into<Script>) -> Result<String, CallError> {
         self.caller.refuse_new_work()?;
         let message = Evaluate { script: script.into(), origin: self.caller.origin() };
-        let shown = self.doors().routes.deliver(message).await??;
+        let shown = self.wiring().routes.deliver(message).await??;
         Ok(shown.into_value().deserialize()?)
     }
 
@@ -468,7 +468,7 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn interrupt_scripts(&self) -> Result<(), CallError> {
-        self.doors().routes.deliver(InterruptScripts).await
+        self.wiring().routes.deliver(InterruptScripts).await
     }
 
     /// Waits until shipped code has no call, timer or unanswered function under way on this node. Returns an error that the code
@@ -485,7 +485,7 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn scripts_idle(&self) -> Result<Option<CallError>, CallError> {
-        self.doors().routes.deliver(ScriptsIdle).await
+        self.wiring().routes.deliver(ScriptsIdle).await
     }
 
     /// Does what [`scripts_idle`](Self::scripts_idle) does, and also waits while a script of this program subscribes to a topic or watches
@@ -494,7 +494,7 @@ impl NodeHandle {
     /// # Errors
     /// As `scripts_idle`.
     pub async fn scripts_done(&self) -> Result<Option<CallError>, CallError> {
-        let mut followers = self.doors().hubs.followers.subscribe();
+        let mut followers = self.wiring().hubs.followers.subscribe();
         loop {
             let uncaught = self.scripts_idle().await?;
             if uncaught.is_some() || *followers.borrow() == 0 {

@@ -22,7 +22,7 @@ use chinwag_protocol::call::ErrorKind;
 impl NodeHandle {
     /// Where the node is in its life.
     pub fn phase(&self) -> Phase {
-        self.doors().phase()
+        self.wiring().phase()
     }
 
     /// Waits until the node has joined, and all its parts have caught up. It then has the shared values of its groups, knows the offers of
@@ -40,7 +40,7 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn ready(&self) -> Result<(), CallError> {
-        self.doors().until(|machine| !matches!(machine.phase(), Phase::Starting | Phase::CatchingUp)).await;
+        self.wiring().until(|machine| !matches!(machine.phase(), Phase::Starting | Phase::CatchingUp)).await;
         match self.phase() {
             Phase::Ready => Ok(()),
             phase => Err(CallError::stopping(format!("the node does not become ready: its phase is \"{phase}\""))),
@@ -49,31 +49,31 @@ impl NodeHandle {
 
     /// Returns the parts that keep the node in its phase, each with what it waits for. A node that is ready has none.
     pub fn waits_for(&self) -> BTreeMap<String, String> {
-        self.doors().stage.borrow().waits_for().map(|(part, what)| (part.to_owned(), what.to_owned())).collect()
+        self.wiring().stage.borrow().waits_for().map(|(part, what)| (part.to_owned(), what.to_owned())).collect()
     }
 
     /// Returns what the node could not hand over when it drained, stopped or left, by part. It is empty after a clean end.
     pub fn not_handed_over(&self) -> BTreeMap<String, String> {
-        self.doors().stage.borrow().kept().clone()
+        self.wiring().stage.borrow().kept().clone()
     }
 
     /// Says whether the program has yet to enter the node's groups and to offer its actors. A call from outside on a group or a service
     /// that the node lacks is refused as busy meanwhile.
     #[doc(hidden)]
     pub fn set_being_built(&self, is_being_built: bool) {
-        self.doors().stage.set_being_built(is_being_built);
+        self.wiring().stage.set_being_built(is_being_built);
     }
 
     /// Waits until the node has left its cluster and has handed over.
     #[doc(hidden)]
     pub async fn until_left(&self) {
-        self.doors().until(Lifecycle::is_outside).await;
+        self.wiring().until(Lifecycle::is_outside).await;
     }
 
     /// How much is left of the time of a drain, or all of it if none has begun.
     #[doc(hidden)]
     pub fn time_to_drain(&self) -> Duration {
-        self.doors().stage.borrow().time_left(self.doors().now())
+        self.wiring().stage.borrow().time_left(self.wiring().now())
     }
 
     /// Declares the node ready although it has not caught up, because the seeds or members that it waits for are gone. Reads then take what
@@ -82,7 +82,7 @@ impl NodeHandle {
     /// # Errors
     /// [`ErrorKind::Stopping`] if the node has ended.
     pub async fn declare_ready(&self) -> Result<(), CallError> {
-        self.doors().lifecycle.deliver(Advance(Input::Override)).await
+        self.wiring().lifecycle.deliver(Advance(Input::Override)).await
     }
 
     /// Adds a [`Part`] to the node's lifecycle. A node that was ready catches up until the part has. `Builder::part` adds one before the
@@ -91,7 +91,7 @@ impl NodeHandle {
     /// # Errors
     /// [`ErrorKind::Reserved`] if another part has the name, and [`ErrorKind::Stopping`] if the node has ended.
     pub async fn add_part(&self, name: impl Into<Text>, part: impl Part + Send) -> Result<(), CallError> {
-        self.doors().lifecycle.deliver(AddPart(name.into(), Box::new(part))).await?
+        self.wiring().lifecycle.deliver(AddPart(name.into(), Box::new(part))).await?
     }
 
     /// Runs a task on the node's thread, until it is done or the node ends. It must not block. In a simulation, the task also pauses and
@@ -124,14 +124,14 @@ impl NodeHandle {
         task: BoxFuture<'static, ()>,
         mark: fn(LocalBoxFuture<'static, ()>) -> LocalBoxFuture<'static, ()>,
     ) -> Result<(), CallError> {
-        let doors = self.doors().clone();
+        let wiring = self.wiring().clone();
         // a task of its own, so that its panic ends nothing else
-        self.doors().post(Box::pin(async move {
+        self.wiring().post(Box::pin(async move {
             let task = mark(task);
             crate::runtime::task::spawn(async move {
                 tokio::select! {
                     biased;
-                    () = doors.until(|machine| machine.phase() == Phase::Ended) => {}
+                    () = wiring.until(|machine| machine.phase() == Phase::Ended) => {}
                     () = task => {}
                 }
             });

@@ -40,13 +40,13 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn dispatch(&self, call: Call) -> Reply {
-        self.doors().dispatch(Source::Handle, call).await
+        self.wiring().dispatch(Source::Handle, call).await
     }
 
     /// Does what [`events`](NodeHandle::events) does, for a client of the node, which has a share of the places for subscribers.
     #[doc(hidden)]
     pub async fn events_for(&self, client: Client) -> Result<Events, CallError> {
-        self.doors().ask_membership(Subscribe(client)).await?
+        self.wiring().ask_membership(Subscribe(client)).await?
     }
 
     /// Passes a call that has a context of its own on to another node, which answers it with the rights of the caller.
@@ -69,7 +69,7 @@ impl NodeHandle {
     pub async fn pass_on(&self, to: &NodeAddr, call: Call) -> Reply {
         self.check_admits(&call)?;
         check_rights(&call)?;
-        let origin = Origin::within(call.context.clone(), self.doors().clock);
+        let origin = Origin::within(call.context.clone(), self.wiring().clock);
         self.on_behalf_of(origin).call_on(to, call).await
     }
 
@@ -79,7 +79,7 @@ impl NodeHandle {
     /// [`ErrorKind::UnknownMethod`] if the node does not take part in membership, and any error of gossip and membership.
     #[doc(hidden)]
     pub async fn answer(&self, request: peer::Request, time_left: Duration) -> peer::Reply {
-        self.doors().answer(FromPeer::new(request, time_left, self.doors().clock)).await?
+        self.wiring().answer(FromPeer::new(request, time_left, self.wiring().clock)).await?
     }
 
     /// Does the same for a request that a node of this process has made, with its arc.
@@ -89,8 +89,8 @@ impl NodeHandle {
     #[doc(hidden)]
     pub async fn answer_outgoing(&self, request: peer::Outgoing, time_left: Duration) -> peer::Reply {
         let arc = request.handover().cloned();
-        self.doors()
-            .answer(FromPeer { arc, ..FromPeer::new(request.into_request(), time_left, self.doors().clock) })
+        self.wiring()
+            .answer(FromPeer { arc, ..FromPeer::new(request.into_request(), time_left, self.wiring().clock) })
             .await?
     }
 
@@ -107,13 +107,13 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub fn is_stopping(&self) -> bool {
-        self.doors().is_stopping()
+        self.wiring().is_stopping()
     }
 
     /// Returns whether the node also refuses the calls of its own program. One that drains takes them while its handlers have work.
     #[doc(hidden)]
     pub fn refuses_sends(&self) -> bool {
-        self.doors().stage.refuses_sends()
+        self.wiring().stage.refuses_sends()
     }
 
     /// Makes the node refuse every further call, as [`is_stopping`](NodeHandle::is_stopping) describes. This does not end
@@ -130,13 +130,13 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub fn refuse_calls(&self) {
-        self.doors().stage.refuse_calls();
+        self.wiring().stage.refuse_calls();
     }
 
     /// Returns how many messages have failed since the node started. Unlike `status.get`, this still answers after its end.
     #[doc(hidden)]
     pub fn message_failures(&self) -> Vec<crate::telemetry::metrics::MessageFailures> {
-        self.doors().reports.failures()
+        self.wiring().reports.failures()
     }
 
     /// Checks whether a call that arrives now is admitted.
@@ -158,7 +158,7 @@ impl NodeHandle {
     /// ```
     #[doc(hidden)]
     pub fn check_admits(&self, call: &Call) -> Result<(), CallError> {
-        self.doors().check_admits(Source::Server, call)
+        self.wiring().check_admits(Source::Server, call)
     }
 
     /// Tells the node that a peer's kept connection to it has closed. The node probes the peer at once, because a process that
@@ -174,7 +174,7 @@ impl NodeHandle {
     #[doc(hidden)]
     pub async fn probe_closed(&self, peer: NodeAddr) {
         // on an error, the node takes no part in membership or has ended
-        let _ = self.doors().ask_membership(Inputs::of([Input::Closed(peer.key())])).await;
+        let _ = self.wiring().ask_membership(Inputs::of([Input::Closed(peer.key())])).await;
     }
 
     /// Begins to stop the node. The node performs no call that arrives after this returns. The program that started the
@@ -195,7 +195,7 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn begin_stop(&self) -> Result<(), CallError> {
-        self.doors().lifecycle.deliver(Stop).await
+        self.wiring().lifecycle.deliver(Stop).await
     }
 
     /// Begins to drain the node, and returns at once. The node leaves the members that get messages for any member or by key, finishes
@@ -216,7 +216,7 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn begin_drain(&self) -> Result<(), CallError> {
-        self.doors().lifecycle.deliver(Advance(lifecycle::Input::Drain)).await
+        self.wiring().lifecycle.deliver(Advance(lifecycle::Input::Drain)).await
     }
 
     /// Says farewell to the other members, if the node takes part in membership. A node that stops does this first. Its parts hand over
@@ -234,10 +234,10 @@ impl NodeHandle {
     /// ```
     pub async fn farewell(&self) -> bool {
         let input = if self.is_stopping() { lifecycle::Input::Stop } else { lifecycle::Input::Leave };
-        if self.doors().lifecycle.deliver(Advance(input)).await.is_ok() {
-            self.doors().until(Lifecycle::has_departed).await;
+        if self.wiring().lifecycle.deliver(Advance(input)).await.is_ok() {
+            self.wiring().until(Lifecycle::has_departed).await;
         }
-        self.doors().ask_membership(Farewell).await.is_ok()
+        self.wiring().ask_membership(Farewell).await.is_ok()
     }
 
     /// Saves the node's state for the last time, if the node has a folder for it. A node that stops does this after the calls under
@@ -245,7 +245,7 @@ impl NodeHandle {
     #[doc(hidden)]
     pub async fn finish_saving(&self) {
         // a node that has ended saves nothing
-        let _ = self.doors().lifecycle.deliver(FinishSaving).await;
+        let _ = self.wiring().lifecycle.deliver(FinishSaving).await;
     }
 
     /// Ends all of the node's actors at once and tells nobody, as a crash would.
@@ -260,6 +260,6 @@ impl NodeHandle {
     /// ```
     pub async fn close(&self) {
         // a node that is closed already has no actor left to answer
-        let _ = self.doors().lifecycle.deliver(Close).await;
+        let _ = self.wiring().lifecycle.deliver(Close).await;
     }
 }

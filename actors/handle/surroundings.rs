@@ -23,7 +23,7 @@ impl NodeHandle {
     /// # Ok(()) });
     /// ```
     pub fn extension<T: Send + Sync + 'static>(&self, make: impl FnOnce(NodeHandle) -> T) -> Arc<T> {
-        self.doors().extensions.find_or_add(|| make(NodeHandle::new(self.doors().clone())))
+        self.wiring().extensions.find_or_add(|| make(NodeHandle::new(self.wiring().clone())))
     }
 
     /// Returns a handle that still sends messages to actors once the node [is stopping](NodeHandle::is_stopping). It is for finishing work
@@ -53,30 +53,30 @@ impl NodeHandle {
     /// Begins to measure real time, with the sleep of this node's machine.
     #[doc(hidden)]
     pub fn stopwatch(&self) -> Uptime {
-        self.doors().uptime.restarted()
+        self.wiring().uptime.restarted()
     }
 
     /// Returns the time of day on this node. It can be wrong, and it can jump.
     pub fn time_of_day(&self) -> SystemTime {
-        SystemTime::UNIX_EPOCH + Duration::from_micros(self.doors().time_of_day())
+        SystemTime::UNIX_EPOCH + Duration::from_micros(self.wiring().time_of_day())
     }
 
     /// Waits until this node's clock has advanced by some time. On a real node, this is `tokio::time::sleep`. In a simulation, it also
     /// follows the rate of the node's clock, which the timers of tokio and actix do not.
     pub fn sleep(&self, time: Duration) -> tokio::time::Sleep {
         // a slow clock must not make the longest duration overflow
-        tokio::time::sleep(self.doors().clock.to_real(time.min(Duration::MAX / 16)))
+        tokio::time::sleep(self.wiring().clock.to_real(time.min(Duration::MAX / 16)))
     }
 
     /// Draws a number that depends on the node's seed alone. It is not fit for secrets.
     pub fn random(&self) -> u64 {
-        self.doors().random.draw()
+        self.wiring().random.draw()
     }
 
     /// Returns the memory to which the node is [fitted](crate::settings::Settings::fit_memory), in bytes. The node's own bounds take five
     /// eighths of it.
     pub fn memory(&self) -> Option<usize> {
-        self.doors().memory
+        self.wiring().memory
     }
 }
 

@@ -27,7 +27,7 @@ use crate::{
     dispatch::inbox::Inbox,
     outbound::lanes::Lanes,
     request::{Invoke, Request, Response, arguments::message_and_remote, value},
-    wiring::{caller::Caller, doors::Doors, state::NodeState},
+    wiring::{caller::Caller, node_wiring::NodeWiring, state::NodeState},
 };
 
 /// The methods that peers can call.
@@ -42,8 +42,13 @@ struct Comm {
 }
 
 /// Returns the service.
-pub(crate) fn service(state: Rc<NodeState>, doors: Arc<Doors>, lanes: Rc<Lanes>, inbox: Rc<Inbox>) -> Rc<dyn Invoke> {
-    let sharing = Sharing { state: state.clone(), doors };
+pub(crate) fn service(
+    state: Rc<NodeState>,
+    wiring: Arc<NodeWiring>,
+    lanes: Rc<Lanes>,
+    inbox: Rc<Inbox>,
+) -> Rc<dyn Invoke> {
+    let sharing = Sharing { state: state.clone(), wiring };
     Rc::new(Comm { lanes, sharing, relay: Relay::default(), posts: Rc::new(Posts::new(state, inbox)) })
 }
 
@@ -57,12 +62,12 @@ impl Invoke for Comm {
         }
         if request.call.method == "drain" {
             return Response::Later(Box::pin(drains::acknowledge(
-                self.sharing.doors.clone(),
+                self.sharing.wiring.clone(),
                 blob().unwrap_or_default(),
             )));
         }
         if matches!(request.call.method.as_str(), "relay" | "deliver") {
-            let caller = Caller::new(self.sharing.doors.clone()).on_behalf_of(request.origin());
+            let caller = Caller::new(self.sharing.wiring.clone()).on_behalf_of(request.origin());
             return Response::Later(match request.call.method.as_str() {
                 "relay" => Box::pin(self.relay.clone().answer(caller, request.call.arguments)),
                 _ => Box::pin(relay::deliver(caller, request.call.arguments)),

@@ -6,26 +6,26 @@ use bytes::Bytes;
 use chinwag_protocol::{call::Reply, envelope, lifecycle::Acknowledgement, routing::DRAINING, value::Value};
 use futures_util::future::join_all;
 
-use crate::{request::value, wiring::doors::Doors};
+use crate::{request::value, wiring::node_wiring::NodeWiring};
 
 /// How often the node looks whether its calls on the member have ended. Any thread can have made them, so none is asked to say it.
 const LOOK: Duration = Duration::from_millis(5);
 
 /// Answers once what the member asks for holds. The deadline of the call bounds the wait.
-pub(super) async fn acknowledge(doors: Arc<Doors>, request: Bytes) -> Reply {
+pub(super) async fn acknowledge(wiring: Arc<NodeWiring>, request: Bytes) -> Reply {
     let (_, member, asked) = envelope::open::<Acknowledgement>(&request)?;
     if asked == Acknowledgement::Answered {
-        let calls = doors.calls.on(doors.now(), member, false);
+        let calls = wiring.calls.on(wiring.now(), member, false);
         while calls.under_way() > 0 {
-            doors.clock.sleep(LOOK).await;
+            wiring.clock.sleep(LOOK).await;
         }
         return value(Value::Null);
     }
-    let mut facts = doors.facts.changes();
+    let mut facts = wiring.facts.changes();
     // a node that knows no offers of the member routes nothing to it
     let told =
         facts.wait_for(|known| known.members.get(&member).is_none_or(|facts| facts.entries.contains_key(DRAINING)));
     let node = told.await.ok().and_then(|known| Some(known.members.get(&member)?.node.clone()));
-    join_all(node.iter().flat_map(|node| doors.outboxes.arrivals_at(node))).await;
+    join_all(node.iter().flat_map(|node| wiring.outboxes.arrivals_at(node))).await;
     value(Value::Null)
 }

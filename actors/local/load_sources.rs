@@ -18,7 +18,7 @@ use crate::{
     limits::load::{Fill, Load, is_limit_of_node},
     outbound::lanes::Lanes,
     runtime::owner::Published,
-    wiring::{doors::Doors, state::NodeState},
+    wiring::{node_wiring::NodeWiring, state::NodeState},
 };
 
 /// The parts of a node that hold something bounded.
@@ -27,7 +27,7 @@ pub(crate) struct LoadSources {
     pub table: Arc<Published<Table>>,
     pub gossip: Rc<GossipState>,
     pub membership: Option<PublishedMembership>,
-    pub doors: Arc<Doors>,
+    pub wiring: Arc<NodeWiring>,
     pub lanes: Rc<Lanes>,
     pub parts: Weak<Parts>,
     pub inbox: Weak<Inbox>,
@@ -95,7 +95,7 @@ impl LoadSources {
             }
         }
         for (name, fill) in
-            self.doors.facts.fills().into_iter().chain(self.doors.budgets.load()).chain(self.doors.hubs.fills())
+            self.wiring.facts.fills().into_iter().chain(self.wiring.budgets.load()).chain(self.wiring.hubs.fills())
         {
             put(name, fill);
         }

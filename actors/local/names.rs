@@ -53,23 +53,23 @@ struct Named {
 /// Lists the topics.
 pub(super) async fn topics((caller, page): (Caller, Value)) -> Reply {
     let (page, _place) = Page::read(&caller, page)?;
-    let doors = caller.doors();
+    let wiring = caller.wiring();
     page.known(&caller).await?;
     if let Some(gid) = page.own_group(&caller).await {
-        catching_up::topics(&caller, &hubs::topics::hub(doors, &gid), &format!("the topics of {gid}")).await?;
+        catching_up::topics(&caller, &hubs::topics::hub(wiring, &gid), &format!("the topics of {gid}")).await?;
     }
-    page.list(&doors.hubs.topics, |topics, first, most| topics.list(first).take(most).collect())
+    page.list(&wiring.hubs.topics, |topics, first, most| topics.list(first).take(most).collect())
 }
 
 /// Lists the maps and counters.
 pub(super) async fn values((caller, page): (Caller, Value)) -> Reply {
     let (page, _place) = Page::read(&caller, page)?;
-    let doors = caller.doors();
+    let wiring = caller.wiring();
     let caught_up = async {
         page.known(&caller).await?;
-        let asked = page.own_group(&caller).await.map(|gid| hubs::values::hub(doors, &gid, Saved::default()));
+        let asked = page.own_group(&caller).await.map(|gid| hubs::values::hub(wiring, &gid, Saved::default()));
         let is_member = |hub: &Hub<_>| hub.with(|values| Machine::is_member(values));
-        let others = doors.hubs.values.all().into_iter().filter(|hub| page.gid.is_none() && is_member(hub));
+        let others = wiring.hubs.values.all().into_iter().filter(|hub| page.gid.is_none() && is_member(hub));
         for hub in asked.into_iter().chain(others) {
             catching_up::values(&caller, &hub).await?;
         }
@@ -78,14 +78,14 @@ pub(super) async fn values((caller, page): (Caller, Value)) -> Reply {
     let has_some = |hub: &Arc<Hub<Values>>| hub.with(|values| values.replica.list("").next().is_some());
     let partial = match caught_up.await {
         Err(why)
-            if why.kind == ErrorKind::Busy && page.gid.is_none() && doors.hubs.values.all().iter().any(has_some) =>
+            if why.kind == ErrorKind::Busy && page.gid.is_none() && wiring.hubs.values.all().iter().any(has_some) =>
         {
             true
         }
         outcome => outcome.map(|()| false)?,
     };
     let may_read = caller.rights().has(Rights::CALL);
-    page.list(&doors.hubs.values, |values, first, most| {
+    page.list(&wiring.hubs.values, |values, first, most| {
         let mut all: Vec<_> = values.replica.list(first).take(most + 1).collect();
         // a map and a counter with one name are on one page
         if all.len() > most && all.get(most).map(|next| &next.name) != all.get(most - 1).map(|last| &last.name) {
@@ -109,27 +109,27 @@ impl Page {
         let page =
             page.deserialize::<Option<Page>>().map_err(|why| CallError::argument("status.get", 2, "page", why))?;
         let page = page.unwrap_or_default();
-        let doors = caller.doors();
+        let wiring = caller.wiring();
         let full = |why| CallError::new(ErrorKind::Busy, format!("too many calls wait for lists: {why}"));
-        Ok((page, doors.budgets.timers.take(caller.client(), TASK_BYTES).map_err(full)?))
+        Ok((page, wiring.budgets.timers.take(caller.client(), TASK_BYTES).map_err(full)?))
     }
 
     /// Waits until the node knows which groups it is in.
     async fn known(&self, caller: &Caller) -> Result<(), CallError> {
-        let doors = caller.doors();
+        let wiring = caller.wiring();
         // the list of one group need not wait for the others
         let is_early = |phase| phase == Phase::Starting || phase == Phase::CatchingUp && self.gid.is_none();
-        if in_time(caller.time_limit(), doors.until(|machine| !is_early(machine.phase()))).await.is_none() {
-            let awaited = doors.stage.borrow().waits_for().next().map(|(_, what)| what.to_owned()).unwrap_or_default();
+        if in_time(caller.time_limit(), wiring.until(|machine| !is_early(machine.phase()))).await.is_none() {
+            let awaited = wiring.stage.borrow().waits_for().next().map(|(_, what)| what.to_owned()).unwrap_or_default();
             return Err(catching_up::not_known(caller, &"what its groups share", &awaited));
         }
-        hubs::view::refuse_after_leaving(doors, &self.gid.as_deref().unwrap_or("its groups"))
+        hubs::view::refuse_after_leaving(wiring, &self.gid.as_deref().unwrap_or("its groups"))
     }
 
     /// Returns the group that is asked for, if this node is a member.
     async fn own_group(&self, caller: &Caller) -> Option<Gid> {
         let gid = Gid::new(self.gid.as_deref()?).ok()?;
-        caller.members(&gid).await.ok()?.contains(&caller.doors().nid).then_some(gid)
+        caller.members(&gid).await.ok()?.contains(&caller.wiring().nid).then_some(gid)
     }
 
     fn list<M: Machine, T: Serialize>(self, hubs: &ByGroup<M>, list: impl Fn(&M, &str, usize) -> Vec<T>) -> Reply {

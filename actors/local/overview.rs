@@ -57,19 +57,19 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
     let (load, not_limits) = sources.read(state);
     Metrics {
         started: state.time_of_start,
-        phase: Some(sources.doors.phase()),
+        phase: Some(sources.wiring.phase()),
         calls: state.meters.read(),
         gossip: sources.gossip.heard().traffic(),
         requests: state.meters.requests(),
-        message_failures: sources.doors.reports.failures(),
-        zone_bytes: sources.doors.zone_meter.read(),
-        topics: sources.doors.hubs.topic_figures(),
-        values: sources.doors.hubs.value_figures(),
-        slow_subscribers: slow_subscribers(&sources.doors.hubs),
+        message_failures: sources.wiring.reports.failures(),
+        zone_bytes: sources.wiring.zone_meter.read(),
+        topics: sources.wiring.hubs.topic_figures(),
+        values: sources.wiring.hubs.value_figures(),
+        slow_subscribers: slow_subscribers(&sources.wiring.hubs),
         waiting_lines: waiting_lines(state, sources),
-        refusing: sources.doors.reports.refusing(),
-        ejected: sources.doors.calls.ejected(state.now(), |member| {
-            let node = sources.doors.facts.known().members.get(member)?.node.clone();
+        refusing: sources.wiring.reports.refusing(),
+        ejected: sources.wiring.calls.ejected(state.now(), |member| {
+            let node = sources.wiring.facts.known().members.get(member)?.node.clone();
             Some(format!("{} at {node}", node.sid()))
         }),
         part_counts,
@@ -87,7 +87,7 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
 }
 
 fn waiting_lines(state: &NodeState, sources: &LoadSources) -> Vec<WaitingLine> {
-    let of_outboxes = sources.doors.outboxes.stuck().into_iter().map(|(actor, time)| {
+    let of_outboxes = sources.wiring.outboxes.stuck().into_iter().map(|(actor, time)| {
         WaitingLine::new(format!("the one-way messages for {actor}"), "that actor to take them", time)
     });
     let groups = sources.gossip.groups();

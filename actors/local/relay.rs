@@ -58,7 +58,7 @@ impl Relay {
             (None, Some(work)) if count == 1 => self.perform(&caller, id, work.task)?,
             (None, Some(Work { task, members, is_repeated })) => {
                 let view = caller.members(&task.gid).await.ok();
-                let Some(members) = members.find(count, &caller.doors().me, view.as_deref()) else {
+                let Some(members) = members.find(count, &caller.wiring().me, view.as_deref()) else {
                     return value(Answer::Differs.into_value());
                 };
                 let lasts = task.lasts;
@@ -72,8 +72,8 @@ impl Relay {
     /// Performs the task on this node, unless it may have done so.
     fn perform(&self, caller: &Caller, id: String, task: Task) -> Result<Kept, CallError> {
         let own = caller.clone();
-        let doors = caller.doors();
-        let member = MemberTime { life: doors.facts.life(), uptime: doors.now(), clock: doors.time_of_day() };
+        let wiring = caller.wiring();
+        let member = MemberTime { life: wiring.facts.life(), uptime: wiring.now(), clock: wiring.time_of_day() };
         let is_new = self.repeats.borrow().check(&id, task.lasts, member);
         let kept = self.keep(caller, (id.clone(), 1), task.lasts, async move {
             let reply = match is_new {
@@ -135,9 +135,9 @@ impl Relay {
         if let Some(kept) = self.answers.borrow().get(&key) {
             return Ok(kept.clone());
         }
-        let budgets = caller.doors().budgets.clone();
+        let budgets = caller.wiring().budgets.clone();
         let client = caller.client();
-        let clock = caller.doors().clock;
+        let clock = caller.wiring().clock;
         let full = |why| CallError::new(ErrorKind::Busy, format!("this node keeps too many answers for groups: {why}"));
         let place = budgets.answers.take(client, defaults::TASK_BYTES).map_err(full)?;
         let kept = work.boxed_local().shared();
@@ -156,10 +156,10 @@ impl Relay {
 
 /// Calls a method of the task's service on this node.
 async fn call_here(caller: &Caller, task: &Task, method: &str, arguments: Vec<Value>) -> Reply {
-    let doors = caller.doors();
+    let wiring = caller.wiring();
     let remote = &task.remote;
     let service = if remote.gid.is_local() {
-        OwnNames::new(&doors.facts.known(), &task.gid, &remote.service).on(&doors.me.key()).clone()
+        OwnNames::new(&wiring.facts.known(), &task.gid, &remote.service).on(&wiring.me.key()).clone()
     } else {
         remote.service.clone()
     };
@@ -170,10 +170,10 @@ async fn call_here(caller: &Caller, task: &Task, method: &str, arguments: Vec<Va
 /// packed, so that they are the same as on a link.
 pub(super) async fn deliver(caller: Caller, arguments: Vec<Value>) -> Reply {
     let (gid, actor, method, message) = <(Gid, String, String, Value)>::from_arguments("comm.deliver", arguments)?;
-    let doors = caller.doors();
+    let wiring = caller.wiring();
     let message = Packed::from_text(&message)?;
-    let service = OwnNames::new(&doors.facts.known(), &gid, &actor.into()).on(&doors.me.key()).clone();
+    let service = OwnNames::new(&wiring.facts.known(), &gid, &actor.into()).on(&wiring.me.key()).clone();
     let call = Call::new(Gid::local(), service, method, Vec::new()).within(caller.context()?);
-    let dispatch = DispatchPacked(Source::Nested, crate::request::Request::new(call, doors.clock), message);
-    value(doors.routes.deliver(dispatch).await??.to_text())
+    let dispatch = DispatchPacked(Source::Nested, crate::request::Request::new(call, wiring.clock), message);
+    value(wiring.routes.deliver(dispatch).await??.to_text())
 }

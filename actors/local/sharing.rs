@@ -12,7 +12,7 @@ use chinwag_protocol::{
 
 use crate::{
     outbound::hubs::{topics, values},
-    wiring::{doors::Doors, state::NodeState},
+    wiring::{node_wiring::NodeWiring, state::NodeState},
 };
 
 /// The methods.
@@ -21,7 +21,7 @@ pub(super) const METHODS: [&str; 3] = ["compare", "feed", "merge"];
 /// Answers the requests of members.
 pub(super) struct Sharing {
     pub state: Rc<NodeState>,
-    pub doors: Arc<Doors>,
+    pub wiring: Arc<NodeWiring>,
 }
 
 impl Sharing {
@@ -31,7 +31,7 @@ impl Sharing {
             "feed" => {
                 let (gid, from, request) = open(blob)?;
                 self.check_member(&gid, &self.state.nid)?;
-                let hub = topics::hub(&self.doors, &gid);
+                let hub = topics::hub(&self.wiring, &gid);
                 let answer = hub.with(|topics| {
                     let now = hub.now();
                     let mut answer = topics.receive(now, from, request);
@@ -47,9 +47,9 @@ impl Sharing {
                 let (gid, _, (key, entry)) = open::<(Key, Entry)>(blob)?;
                 // an origin relays to all nodes that it lists, and one that has left the group has no use for the write
                 if self.check_member(&gid, &self.state.nid).is_ok() {
-                    let hub = values::hub(&self.doors, &gid, Saved::default());
+                    let hub = values::hub(&self.wiring, &gid, Saved::default());
                     hub.with(|values| values.replica.merge(hub.now(), key, entry))?;
-                    self.doors.hubs.touch();
+                    self.wiring.hubs.touch();
                 }
                 Ok(String::new())
             }
@@ -63,13 +63,13 @@ impl Sharing {
 
     /// Answers a question of a comparison. Also says whether this node has caught up, and whether it stays in the group.
     fn compare(&self, gid: &Gid, from: Nid, question: Question, purpose: Purpose) -> (Answer, bool, bool) {
-        let hubs = &self.doors.hubs;
-        let phase = self.doors.phase();
+        let hubs = &self.wiring.hubs;
+        let phase = self.wiring.phase();
         let is_member = self.check_member(gid, &self.state.nid).is_ok();
         // a newcomer may read before this node has heard of it
         let is_known = self.check_member(gid, &from).is_ok();
         let stays =
-            is_member && is_known && !self.doors.is_stopping() && !matches!(phase, Phase::Draining | Phase::Left);
+            is_member && is_known && !self.wiring.is_stopping() && !matches!(phase, Phase::Draining | Phase::Left);
         if !is_member || hubs.values.find(gid).is_none() {
             let answer = Replica::new(0, None).answer(question.clone());
             let has_caught_up = is_member && hubs.was_whole(gid) == Some(true);
@@ -81,7 +81,7 @@ impl Sharing {
                 return (answer, has_caught_up, stays);
             }
         }
-        let hub = values::hub(&self.doors, gid, Saved::default());
+        let hub = values::hub(&self.wiring, gid, Saved::default());
         let answer = hub.with(|values| {
             let answer = values.replica.answer(question);
             match purpose {

@@ -48,8 +48,8 @@ use crate::{
     runtime::errors::unknown_method,
     wiring::{
         caller::Caller,
-        doors::Doors,
         messages::{AddCallback, Advance, CallbackFuture, Greet, Lasting, Meet, Stop},
+        node_wiring::NodeWiring,
         state::NodeState,
     },
 };
@@ -99,7 +99,7 @@ impl Status {
             Some("calls") => overview::written(&state.meters.read()),
             Some("groups") => value(overview::groups(state)),
             Some("services") => value(overview::services(&self.load_sources.table.borrow())),
-            Some("offers") => value(overview::offers(state, &self.load_sources.doors.facts.known())),
+            Some("offers") => value(overview::offers(state, &self.load_sources.wiring.facts.known())),
             Some("rumors") => {
                 value(overview::rumors(state, &self.load_sources.gossip.heard(), argument.and_then(Value::as_str)))
             }
@@ -121,7 +121,7 @@ impl Status {
     }
 
     fn lifecycle(&self) -> Object {
-        let machine = self.caller.doors().stage.borrow();
+        let machine = self.caller.wiring().stage.borrow();
         let waits_for: Object = machine.waits_for().collect();
         let delay = Some(self.state.settings.drain_delay.as_millis() as u64).filter(|delay| *delay > 0);
         let fields = [("phase", Value::from(machine.phase().to_string())), ("waitsFor", waits_for.into())];
@@ -153,22 +153,22 @@ impl Status {
                 |_| CallError::new(ErrorKind::DeadlineExceeded, "the new node did not start within the deadline");
             let booted = booted.map_err(late)??;
             let child = NodeAddr::from_value(&booted)?;
-            if let Some(membership) = &caller.doors().membership {
+            if let Some(membership) = &caller.wiring().membership {
                 membership
                     .deliver(Greet { child: child.clone(), timeout: request.origin().time_left() * 3 / 4 })
                     .await?;
             }
-            caller.doors().groups.deliver(Meet(child)).await?;
+            caller.wiring().groups.deliver(Meet(child)).await?;
             value(booted)
         })
     }
 }
 
 /// Drains the node, and answers with what it could not hand over. That is an error if the caller `is_strict`.
-async fn drain(doors: Arc<Doors>, is_strict: bool) -> Reply {
-    doors.lifecycle.deliver(Advance(Input::Drain)).await?;
-    doors.until(Lifecycle::has_departed).await;
-    let kept = doors.stage.borrow().kept().clone();
+async fn drain(wiring: Arc<NodeWiring>, is_strict: bool) -> Reply {
+    wiring.lifecycle.deliver(Advance(Input::Drain)).await?;
+    wiring.until(Lifecycle::has_departed).await;
+    let kept = wiring.stage.borrow().kept().clone();
     let answer = Object::from_iter([(
         "notHandedOver",
         kept.iter().map(|(part, what)| (part.as_str(), what.as_str())).collect::<Object>(),
@@ -198,7 +198,7 @@ async fn boot(state: &NodeState, caller: &Caller, mut config: Object, permit: Pe
         Box::pin(async { Ok(Value::Null) })
     };
     let message = AddCallback { lasting: Lasting::Once, callback: Box::new(callback) };
-    let name = caller.doors().routes.deliver(message).await??;
+    let name = caller.wiring().routes.deliver(message).await??;
     let callback = stub::function(&state.me, &name, "call");
     let on_start = compose_on_start(config.get("onStart"), callback);
     config.insert("onStart", Value::Function(on_start));
@@ -298,15 +298,15 @@ impl Handler<Request> for Status {
                 Response::Now(Err(CallError::argument("status.drain", 1, "options", "`strict` is true or false")))
             }
             "drain" if asks_for("wait") || asks_for("strict") => {
-                Response::Later(Box::pin(drain(self.caller.doors().clone(), asks_for("strict"))))
+                Response::Later(Box::pin(drain(self.caller.wiring().clone(), asks_for("strict"))))
             }
-            "ready" if self.caller.doors().phase() == Phase::Left => {
+            "ready" if self.caller.wiring().phase() == Phase::Left => {
                 let why = format!("{} has left its cluster; `chinwag join HOST:PORT` brings it back", self.state.me);
                 Response::Now(Err(CallError::new(ErrorKind::Unsupported, why)))
             }
             change @ ("drain" | "ready" | "stop") => {
                 let me = self.state.me.to_value();
-                let lifecycle = &self.caller.doors().lifecycle;
+                let lifecycle = &self.caller.wiring().lifecycle;
                 let delivery = match change {
                     "drain" => lifecycle.deliver(Advance(Input::Drain)),
                     "ready" => lifecycle.deliver(Advance(Input::Override)),

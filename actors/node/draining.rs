@@ -30,7 +30,7 @@ use tokio::time::timeout_at;
 use crate::{
     lifecycle::Progress,
     persistence::saving::WORKING_OFF,
-    wiring::{caller::Caller, doors::Doors, state::NodeState},
+    wiring::{caller::Caller, node_wiring::NodeWiring, state::NodeState},
 };
 
 /// How many members are asked at a time. A guess.
@@ -55,17 +55,22 @@ const LINGERING: Duration = Duration::from_millis(100);
 pub(super) struct Acknowledged(RefCell<Vec<NodeAddr>>);
 
 /// Takes the node out of the members that get messages for any member or by key.
-pub(super) async fn announce(state: &NodeState, doors: &Arc<Doors>, acknowledged: &Acknowledged, progress: &Progress) {
-    let facts = doors.facts.known();
+pub(super) async fn announce(
+    state: &NodeState,
+    wiring: &Arc<NodeWiring>,
+    acknowledged: &Acknowledged,
+    progress: &Progress,
+) {
+    let facts = wiring.facts.known();
     if !facts.members.get(&state.nid).is_some_and(|own| own.entries.keys().any(|key| key.starts_with("offer/"))) {
         return;
     }
-    if let Err(why) = doors.set_fact(DRAINING, Some(true.into())).await {
+    if let Err(why) = wiring.set_fact(DRAINING, Some(true.into())).await {
         return log::warn!(target: "chinwag::node", cause:% = why; "the other members do not hear that this node drains: {why}");
     }
     // facts spread only through the membership
-    let all = state.groups.borrow().get(&Gid::all()).ok().filter(|_| doors.membership.is_some()).unwrap_or_default();
-    let unheard = Caller::new(doors.clone()).unreachable().await;
+    let all = state.groups.borrow().get(&Gid::all()).ok().filter(|_| wiring.membership.is_some()).unwrap_or_default();
+    let unheard = Caller::new(wiring.clone()).unreachable().await;
     let members = all.iter().filter(|(_, member)| member.nid != state.nid && !unheard.contains(&member.nid));
     let members = members.map(|(_, member)| member.node.bare()).collect();
     let noted = |member: &NodeAddr| acknowledged.0.borrow_mut().push(member.clone());
@@ -73,10 +78,15 @@ pub(super) async fn announce(state: &NodeState, doors: &Arc<Doors>, acknowledged
 }
 
 /// Refuses further calls, and waits for those under way and for the one-way messages that have yet to leave.
-pub(super) async fn finish_calls(state: &NodeState, doors: &Doors, acknowledged: &Acknowledged, progress: &Progress) {
-    doors.stage.refuse_calls_from_outside();
+pub(super) async fn finish_calls(
+    state: &NodeState,
+    wiring: &NodeWiring,
+    acknowledged: &Acknowledged,
+    progress: &Progress,
+) {
+    wiring.stage.refuse_calls_from_outside();
     let answered = ask_all(state, acknowledged.0.take(), Acknowledgement::Answered, progress, |_| {});
-    join(answered, finish_work(state, doors, progress)).await;
+    join(answered, finish_work(state, wiring, progress)).await;
     progress.waits_for("calls under way, and one-way messages to other nodes");
     let limiters = || state.admission.limiters().into_iter().chain([&state.budgets.posted]);
     while let Some(busy) = limiters().find(|limiter| limiter.held() > 0) {
@@ -85,32 +95,32 @@ pub(super) async fn finish_calls(state: &NodeState, doors: &Doors, acknowledged:
 }
 
 /// Waits for the handlers while there is time, and then refuses the program's sends.
-async fn finish_work(state: &NodeState, doors: &Doors, progress: &Progress) {
-    let has_work = || doors.stage.work.unfinished() > 0 || state.budgets.has_messages_in_inbox();
+async fn finish_work(state: &NodeState, wiring: &NodeWiring, progress: &Progress) {
+    let has_work = || wiring.stage.work.unfinished() > 0 || state.budgets.has_messages_in_inbox();
     if has_work() {
         progress.waits_for("handlers to finish their work");
-        let time = doors.stage.borrow().time_left(state.now()).saturating_sub(DELIVERY_TIME);
+        let time = wiring.stage.borrow().time_left(state.now()).saturating_sub(DELIVERY_TIME);
         let finished = async {
             if let Some(saving) = &state.saving {
-                let _ = timeout_at(state.clock.after(WORKING_OFF), until_idle(state, doors)).await;
+                let _ = timeout_at(state.clock.after(WORKING_OFF), until_idle(state, wiring)).await;
                 saving.begin_no_more();
             }
-            until_idle(state, doors).await;
+            until_idle(state, wiring).await;
             state.clock.sleep(LINGERING).await;
-            until_idle(state, doors).await;
+            until_idle(state, wiring).await;
         };
         if timeout_at(state.clock.after(time), finished).await.is_err() {
-            doors.stage.note_cut_short();
+            wiring.stage.note_cut_short();
         }
     }
-    doors.stage.refuse_calls();
+    wiring.stage.refuse_calls();
 }
 
 /// Waits for a moment in which no handler has work.
-async fn until_idle(state: &NodeState, doors: &Doors) {
+async fn until_idle(state: &NodeState, wiring: &NodeWiring) {
     loop {
         if !state.budgets.has_messages_in_inbox() {
-            doors.stage.work.until_idle().await;
+            wiring.stage.work.until_idle().await;
             if !state.budgets.has_messages_in_inbox() {
                 return;
             }

@@ -103,13 +103,13 @@ impl Handler<Reconcile> for Lifecycle {
                 let _ = ready.await;
             });
         }
-        let doors = self.node.caller().doors();
-        doors.hubs.note_whole(&gid, None);
+        let wiring = self.node.caller().wiring();
+        wiring.hubs.note_whole(&gid, None);
         let supervisor = self.running.borrow_mut().groups.remove(&gid);
         if let Some(supervisor) = supervisor {
             supervisor.close();
         }
-        let deleting = join(doors.routes.deliver(RemoveGroup(gid.clone())), doors.gossip.deliver(Deleted(gid)));
+        let deleting = join(wiring.routes.deliver(RemoveGroup(gid.clone())), wiring.gossip.deliver(Deleted(gid)));
         Box::pin(async move {
             // on an error, the replacement of the gossip actor finds out by itself
             let _ = deleting.await;
@@ -121,7 +121,7 @@ impl Handler<Keep> for Lifecycle {
     type Result = ();
 
     fn handle(&mut self, Keep(posted): Keep, _: &mut Context<Lifecycle>) {
-        let keeping = crate::runtime::task::spawn(keep(self.node.caller().doors().clone(), posted));
+        let keeping = crate::runtime::task::spawn(keep(self.node.caller().wiring().clone(), posted));
         self.running.borrow_mut().close_with([Box::new(move || keeping.abort()) as Box<dyn Fn()>]);
     }
 }
@@ -194,14 +194,14 @@ impl Handler<Close> for Lifecycle {
         }
         self.phases.give(Input::End);
         let state = self.state.clone();
-        let doors = self.node.caller().doors().clone();
+        let wiring = self.node.caller().wiring().clone();
         let running = self.running.clone();
-        let closing = doors.routes.deliver(Close);
+        let closing = wiring.routes.deliver(Close);
         Box::pin(async move {
             // on an error, the table is emptied when its actor ends
             let _ = closing.await;
             // wakes the callers that wait for a change: there will be none
-            doors.group_changes.report();
+            wiring.group_changes.report();
             state.scripts.close();
             let Running { groups, closers, .. } = running.take();
             for supervisor in groups.into_values() {

@@ -81,9 +81,9 @@ use crate::{
     telemetry::reports::Reports,
     wiring::{
         caller::Caller,
-        doors::{Doors, MembershipDoor, PostQueue, RoutesDoor, Threads},
         group_changes::GroupChanges,
         messages::StartService,
+        node_wiring::{MembershipAddress, NodeWiring, PostQueue, RoutesAddress, Threads},
         outboxes::Outboxes,
         stage::Stage,
         standing::Standing,
@@ -152,14 +152,14 @@ pub fn start(environment: Environment) -> NodeHandle {
 
     // the addresses exist before the actors, because the actors have each other's addresses
     let routes = Supervised::new("routes");
-    let routes_door: Arc<dyn RoutesDoor> = Arc::new(routes.clone());
-    let groups = Supervised::on_demand("groups", ask_routes_to_start(&routes_door, "groups"));
-    let comm = Supervised::on_demand("comm", ask_routes_to_start(&routes_door, "comm"));
+    let routes_address: Arc<dyn RoutesAddress> = Arc::new(routes.clone());
+    let groups = Supervised::on_demand("groups", ask_routes_to_start(&routes_address, "groups"));
+    let comm = Supervised::on_demand("comm", ask_routes_to_start(&routes_address, "comm"));
     let status = Supervised::<Status>::new("status");
     let gossip = Supervised::new("gossip");
     let lifecycle = Supervised::new("node");
     let members = membership_state.as_ref().map(|_| Supervised::<Membership>::new("membership"));
-    let doors = Arc::new(Doors {
+    let wiring = Arc::new(NodeWiring {
         me: state.me.clone(),
         nid: state.me.nid(),
         paths: state.paths.clone(),
@@ -168,7 +168,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         fanout_rights: state.settings.rumors.and(Rights::TOOL),
         most_direct: state.settings.most_direct,
         tree_width: state.settings.tree_width,
-        routes: routes_door,
+        routes: routes_address,
         pipeline: OnceLock::new(),
         comm: Arc::new(comm.clone()),
 
@@ -183,7 +183,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         gossip: Arc::new(gossip.clone()),
         gossip_here: Default::default(),
 
-        membership: members.clone().map(|members| Arc::new(members) as Arc<dyn MembershipDoor>),
+        membership: members.clone().map(|members| Arc::new(members) as Arc<dyn MembershipAddress>),
         lifecycle: Arc::new(lifecycle.clone()),
         facts: state.facts.clone(),
         group_changes,
@@ -202,18 +202,18 @@ pub fn start(environment: Environment) -> NodeHandle {
         stage: stage.publish(),
     });
     if state.settings.membership.on {
-        state.transport.count_bytes(doors.zone_meter.counter());
+        state.transport.count_bytes(wiring.zone_meter.counter());
         // the first fact always has room
         let zone = state.settings.membership.zone.as_ref().map(|zone| zone.as_str().into());
-        drop(doors.facts.set(state.nid, chinwag_protocol::zone::ZONE, zone));
+        drop(wiring.facts.set(state.nid, chinwag_protocol::zone::ZONE, zone));
     }
     for (name, value) in tags.iter().chain(&state.settings.membership.tags) {
-        if let Err(why) = doors.facts.set(state.nid, &tag_key(name), Some(value.clone())) {
+        if let Err(why) = wiring.facts.set(state.nid, &tag_key(name), Some(value.clone())) {
             log::error!(target: "chinwag::node", cause:% = why; "this node starts without the tag {name:?}: {why}");
         }
     }
-    let caller = Caller::new(doors.clone());
-    let node = NodeHandle::new(doors.clone());
+    let caller = Caller::new(wiring.clone());
+    let node = NodeHandle::new(wiring.clone());
 
     let interpreter = state.scripts.interpreter.clone();
     let pipeline = Rc::new(Pipeline::new(
@@ -231,7 +231,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         table: table.publish(),
         gossip: gossip_state.clone(),
         membership: published_membership.clone(),
-        doors: doors.clone(),
+        wiring: wiring.clone(),
         lanes: lanes.clone(),
         inbox: Rc::downgrade(&inbox),
     };
@@ -251,7 +251,7 @@ pub fn start(environment: Environment) -> NodeHandle {
     let add = |name: &str, names: &[&str], service| methods.add_built_in(name, names, service);
     add("routes", &routes::METHODS, Rc::new(methods.clone()));
     add("groups", &groups::METHODS, through_mailbox(&groups, start_groups));
-    add("comm", &comm::METHODS, comm::service(state.clone(), doors.clone(), lanes, inbox.clone()));
+    add("comm", &comm::METHODS, comm::service(state.clone(), wiring.clone(), lanes, inbox.clone()));
     add("status", &status::METHODS, through_mailbox(&status, start_status));
     // the pipeline passes the requests of peers on before it looks into the table, so this route only lists the methods
     let mut gossip_methods = gossip::METHODS.to_vec();
@@ -263,20 +263,20 @@ pub fn start(environment: Environment) -> NodeHandle {
             "gossip".into(),
             Rc::new(GossipPart {
                 state: state.clone(),
-                doors: doors.clone(),
+                wiring: wiring.clone(),
                 gossip: gossip_state.clone(),
                 inbox: inbox.clone(),
             }),
         ),
-        (SingletonsPart::NAME.into(), Rc::new(SingletonsPart(doors.clone()))),
-        ("topics".into(), Rc::new(TopicsPart(doors.clone()))),
-        ("values".into(), Rc::new(ValuesPart { state: state.clone(), doors: doors.clone() })),
+        (SingletonsPart::NAME.into(), Rc::new(SingletonsPart(wiring.clone()))),
+        ("topics".into(), Rc::new(TopicsPart(wiring.clone()))),
+        ("values".into(), Rc::new(ValuesPart { state: state.clone(), wiring: wiring.clone() })),
     ];
     let phases = Phases::new(
         state.clone(),
-        doors.clone(),
+        wiring.clone(),
         stage,
-        Rc::new(MembershipPart { state: state.clone(), doors: doors.clone(), membership: membership_state.clone() }),
+        Rc::new(MembershipPart { state: state.clone(), wiring: wiring.clone(), membership: membership_state.clone() }),
         parts,
     );
 
@@ -287,7 +287,7 @@ pub fn start(environment: Environment) -> NodeHandle {
     let s = state.clone();
     let c = caller.clone();
     let r = gossip_state.clone();
-    let liveness = LivenessObserver::new(published_membership, doors);
+    let liveness = LivenessObserver::new(published_membership, wiring);
     gossip.start(move || Gossip::new(s.clone(), c.clone(), r.clone(), liveness.clone(), inbox.clone()));
     if let (Some(membership_state), Some(members)) = (membership_state.clone(), &members) {
         let s = state.clone();
@@ -342,10 +342,10 @@ pub fn start(environment: Environment) -> NodeHandle {
     lifecycle.start(make);
     let former = state.returning.iter().flat_map(|returning| returning.groups.iter().cloned().chain([Gid::all()]));
     for gid in former.chain(values.keys().cloned()) {
-        caller.doors().hubs.note_whole(&gid, Some(false));
+        caller.wiring().hubs.note_whole(&gid, Some(false));
     }
     for (gid, saved) in values {
-        hubs::values::hub(caller.doors(), &gid, saved);
+        hubs::values::hub(caller.wiring(), &gid, saved);
     }
     if !permanent.is_empty() {
         crate::runtime::task::spawn(put_again(caller, permanent));
@@ -406,7 +406,7 @@ fn known_groups(
 }
 
 /// Starts the built-in actor of this name by a message to the route table, which runs on the node's own thread.
-fn ask_routes_to_start(routes: &Arc<dyn RoutesDoor>, name: &'static str) -> StartOnDemand {
+fn ask_routes_to_start(routes: &Arc<dyn RoutesAddress>, name: &'static str) -> StartOnDemand {
     let routes = routes.clone();
     Arc::new(move || {
         let starting = routes.deliver(StartService(name));

@@ -30,7 +30,7 @@ use crate::{
     },
     request::{Invoke, Request, Response},
     runtime::{errors::stopping, owner::Owner, task::spawn},
-    wiring::{doors::Doors, messages::Stop, stage::Stage, state::NodeState},
+    wiring::{messages::Stop, node_wiring::NodeWiring, stage::Stage, state::NodeState},
 };
 
 /// After how long the log says what a task waits for, and the longest pause until it says that this has changed.
@@ -40,7 +40,7 @@ const LATEST_NOTE: Duration = Duration::from_secs(16);
 /// Drives the lifecycle of one node. It outlives a panic of any actor.
 pub(crate) struct Phases {
     state: Rc<NodeState>,
-    doors: Arc<Doors>,
+    wiring: Arc<NodeWiring>,
     stage: Owner<Stage>,
     membership: Rc<dyn AnyPart>,
     parts: Rc<Parts>,
@@ -66,9 +66,9 @@ pub(crate) struct EndGuard(pub Rc<Phases>);
 
 impl Drop for EndGuard {
     fn drop(&mut self) {
-        let Phases { stage, state, doors, .. } = &*self.0;
+        let Phases { stage, state, wiring, .. } = &*self.0;
         stage.change(|machine| drop(machine.handle(state.now(), Input::End)));
-        doors.group_changes.report();
+        wiring.group_changes.report();
     }
 }
 
@@ -76,7 +76,7 @@ impl Phases {
     /// Returns the lifecycle of a node, which then needs [`Input::Start`].
     pub(crate) fn new(
         state: Rc<NodeState>,
-        doors: Arc<Doors>,
+        wiring: Arc<NodeWiring>,
         stage: Owner<Stage>,
         membership: Rc<dyn AnyPart>,
         parts: Rc<Parts>,
@@ -86,7 +86,7 @@ impl Phases {
             *machine = Lifecycle::new(names).with_delay(state.settings.drain_delay.min(MAX_DEADLINE))
         });
         let (acknowledged, turn, tasks) = Default::default();
-        Rc::new(Phases { state, doors, stage, membership, parts, acknowledged, turn, tasks })
+        Rc::new(Phases { state, wiring, stage, membership, parts, acknowledged, turn, tasks })
     }
 
     /// Adds a part.
@@ -94,7 +94,7 @@ impl Phases {
     /// # Errors
     /// [`ErrorKind::Reserved`] if another part has the name.
     pub(crate) fn add(self: &Rc<Phases>, name: Text, part: Rc<dyn AnyPart>) -> Result<(), CallError> {
-        if self.doors.stage.borrow().has_part(&name) {
+        if self.wiring.stage.borrow().has_part(&name) {
             return Err(CallError::new(ErrorKind::Reserved, format!("this node already has a part named {name:?}")));
         }
         self.parts.borrow_mut().push((name.clone(), Rc::new(GuestPart(part))));
@@ -126,11 +126,11 @@ impl Phases {
             self.give(Input::Leave);
         }
         // a farewell also begins a departure
-        if leaves || self.doors.phase() == Phase::Left {
-            self.doors.until(|machine| machine.has_departed()).await;
+        if leaves || self.wiring.phase() == Phase::Left {
+            self.wiring.until(|machine| machine.has_departed()).await;
         }
         let reply = membership.invoke(request).reply().await;
-        if !leaves && self.doors.phase() == Phase::Left {
+        if !leaves && self.wiring.phase() == Phase::Left {
             self.give(Input::Start);
         }
         reply
@@ -139,10 +139,10 @@ impl Phases {
     /// Gives the machine an input, and carries out what it says.
     pub(crate) fn give(self: &Rc<Phases>, input: Input) {
         let mut outputs = Vec::new();
-        let former = self.doors.phase();
+        let former = self.wiring.phase();
         self.stage.change(|machine| outputs = machine.handle(self.state.now(), input));
-        if self.doors.phase() != former {
-            log::debug!(target: "chinwag::node", "{} is {}", self.state.me, self.doors.phase());
+        if self.wiring.phase() != former {
+            log::debug!(target: "chinwag::node", "{} is {}", self.state.me, self.wiring.phase());
         }
         for output in outputs {
             match output {
@@ -206,7 +206,7 @@ impl Phases {
             self.state.clock.sleep(pause).await;
             if *awaited.borrow_and_update() != said {
                 said.clone_from(&awaited.borrow());
-                log::info!(target: "chinwag::node", "this node is {}, and waits for {said}", self.doors.phase());
+                log::info!(target: "chinwag::node", "this node is {}, and waits for {said}", self.wiring.phase());
                 pause = (2 * pause).min(LATEST_NOTE);
             }
         }
@@ -221,8 +221,8 @@ impl Phases {
                 progress.waits_for("load balancers to notice that it is not ready (--drain-delay)");
                 pending().await
             }
-            Task::Announce => draining::announce(&self.state, &self.doors, &self.acknowledged, progress).await,
-            Task::FinishCalls => draining::finish_calls(&self.state, &self.doors, &self.acknowledged, progress).await,
+            Task::Announce => draining::announce(&self.state, &self.wiring, &self.acknowledged, progress).await,
+            Task::FinishCalls => draining::finish_calls(&self.state, &self.wiring, &self.acknowledged, progress).await,
             Task::CatchUp(name) => {
                 if let Some(part) = part(name) {
                     part.catch_up(progress).await;
@@ -240,12 +240,12 @@ impl Phases {
 
     fn departed(&self) {
         self.forget(None);
-        for (part, kept) in self.doors.stage.borrow().kept() {
+        for (part, kept) in self.wiring.stage.borrow().kept() {
             log::warn!(target: "chinwag::node", "this node goes without having handed over everything; {part}: {kept}");
         }
-        self.doors.hubs.note_absence();
-        if self.doors.phase() == Phase::Draining {
-            let stopping = self.doors.lifecycle.deliver(Stop);
+        self.wiring.hubs.note_absence();
+        if self.wiring.phase() == Phase::Draining {
+            let stopping = self.wiring.lifecycle.deliver(Stop);
             // an error means that the node has ended
             spawn(stopping.map(drop));
         }

@@ -91,15 +91,15 @@ pub(super) fn keep_saving(
     caller: &Caller,
 ) -> Option<Box<dyn Fn()>> {
     let saving = state.saving.clone()?;
-    let doors = caller.doors().clone();
+    let wiring = caller.wiring().clone();
     let gossip = gossip.clone();
     let membership = membership.clone();
-    let mut facts = doors.facts.changes();
-    let mut groups = doors.group_changes.subscribe();
+    let mut facts = wiring.facts.changes();
+    let mut groups = wiring.group_changes.subscribe();
     // the state owns what saves it
     let weak = Rc::downgrade(state);
     saving.collect_with(move |recorder, is_frozen| {
-        for hub in doors.hubs.values.all() {
+        for hub in wiring.hubs.values.all() {
             hub.with(|values| recorder.values(&hub.gid, &mut values.replica));
         }
         let Some(state) = weak.upgrade().filter(|_| !is_frozen) else { return };
@@ -112,21 +112,21 @@ pub(super) fn keep_saving(
         if let Some(swim) = swim {
             recorder.members(swim);
         }
-        if let Some(own) = doors.facts.known().members.get(&state.nid) {
+        if let Some(own) = wiring.facts.known().members.get(&state.nid) {
             recorder.tags(own, &state.settings.membership.tags);
         }
         gossip.record(recorder, state.now());
     });
     let ending = saving.clone();
     let saver = saving.clone();
-    let doors = caller.doors().clone();
+    let wiring = caller.wiring().clone();
     let running = crate::runtime::task::spawn(async move {
         let noticed = async || {
             tokio::select! {
                 biased;
                 Ok(()) = facts.changed() => {}
                 Ok(()) = groups.changed() => {}
-                Some(()) = OptionFuture::from(doors.hubs.unsaved.as_ref().map(Notify::notified)) => {}
+                Some(()) = OptionFuture::from(wiring.hubs.unsaved.as_ref().map(Notify::notified)) => {}
                 else => pending().await,
             }
         };

@@ -30,7 +30,7 @@ use crate::{
     telemetry::reports::MessageKind,
     wiring::{
         closing::{Closing, OnClose},
-        doors::Doors,
+        node_wiring::NodeWiring,
     },
 };
 
@@ -45,7 +45,7 @@ pub(super) trait FarEnd<M: Message>: Send + 'static {
 struct Bridge<M: RemoteMessage>(std::marker::PhantomData<fn(M)>);
 
 struct BridgeContext<M: RemoteMessage> {
-    doors: Arc<Doors>,
+    wiring: Arc<NodeWiring>,
     to: Box<dyn FarEnd<M>>,
 }
 
@@ -77,23 +77,23 @@ impl<M: RemoteMessage> Handler<M> for Bridge<M> {
 impl<M: RemoteMessage> MessageResponse<Bridge<M>, M> for Unsent<M> {
     fn handle(self, context: &mut BridgeContext<M>, caller: Option<OneshotSender<M::Result>>) {
         let Some(caller) = caller else {
-            return context.to.tell(self.0).unwrap_or_else(|why| report::<M>(&context.doors, &why));
+            return context.to.tell(self.0).unwrap_or_else(|why| report::<M>(&context.wiring, &why));
         };
-        let doors = context.doors.clone();
+        let wiring = context.wiring.clone();
         let mut answering = context.to.call(self.0).map(move |result| match result {
             Ok(result) => drop(caller.send(result)),
-            Err(why) => report::<M>(&doors, &why),
+            Err(why) => report::<M>(&wiring, &why),
         });
         // the first poll sends the message, so that the next one does not overtake it
         if (&mut answering).now_or_never().is_none() {
             // If the node has ended, the caller gets `Closed`.
-            let _ = context.doors.post(Box::pin(answering));
+            let _ = context.wiring.post(Box::pin(answering));
         }
     }
 }
 
-fn report<M>(doors: &Doors, why: &CallError) {
-    doors.reports.message_failed(MessageKind::OneWay, &type_name::<M>(), why);
+fn report<M>(wiring: &NodeWiring, why: &CallError) {
+    wiring.reports.message_failed(MessageKind::OneWay, &type_name::<M>(), why);
 }
 
 /// A message in the mailbox of a bridge.
@@ -115,7 +115,7 @@ impl<M: RemoteMessage> EnvelopeProxy<Bridge<M>> for Passenger<M> {
             // the code that writes a message is the application's, and may panic
             let forward = || bridge.handle(message, context).handle(context, self.caller.take());
             if catch_unwind(AssertUnwindSafe(forward)).is_err() {
-                report::<M>(&context.doors, &crashed(&type_name::<M>()));
+                report::<M>(&context.wiring, &crashed(&type_name::<M>()));
             }
         });
     }
@@ -159,7 +159,7 @@ impl<M: RemoteMessage> BridgeWaker<M> {
             while let Poll::Ready(Some(mut envelope)) = mailbox.poll_next_unpin(task) {
                 envelope.handle(&mut Bridge(std::marker::PhantomData), context);
             }
-            if !has_addresses || self.is_closing.load(Ordering::Relaxed) || context.doors.has_ended() {
+            if !has_addresses || self.is_closing.load(Ordering::Relaxed) || context.wiring.has_ended() {
                 *open = None;
                 return;
             }
@@ -179,13 +179,13 @@ impl<M: RemoteMessage> OnClose for BridgeWaker<M> {
 
 /// Returns an address of actix that leads to `to`. Without a node that runs, it is closed.
 pub(super) fn bridge<M: RemoteMessage>(
-    doors: Option<&Arc<Doors>>,
+    wiring: Option<&Arc<NodeWiring>>,
     to: impl FarEnd<M>,
     closing: Option<&Closing>,
 ) -> Recipient<M> {
     let (sender, mailbox) = channel::<Bridge<M>>(0);
-    if let Some(doors) = doors {
-        let open = OpenBridge { mailbox, context: BridgeContext { doors: doors.clone(), to: Box::new(to) } };
+    if let Some(wiring) = wiring {
+        let open = OpenBridge { mailbox, context: BridgeContext { wiring: wiring.clone(), to: Box::new(to) } };
         let waker = Arc::new(BridgeWaker { open: Mutex::new(Some(open)), wakes: 0.into(), is_closing: false.into() });
         if let Some(closing) = closing {
             closing.observe(Arc::<BridgeWaker<M>>::downgrade(&waker));
@@ -212,8 +212,8 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// Such an address has no place for a [`CallError`]. A message that fails is logged and counted, and its sender gets
     /// [`MailboxError::Closed`](actix::MailboxError::Closed).
     pub fn recipient(&self) -> Recipient<M> {
-        let doors = self.0.caller().ok().map(|caller| caller.doors());
-        bridge(doors, self.clone(), doors.and_then(|doors| self.0.to.closing(doors)))
+        let wiring = self.0.caller().ok().map(|caller| caller.wiring());
+        bridge(wiring, self.clone(), wiring.and_then(|wiring| self.0.to.closing(wiring)))
     }
 }
 

@@ -27,7 +27,7 @@ use crate::{
         time_limit::{LazyTimer, TimeLimit},
         work::WorkToken,
     },
-    wiring::{caller::Caller, doors::Doors, reading::reading_as},
+    wiring::{caller::Caller, node_wiring::NodeWiring, reading::reading_as},
 };
 
 /// A message that may go to one member after another.
@@ -85,7 +85,7 @@ impl Endpoint {
         if let Some(message) = payload.typed.take() {
             // an actor that is offered with another type of message gets it packed
             if let Some(address) = local.as_ref().and_then(|local| local.address.downcast_ref::<LocalAddress<M>>()) {
-                let wait = LocalWait::new(caller.doors(), &self.to, Some(caller.time_limit()));
+                let wait = LocalWait::new(caller.wiring(), &self.to, Some(caller.time_limit()));
                 let sent = match address {
                     LocalAddress::Plain(receiver) => receiver.send(message),
                     LocalAddress::Scoped(send) => send(message, nested_handle(caller)?),
@@ -111,14 +111,14 @@ impl Endpoint {
             arguments: Vec::new(),
             context: caller.context()?,
         };
-        let answer = typed::send(caller.doors(), &self.to.target, call, message.ok_or_else(|| has_stopped(&self.to))?);
+        let answer = typed::send(caller.wiring(), &self.to.target, call, message.ok_or_else(|| has_stopped(&self.to))?);
         Ok(PackedCall { answer, to: self.to.clone(), caller: caller.on_its_own() })
     }
 }
 
 /// Returns the handle for the calls that a handler makes to answer a message which is sent now.
 fn nested_handle(caller: &Caller) -> Result<NodeHandle, CallError> {
-    Ok(NodeHandle::new(caller.doors().clone()).on_behalf_of(caller.nested_origin()?))
+    Ok(NodeHandle::new(caller.wiring().clone()).on_behalf_of(caller.nested_origin()?))
 }
 
 impl<M: RemoteMessage> Future for Calling<M> {
@@ -147,14 +147,14 @@ impl<M: RemoteMessage> Future for Calling<M> {
 
 impl PackedCall {
     fn poll_reply(&mut self, task: &mut Context<'_>) -> Poll<Result<Packed, CallError>> {
-        self.answer.poll_unpin(task).map_err(|why| self.to.explain(self.caller.doors(), why))
+        self.answer.poll_unpin(task).map_err(|why| self.to.explain(self.caller.wiring(), why))
     }
 }
 
 /// The wait for an actor of this node, whose message does not pass the pipeline.
 pub(super) struct LocalWait {
     pub to: Arc<Destination>,
-    pub doors: Arc<Doors>,
+    pub wiring: Arc<NodeWiring>,
     limit: Option<TimeLimit>,
     timer: LazyTimer,
     /// Closes at the deadline, on a thread without timers.
@@ -165,15 +165,15 @@ pub(super) struct LocalWait {
 }
 
 impl LocalWait {
-    pub(super) fn new(doors: &Arc<Doors>, to: &Arc<Destination>, limit: Option<TimeLimit>) -> LocalWait {
+    pub(super) fn new(wiring: &Arc<NodeWiring>, to: &Arc<Destination>, limit: Option<TimeLimit>) -> LocalWait {
         LocalWait {
             to: to.clone(),
-            doors: doors.clone(),
+            wiring: wiring.clone(),
             limit,
             timer: LazyTimer::default(),
             borrowed_timer: None,
-            began: doors.is_own_thread().then(Instant::now),
-            _work: doors.stage.work.begin(),
+            began: wiring.is_own_thread().then(Instant::now),
+            _work: wiring.stage.work.begin(),
         }
     }
 
@@ -193,14 +193,14 @@ impl LocalWait {
         let Some(end) = self.limit.take().map(TimeLimit::instant) else { return };
         let (mut running, timer) = oneshot::channel();
         // A node that has ended drops the task, which ends the wait.
-        let _ = self.doors.post(Box::pin(async move { drop(tokio::time::timeout_at(end, running.closed()).await) }));
+        let _ = self.wiring.post(Box::pin(async move { drop(tokio::time::timeout_at(end, running.closed()).await) }));
         self.borrowed_timer = Some(timer);
     }
 
     /// Notes that the actor has answered.
     pub(super) fn end(&self) {
         if let Some(began) = self.began.filter(|_| !self.timer.has_paused()) {
-            self.doors.reports.ran_without_pause(&self.to, began.elapsed());
+            self.wiring.reports.ran_without_pause(&self.to, began.elapsed());
         }
     }
 }

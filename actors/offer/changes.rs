@@ -28,7 +28,7 @@ impl Group {
     /// ```
     pub async fn offers(&self, name: &str) -> Result<Vec<Provider>, CallError> {
         let members = self.members().await?;
-        Ok(providers(&self.caller().doors().facts.known(), &members, self.gid()?, name, &[]))
+        Ok(providers(&self.caller().wiring().facts.known(), &members, self.gid()?, name, &[]))
     }
 
     /// Reports who offers an actor, now and whenever that changes.
@@ -45,9 +45,9 @@ impl Group {
     /// ```
     pub fn offer_changes(&self, name: &str) -> Result<OfferChanges, CallError> {
         self.gid()?;
-        let doors = self.caller().doors();
-        let facts = doors.facts.changes();
-        let groups = doors.group_changes.subscribe();
+        let wiring = self.caller().wiring();
+        let facts = wiring.facts.changes();
+        let groups = wiring.group_changes.subscribe();
         Ok(OfferChanges { group: self.clone(), name: name.to_owned(), facts, groups, last: None })
     }
 }

@@ -22,8 +22,8 @@ use crate::{
     handle::NodeHandle,
     service::Scope,
     wiring::{
-        doors::Doors,
         messages::{AddOffer, RemoveOffer},
+        node_wiring::NodeWiring,
     },
 };
 
@@ -172,7 +172,7 @@ impl<I: Instance> Offer<I> {
         I: Accepts<M>,
     {
         self.add(method, |instance, scope, service, method| {
-            method::plain::<M>(service, method, instance.receiver(), Arc::downgrade(scope.caller().doors()))
+            method::plain::<M>(service, method, instance.receiver(), Arc::downgrade(scope.caller().wiring()))
         })
     }
 
@@ -218,7 +218,7 @@ impl<I: Instance> Offer<I> {
         let result = schema(schemars::schema_for!(M::Result));
         let described = Value::Object([("message", message), ("result", result)].into_iter().collect());
         self.add(method, move |instance, scope, service, method| {
-            let node = Arc::downgrade(scope.caller().doors());
+            let node = Arc::downgrade(scope.caller().wiring());
             let mut made = method::plain::<M>(service, method, instance.receiver(), node);
             made.schema = Some(described.clone());
             made
@@ -255,7 +255,7 @@ impl<I: Instance> Offer<I> {
         I: Accepts<Scoped<M>>,
     {
         self.add(method, |instance, scope, service, method| {
-            let node = Arc::downgrade(scope.caller().doors());
+            let node = Arc::downgrade(scope.caller().wiring());
             method::scoped::<M>(service, method, instance.receiver(), scope.gid(), node)
         })
     }
@@ -453,7 +453,7 @@ impl AnyOffer {
         let function: method::Function = Arc::new(move |incoming| Box::pin(function(incoming)));
         let start = move |scope: &Scope, service: &Text| -> (Arc<Offered>, End) {
             let made =
-                names.iter().map(|name| method::of_function(name, &function, Arc::downgrade(scope.caller().doors())));
+                names.iter().map(|name| method::of_function(name, &function, Arc::downgrade(scope.caller().wiring())));
             (Arc::new(Offered::new(service.clone(), made.collect(), Box::new(|| true))), Box::new(|| {}))
         };
         AnyOffer {
@@ -526,23 +526,23 @@ impl AnyOffer {
     }
 
     /// Starts the actor if the node creates it, adds it to the node's services, and states that the node offers it.
-    pub(super) async fn begin(self, doors: &Arc<Doors>) -> Result<(), CallError> {
-        let scope = Scope::new(NodeHandle::new(doors.clone()), self.gid.clone());
+    pub(super) async fn begin(self, wiring: &Arc<NodeWiring>) -> Result<(), CallError> {
+        let scope = Scope::new(NodeHandle::new(wiring.clone()), self.gid.clone());
         let service = self.service();
         let methods = self.methods.iter().map(|name| Value::String(name.clone()));
         let methods = Value::from(methods.collect::<Vec<Value>>());
         let name = service.clone();
         let trait_key = self.trait_key.map(|key| key(&service));
-        doors.routes.deliver(AddOffer(Box::new(move || (self.start)(&scope, &name)))).await??;
-        doors.watch_offers();
+        wiring.routes.deliver(AddOffer(Box::new(move || (self.start)(&scope, &name)))).await??;
+        wiring.watch_offers();
         // these facts leave together
-        let state = |key: &str| doors.facts.set(doors.me.key(), key, Some(true.into()));
+        let state = |key: &str| wiring.facts.set(wiring.me.key(), key, Some(true.into()));
         let stated = match state(BUNDLES).and_then(|is_new| trait_key.map_or(Ok(is_new), |key| state(&key))) {
-            Ok(_) => doors.set_fact(&offer_key(&service), Some(methods)).await,
+            Ok(_) => wiring.set_fact(&offer_key(&service), Some(methods)).await,
             Err(why) => Err(why),
         };
         if stated.is_err() {
-            doors.routes.deliver(RemoveOffer(service)).await?;
+            wiring.routes.deliver(RemoveOffer(service)).await?;
         }
         stated
     }

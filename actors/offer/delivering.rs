@@ -32,7 +32,7 @@ use crate::{
         pace::MAX_AT_ONCE,
         task::let_woken_tasks_run,
     },
-    wiring::{caller::Caller, doors::Doors, reading::reading_as},
+    wiring::{caller::Caller, node_wiring::NodeWiring, reading::reading_as},
 };
 
 /// The fewest letters that cross together. A guess: fewer gain less than the crossing costs.
@@ -84,14 +84,14 @@ impl<M: RemoteMessage> LetterSink for Unanswered<M, usize> {
 pub(super) fn deliver_lone(
     mut sink: Box<dyn LetterSink>,
     name: &Arc<Name>,
-    doors: Arc<Doors>,
+    wiring: Arc<NodeWiring>,
     message: &Packed,
 ) -> Option<LoneOutcome> {
     if !sink.home().is_remote() {
         return None;
     }
     // the code that reads a message is the application's, and may panic
-    reading_as(Caller::new(doors), || catch_unwind(AssertUnwindSafe(|| sink.send(0, message, name)))).ok()?.ok()?;
+    reading_as(Caller::new(wiring), || catch_unwind(AssertUnwindSafe(|| sink.send(0, message, name)))).ok()?.ok()?;
     let name = name.clone();
     Some(Box::new(move |task| {
         let mut ended = Ended::default();
@@ -104,7 +104,7 @@ pub(super) fn deliver_lone(
 pub(super) struct Delivering {
     sink: Box<dyn LetterSink>,
     name: Arc<Name>,
-    node: Weak<Doors>,
+    node: Weak<NodeWiring>,
     letters: Arc<Vec<Letter>>,
     unsent: Range<usize>,
     ended: Ended,
@@ -115,7 +115,7 @@ impl Delivering {
     pub(super) fn begin(
         sink: Box<dyn LetterSink>,
         name: &Arc<Name>,
-        node: &Weak<Doors>,
+        node: &Weak<NodeWiring>,
         letters: &Letters<'_>,
     ) -> Outcomes {
         let mut delivering = Delivering {
@@ -184,7 +184,7 @@ impl Delivering {
             }
         };
         match node.upgrade() {
-            Some(doors) => reading_as(Caller::new(doors), send),
+            Some(wiring) => reading_as(Caller::new(wiring), send),
             None => send(),
         }
     }

@@ -21,8 +21,8 @@ use crate::{
     cluster::{offered::Offered, providers::name_in},
     runtime::watch,
     wiring::{
-        doors::Doors,
         messages::{AddOffer, OwnGroups, RemoveOffer},
+        node_wiring::NodeWiring,
     },
 };
 
@@ -32,42 +32,42 @@ pub(super) fn name_of_all(name: &str) -> Text {
 }
 
 /// Offers an instance in every group that the node is in, and keeps to that when groups change.
-pub(super) async fn offer(doors: &Arc<Doors>, offer: AnyOffer) -> Result<(), CallError> {
+pub(super) async fn offer(wiring: &Arc<NodeWiring>, offer: AnyOffer) -> Result<(), CallError> {
     let name = name_of_all(offer.name());
-    if doors.offers.find(&name).is_some() {
+    if wiring.offers.find(&name).is_some() {
         let message =
             format!("this node offers an actor {} in each group, which has to be withdrawn first", offer.name());
         return Err(CallError::new(ErrorKind::Reserved, message));
     }
     let (begin, begun) = oneshot::channel();
-    let to = doors.clone();
+    let to = wiring.clone();
     let all = name.clone();
     let start = move || -> (Arc<Offered>, Box<dyn Fn()>) {
         let all = Arc::new(Offered::new(all, Vec::new(), Box::new(|| true)));
         let changes = to.group_changes.subscribe();
-        let instances = Instances { doors: to, offer, running: BTreeSet::new() };
+        let instances = Instances { wiring: to, offer, running: BTreeSet::new() };
         crate::runtime::task::spawn(instances.keep(all.clone(), changes, begin));
         (all, Box::new(|| {}))
     };
-    doors.routes.deliver(AddOffer(Box::new(start))).await??;
+    wiring.routes.deliver(AddOffer(Box::new(start))).await??;
     let ended = |_| CallError::new(ErrorKind::Stopping, "the node has ended");
     let begun = begun.await.map_err(ended)?;
-    if let (Err(_), Some(all)) = (&begun, doors.offers.find(&name)) {
-        withdraw_all(doors, &all).await;
+    if let (Err(_), Some(all)) = (&begun, wiring.offers.find(&name)) {
+        withdraw_all(wiring, &all).await;
     }
     begun
 }
 
 /// Withdraws all instances. Returns once they are gone.
-pub(super) async fn withdraw_all(doors: &Doors, all: &Offered) {
+pub(super) async fn withdraw_all(wiring: &NodeWiring, all: &Offered) {
     let mut changes = all.changes();
     all.withdraw();
-    while doors.offers.find(&all.name).is_some() && changes.changed().await.is_ok() {}
+    while wiring.offers.find(&all.name).is_some() && changes.changed().await.is_ok() {}
 }
 
 /// The instances of one actor, by group.
 struct Instances {
-    doors: Arc<Doors>,
+    wiring: Arc<NodeWiring>,
     offer: AnyOffer,
     running: BTreeSet<Gid>,
 }
@@ -97,12 +97,12 @@ impl Instances {
             self.end(&gid).await;
         }
         // an error means that the node has ended
-        let _ = self.doors.routes.deliver(RemoveOffer(all.name.clone())).await;
+        let _ = self.wiring.routes.deliver(RemoveOffer(all.name.clone())).await;
     }
 
     /// Starts and ends instances, as the map of groups says.
     async fn follow(&mut self) -> Result<(), CallError> {
-        let groups = self.doors.groups.deliver(OwnGroups).await?;
+        let groups = self.wiring.groups.deliver(OwnGroups).await?;
         let gone: Vec<Gid> = self.running.difference(&groups).cloned().collect();
         for gid in gone {
             self.running.remove(&gid);
@@ -111,7 +111,7 @@ impl Instances {
         let mut outcome = Ok(());
         let new: Vec<Gid> = groups.difference(&self.running).cloned().collect();
         for gid in new {
-            match self.offer.clone().only_in(gid.clone()).begin(&self.doors).await {
+            match self.offer.clone().only_in(gid.clone()).begin(&self.wiring).await {
                 Ok(()) => drop(self.running.insert(gid)),
                 Err(why) => outcome = Err(why),
             }
@@ -120,7 +120,7 @@ impl Instances {
     }
 
     async fn end(&self, gid: &Gid) {
-        if let Err(why) = withdraw(&self.doors, name_in(gid, self.offer.name())).await {
+        if let Err(why) = withdraw(&self.wiring, name_in(gid, self.offer.name())).await {
             log::debug!(target: "chinwag::offers", "{} was not withdrawn from {gid}: {why}", self.offer.name());
         }
     }

@@ -25,7 +25,7 @@ use crate::{
         providers::{OwnNames, is_unlisted},
     },
     runtime::{errors::has_stopped, forwarding::wait_for_earlier},
-    wiring::{caller::Caller, closing::Closing, doors::Doors, outboxes::Target, reading::reader},
+    wiring::{caller::Caller, closing::Closing, node_wiring::NodeWiring, outboxes::Target, reading::reader},
 };
 
 /// A method of an actor on any node, and the node that calls it.
@@ -70,7 +70,7 @@ impl Endpoint {
         method: Text,
     ) -> Endpoint {
         let service = match gid {
-            Some(gid) => OwnNames::new(&caller.doors().facts.known(), gid, name).on(&member.key()).clone(),
+            Some(gid) => OwnNames::new(&caller.wiring().facts.known(), gid, name).on(&member.key()).clone(),
             None => name.clone(),
         };
         Endpoint::new(Some(caller.clone()), member, service, method)
@@ -102,8 +102,8 @@ impl Endpoint {
         let caller = self.caller()?;
         wait_for_earlier();
         caller.refuse_new_work()?;
-        let local = self.to.local(caller.doors())?;
-        if local.is_none() && self.to.closing(caller.doors()).is_some_and(Closing::is_closed) {
+        let local = self.to.local(caller.wiring())?;
+        if local.is_none() && self.to.closing(caller.wiring()).is_some_and(Closing::is_closed) {
             return Err(has_stopped(&self.to));
         }
         Ok((caller, local))
@@ -124,14 +124,14 @@ impl Destination {
     }
 
     /// Returns what says whether the actor has ended, unless it has a name, under which another one can be offered.
-    pub(super) fn closing(&self, doors: &Doors) -> Option<&Closing> {
-        let outbox = is_unlisted(self.service()).then(|| self.target.outbox(&doors.outboxes))?;
+    pub(super) fn closing(&self, wiring: &NodeWiring) -> Option<&Closing> {
+        let outbox = is_unlisted(self.service()).then(|| self.target.outbox(&wiring.outboxes))?;
         Some(&outbox.ok()?.closing)
     }
 
     /// Notes that the actor's node has said that it lacks the actor.
-    pub(super) fn note_end(&self, doors: &Doors) {
-        if let Some(closing) = self.closing(doors) {
+    pub(super) fn note_end(&self, wiring: &NodeWiring) {
+        if let Some(closing) = self.closing(wiring) {
             closing.close();
         }
     }
@@ -140,15 +140,15 @@ impl Destination {
     ///
     /// # Errors
     /// [`ErrorKind::NoOffer`] if the address has led to an actor of this node, and none of its name runs.
-    pub(super) fn local(&self, doors: &Doors) -> Result<Option<Cow<'_, Local>>, CallError> {
-        if !self.target.is_of(&doors.me) {
+    pub(super) fn local(&self, wiring: &NodeWiring) -> Result<Option<Cow<'_, Local>>, CallError> {
+        if !self.target.is_of(&wiring.me) {
             return Ok(None);
         }
         let known = self.local.get();
         if let Some(local) = known.filter(|local| !local.offered.is_withdrawn() && local.offered.is_connected()) {
             return Ok(Some(Cow::Borrowed(local)));
         }
-        match doors.offers.find(self.service()) {
+        match wiring.offers.find(self.service()) {
             Some(offered) if offered.is_connected() => {
                 let Some(method) = offered.method(&self.method) else { return Ok(None) };
                 let local = Local { address: method.local.clone(), offered };
@@ -159,7 +159,7 @@ impl Destination {
             // it may be a service
             None if known.is_none() && !is_unlisted(self.service()) => Ok(None),
             _ => {
-                self.note_end(doors);
+                self.note_end(wiring);
                 Err(has_stopped(self))
             }
         }
@@ -170,11 +170,11 @@ impl Destination {
     }
 
     /// Returns the error of a call as the caller of the actor sees it.
-    pub(super) fn explain(&self, doors: &Doors, error: CallError) -> CallError {
+    pub(super) fn explain(&self, wiring: &NodeWiring, error: CallError) -> CallError {
         if error.performed() != Performed::No || !matches!(error.kind, ErrorKind::UnknownService | ErrorKind::NoOffer) {
             return error;
         }
-        self.note_end(doors);
+        self.note_end(wiring);
         match error.kind {
             ErrorKind::UnknownService => CallError::new(ErrorKind::NoOffer, format!("{self} is not offered there")),
             _ => error,
@@ -182,8 +182,8 @@ impl Destination {
     }
 
     /// Returns whether a monitor has found the actor's node to be gone, and that is no member now.
-    pub(super) fn lacks_node(&self, doors: &Doors) -> bool {
-        self.has_lost_node.load(Ordering::Relaxed) && !doors.has_member(&self.node().key())
+    pub(super) fn lacks_node(&self, wiring: &NodeWiring) -> bool {
+        self.has_lost_node.load(Ordering::Relaxed) && !wiring.has_member(&self.node().key())
     }
 }
 

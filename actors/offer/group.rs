@@ -153,8 +153,8 @@ impl ActorInGroup {
     fn find_offering(&self) -> Result<Arc<Offering<Endpoint>>, CallError> {
         let gid = self.gid()?;
         // a change after this is a reason to ask again
-        let groups = self.caller.doors().group_changes.subscribe();
-        let facts = self.caller.doors().facts.changes();
+        let groups = self.caller.wiring().group_changes.subscribe();
+        let facts = self.caller.wiring().facts.changes();
         let address = |provider: &Provider| {
             Endpoint::new(Some(self.caller.clone()), &provider.node, provider.service.clone(), self.method.clone())
         };
@@ -237,7 +237,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// ```
     pub async fn gossip(&self, message: M) -> Result<(), CallError> {
         let turn = self.0.take_turn().await;
-        let doors = self.0.caller.doors();
+        let wiring = self.0.caller.wiring();
         let offering = self.0.offering()?;
         let to = (self.0.gid()?, &self.0.name);
         let message = match self.form_of(&offering, message)? {
@@ -248,7 +248,7 @@ impl<M: RemoteMessage> GroupActor<M> {
             }
             RumorForm::Value(message) => self.rumor_of(message),
         };
-        bundling::until_started(doors, to).await;
+        bundling::until_started(wiring, to).await;
         let broadcast = Broadcast {
             gid: self.0.gid()?.clone(),
             message,
@@ -257,7 +257,7 @@ impl<M: RemoteMessage> GroupActor<M> {
             replay: false,
             started: None,
         };
-        let spreading = doors.gossip.deliver(broadcast);
+        let spreading = wiring.gossip.deliver(broadcast);
         drop(turn);
         let replies = GroupReply::try_from(spreading.await??)?;
         // the rumor has left, so the members are read only if they are needed
@@ -265,7 +265,7 @@ impl<M: RemoteMessage> GroupActor<M> {
             return Ok(());
         }
         let own =
-            self.0.caller.members(self.0.gid()?).await.ok().and_then(|group| group.sid_of(&doors.me.key()).cloned());
+            self.0.caller.members(self.0.gid()?).await.ok().and_then(|group| group.sid_of(&wiring.me.key()).cloned());
         check_first_peers(replies, own.as_ref())
     }
 
@@ -296,13 +296,13 @@ impl<M: RemoteMessage> GroupActor<M> {
             RumorForm::Letter(message) => message,
             RumorForm::Value(message) => {
                 let alone = async {
-                    bundling::until_started(caller.doors(), to).await;
+                    bundling::until_started(caller.wiring(), to).await;
                     bundling::spread_alone(caller, to.0, || self.rumor_of(message.clone())).await
                 };
                 return Box::pin(alone).await;
             }
         };
-        let outbox = self.0.outbox.get_or_init(|| caller.doors().outboxes.of(&Key::of_group(to.0, to.1.clone())));
+        let outbox = self.0.outbox.get_or_init(|| caller.wiring().outboxes.of(&Key::of_group(to.0, to.1.clone())));
         let room = bundling::spread(caller, to, outbox, &self.0.method, message, self.options()).await?;
         drop(turn);
         if let Some(room) = room {
@@ -314,12 +314,12 @@ impl<M: RemoteMessage> GroupActor<M> {
 
     /// Checks that a message may go to all members, and returns it in the form that they take.
     fn form_of(&self, offering: &Offering<Endpoint>, message: M) -> Result<RumorForm, CallError> {
-        let doors = self.0.caller.doors();
+        let wiring = self.0.caller.wiring();
         offering.check_method()?;
-        offering.check_for_all(doors, &message)?;
+        offering.check_for_all(wiring, &message)?;
         self.0.caller.refuse_new_work()?;
-        doors.check_inside(self.0.gid()?)?;
-        if !offering.takes_bundles(doors) {
+        wiring.check_inside(self.0.gid()?)?;
+        if !offering.takes_bundles(wiring) {
             let message = Value::from_serialize(&message).map_err(unsendable)?;
             self.rumor_of(message.clone()).size()?;
             return Ok(RumorForm::Value(message));
@@ -381,9 +381,9 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// ```
     pub async fn offered(&self) -> Result<(), CallError> {
         let deadline = self.0.caller.time_limit().instant();
-        let doors = self.0.caller.doors();
-        let mut facts = doors.facts.changes();
-        let mut groups = doors.group_changes.subscribe();
+        let wiring = self.0.caller.wiring();
+        let mut facts = wiring.facts.changes();
+        let mut groups = wiring.group_changes.subscribe();
         loop {
             let offering = self.0.offering()?;
             if !offering.members.is_empty() {

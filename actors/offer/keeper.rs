@@ -17,8 +17,8 @@ use crate::{
     cluster::providers::{is_unlisted, keyed_key, offer_key, program_key},
     runtime::supervise::Observer,
     wiring::{
-        doors::Doors,
         messages::{Posted, RemoveOffer},
+        node_wiring::NodeWiring,
         outboxes::Key,
     },
 };
@@ -26,7 +26,7 @@ use crate::{
 /// How often a node checks whether the actors that it offers still run. A guess.
 const LOOK: Duration = Duration::from_secs(1);
 
-impl Doors {
+impl NodeWiring {
     /// Begins to check whether the actors that the node offers still run.
     pub(super) fn watch_offers(&self) {
         // any message wakes the task; an error means that the node has ended
@@ -35,67 +35,67 @@ impl Doors {
 }
 
 /// Withdraws an actor: first from what the node says of itself, so that no member calls it in between.
-pub(super) async fn withdraw(doors: &Arc<Doors>, service: Text) -> Result<(), CallError> {
-    let offered = doors.offers.find(&service);
+pub(super) async fn withdraw(wiring: &Arc<NodeWiring>, service: Text) -> Result<(), CallError> {
+    let offered = wiring.offers.find(&service);
     let has_stopped = offered.as_ref().is_some_and(|offered| !offered.is_connected());
     for offered in offered.iter() {
         offered.has_stopped.store(has_stopped, Ordering::Relaxed);
     }
     let why = if has_stopped { Down::Stopped } else { Down::Withdrawn };
     if is_unlisted(&service) {
-        doors.outboxes.close(&Key::of_node(&doors.me, service.clone()));
-        doors.routes.deliver(RemoveOffer(service.clone())).await?;
+        wiring.outboxes.close(&Key::of_node(&wiring.me, service.clone()));
+        wiring.routes.deliver(RemoveOffer(service.clone())).await?;
         // not before, because a monitor can ask for the actor until it is removed
         if offered.is_some_and(|offered| offered.is_monitored.load(Ordering::Relaxed)) {
-            doors.tell_monitors(|endings| endings.add(&service, why));
+            wiring.tell_monitors(|endings| endings.add(&service, why));
         }
         return Ok(());
     }
     // these facts leave together
     for _ in offered.iter() {
-        doors.facts.change_endings(doors.me.key(), |endings| endings.add(&service, why));
+        wiring.facts.change_endings(wiring.me.key(), |endings| endings.add(&service, why));
     }
     for key in [keyed_key(&service), program_key(&service)] {
         // an error means that the name is too long for such a fact
-        let _ = doors.facts.set(doors.me.key(), &key, None);
+        let _ = wiring.facts.set(wiring.me.key(), &key, None);
     }
-    let stated = doors.set_fact(&offer_key(&service), None).await;
-    doors.routes.deliver(RemoveOffer(service)).await?;
+    let stated = wiring.set_fact(&offer_key(&service), None).await;
+    wiring.routes.deliver(RemoveOffer(service)).await?;
     stated
 }
 
 /// Withdraws an actor if it has stopped.
-async fn withdraw_stopped(doors: &Arc<Doors>, service: Text) {
-    if doors.offers.find(&service).is_some_and(|offered| !offered.is_connected()) {
+async fn withdraw_stopped(wiring: &Arc<NodeWiring>, service: Text) {
+    if wiring.offers.find(&service).is_some_and(|offered| !offered.is_connected()) {
         log::info!(target: "chinwag::offers", "{service} has stopped and is no longer offered");
-        if let Err(why) = withdraw(doors, service).await {
+        if let Err(why) = withdraw(wiring, service).await {
             log::warn!(target: "chinwag::offers", "an actor that has stopped was not withdrawn: {why}");
         }
     }
 }
 
 /// Returns what takes the reports of the supervisor of an offered actor.
-pub(super) fn observer(doors: &Arc<Doors>, service: Text) -> Observer {
-    let work = doors.stage.work.downgrade();
-    let doors = Arc::downgrade(doors);
+pub(super) fn observer(wiring: &Arc<NodeWiring>, service: Text) -> Observer {
+    let work = wiring.stage.work.downgrade();
+    let wiring = Arc::downgrade(wiring);
     let report = Box::new(move |why| {
-        let Some(doors) = doors.upgrade() else { return };
+        let Some(wiring) = wiring.upgrade() else { return };
         if why == Down::Restarted {
-            doors.offers.find(&service).inspect(|offered| offered.note_restart());
-            return doors.tell_monitors(|endings| endings.add(&service, why));
+            wiring.offers.find(&service).inspect(|offered| offered.note_restart());
+            return wiring.tell_monitors(|endings| endings.add(&service, why));
         }
-        let node = doors.clone();
+        let node = wiring.clone();
         let service = service.clone();
         // an error means that the node has ended
-        let _ = doors.post(Box::pin(async move { withdraw_stopped(&node, service).await }));
+        let _ = wiring.post(Box::pin(async move { withdraw_stopped(&node, service).await }));
     });
     Observer { report, work }
 }
 
 /// Runs until the node ends.
-pub(crate) async fn keep(doors: Arc<Doors>, mut posted: mpsc::UnboundedReceiver<Posted>) {
+pub(crate) async fn keep(wiring: Arc<NodeWiring>, mut posted: mpsc::UnboundedReceiver<Posted>) {
     let mut under_way = FuturesUnordered::new();
-    let mut look = Box::pin(doors.clock.sleep(LOOK));
+    let mut look = Box::pin(wiring.clock.sleep(LOOK));
     loop {
         tokio::select! {
             biased;
@@ -104,11 +104,11 @@ pub(crate) async fn keep(doors: Arc<Doors>, mut posted: mpsc::UnboundedReceiver<
                 Some(sending) => under_way.push(sending),
                 None => return,
             },
-            () = &mut look, if !doors.offers.is_empty() => {
-                for stopped in doors.offers.stopped() {
-                    withdraw_stopped(&doors, stopped).await;
+            () = &mut look, if !wiring.offers.is_empty() => {
+                for stopped in wiring.offers.stopped() {
+                    withdraw_stopped(&wiring, stopped).await;
                 }
-                look = Box::pin(doors.clock.sleep(LOOK));
+                look = Box::pin(wiring.clock.sleep(LOOK));
             }
         }
     }

@@ -37,7 +37,7 @@ use crate::{
         mailbox::{Receiver, Unanswered},
     },
     service::Scope,
-    wiring::{caller::Caller, doors::Doors, reading::reading_as, tags::check_tags},
+    wiring::{caller::Caller, node_wiring::NodeWiring, reading::reading_as, tags::check_tags},
 };
 
 /// Creates a method whose handler takes the message alone. The node may have ended, so the method does not keep it alive.
@@ -45,7 +45,7 @@ pub(crate) fn plain<M: RemoteMessage>(
     service: &Text,
     method: &Text,
     receiver: Receiver<M>,
-    node: Weak<Doors>,
+    node: Weak<NodeWiring>,
 ) -> Method {
     create(service, method, Arc::new(LocalAddress::Plain(receiver)), node)
 }
@@ -56,7 +56,7 @@ pub(crate) fn scoped<M: RemoteMessage>(
     method: &Text,
     receiver: Receiver<Scoped<M>>,
     gid: &Gid,
-    node: Weak<Doors>,
+    node: Weak<NodeWiring>,
 ) -> Method {
     let gid = gid.clone();
     let send = move |message, node| {
@@ -102,13 +102,13 @@ impl Incoming {
 pub(super) type Function = Arc<dyn Fn(Incoming) -> ResponseFuture<Result<Value, CallError>> + Send + Sync>;
 
 /// Creates a method that calls a function.
-pub(super) fn of_function(method: &Text, function: &Function, node: Weak<Doors>) -> Method {
+pub(super) fn of_function(method: &Text, function: &Function, node: Weak<NodeWiring>) -> Method {
     let function = function.clone();
     let perform = Arc::new(move |Request { call, is_one_way, .. }: Request, place: MailboxSeat| {
         // a function has no mailbox that abandoned messages could fill
         place.answered();
-        let Some(doors) = node.upgrade() else { return Response::Now(Err(stopping(&call))) };
-        if let Err(refused) = check_tags(&doors, &call, call.arguments.get(1)) {
+        let Some(wiring) = node.upgrade() else { return Response::Now(Err(stopping(&call))) };
+        if let Err(refused) = check_tags(&wiring, &call, call.arguments.get(1)) {
             return Response::Now(Err(refused));
         }
         let Call { service, method, arguments, context, .. } = call;
@@ -127,7 +127,7 @@ pub(super) fn of_function(method: &Text, function: &Function, node: Weak<Doors>)
             let result = result.await;
             let is_passed_on = is_passed_on.load(Ordering::Relaxed);
             let refusal = result.as_ref().err().filter(|why| why.kind == ErrorKind::NoOffer && is_passed_on);
-            doors.reports.note_refusal((service, method), refusal);
+            wiring.reports.note_refusal((service, method), refusal);
             result.map(Answer::Value).map_err(|why| if is_passed_on { why } else { why.of_handler() })
         }))
     });
@@ -147,7 +147,7 @@ pub(super) fn of_function(method: &Text, function: &Function, node: Weak<Doors>)
 
 /// A call that has reached its method.
 struct Invocation<'a> {
-    doors: Arc<Doors>,
+    wiring: Arc<NodeWiring>,
     name: &'a Arc<Name>,
     request: &'a Request,
     /// Taken once the message is in the mailbox.
@@ -193,11 +193,11 @@ impl<M: RemoteMessage> TypedMethod for LocalAddress<M> {
 
 impl Invocation<'_> {
     fn handle(&self) -> NodeHandle {
-        NodeHandle::new(self.doors.clone()).on_behalf_of(self.request.origin())
+        NodeHandle::new(self.wiring.clone()).on_behalf_of(self.request.origin())
     }
 }
 
-fn create(service: &Text, method: &Text, typed: Arc<dyn TypedMethod>, node: Weak<Doors>) -> Method {
+fn create(service: &Text, method: &Text, typed: Arc<dyn TypedMethod>, node: Weak<NodeWiring>) -> Method {
     let name = Arc::new(Name { service: service.clone(), method: method.clone() });
     Method {
         name: method.clone(),
@@ -213,16 +213,16 @@ fn create(service: &Text, method: &Text, typed: Arc<dyn TypedMethod>, node: Weak
     }
 }
 
-fn perform_lone(typed: Arc<dyn TypedMethod>, name: Arc<Name>, node: Weak<Doors>) -> PerformLone {
+fn perform_lone(typed: Arc<dyn TypedMethod>, name: Arc<Name>, node: Weak<NodeWiring>) -> PerformLone {
     Box::new(move |message| deliver_lone(typed.sink(1)?, &name, node.upgrade()?, message))
 }
 
-fn perform<F: Form>(typed: Arc<dyn Performs<F>>, name: Arc<Name>, node: Weak<Doors>) -> Perform<F> {
+fn perform<F: Form>(typed: Arc<dyn Performs<F>>, name: Arc<Name>, node: Weak<NodeWiring>) -> Perform<F> {
     Box::new(move |request: Request, form: F, seat: MailboxSeat| {
-        let Some(doors) = node.upgrade() else { return Response::Now(Err(stopping(&name))) };
-        let mut call = Invocation { doors, name: &name, request: &request, seat: Some(seat) };
-        let response = check_tags(&call.doors, &name, request.call.arguments.get(1))
-            .and_then(|()| reading_as(Caller::new(call.doors.clone()), || typed.perform(form, &mut call)));
+        let Some(wiring) = node.upgrade() else { return Response::Now(Err(stopping(&name))) };
+        let mut call = Invocation { wiring, name: &name, request: &request, seat: Some(seat) };
+        let response = check_tags(&call.wiring, &name, request.call.arguments.get(1))
+            .and_then(|()| reading_as(Caller::new(call.wiring.clone()), || typed.perform(form, &mut call)));
         if let Some(seat) = call.seat {
             seat.refused();
         }

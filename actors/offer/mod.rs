@@ -112,8 +112,8 @@ impl NodeHandle {
         let offer: AnyOffer = offer.into();
         offer.check()?;
         self.caller().refuse_new_offer()?;
-        let doors = self.caller().doors();
-        if offer.is_in_each_group() { each_group::offer(doors, offer).await } else { offer.begin(doors).await }
+        let wiring = self.caller().wiring();
+        if offer.is_in_each_group() { each_group::offer(wiring, offer).await } else { offer.begin(wiring).await }
     }
 
     /// Withdraws an actor that this node offers. This waits for no handler, and calls under way are answered. An actor that the node has
@@ -132,13 +132,13 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn withdraw(&self, name: &str) -> Result<(), CallError> {
-        let doors = self.caller().doors();
-        if let Some(all) = doors.offers.find(&each_group::name_of_all(name)) {
-            each_group::withdraw_all(doors, &all).await;
+        let wiring = self.caller().wiring();
+        if let Some(all) = wiring.offers.find(&each_group::name_of_all(name)) {
+            each_group::withdraw_all(wiring, &all).await;
             return Ok(());
         }
-        match doors.offers.find(name) {
-            Some(offered) => keeper::withdraw(doors, offered.name.clone()).await,
+        match wiring.offers.find(name) {
+            Some(offered) => keeper::withdraw(wiring, offered.name.clone()).await,
             None => Err(CallError::new(ErrorKind::NoOffer, format!("this node offers no actor {name}"))),
         }
     }

@@ -97,12 +97,12 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
 impl Endpoint {
     pub(super) fn is_connected(&self) -> bool {
         let Ok(caller) = self.caller() else { return false };
-        let doors = caller.doors();
-        match self.to.local(doors) {
+        let wiring = caller.wiring();
+        match self.to.local(wiring) {
             Err(_) => false,
             Ok(Some(_)) => true,
-            Ok(None) => match self.to.closing(doors) {
-                Some(closing) => !closing.is_closed() && !self.to.lacks_node(doors),
+            Ok(None) => match self.to.closing(wiring) {
+                Some(closing) => !closing.is_closed() && !self.to.lacks_node(wiring),
                 None => self.to.stated(caller, |_| ()).0,
             },
         }
@@ -134,7 +134,7 @@ struct Watch {
 impl Destination {
     /// Returns whether the node of the actor is a member and says that it offers the actor, and what `read` finds in its other facts.
     fn stated<T>(&self, caller: &Caller, read: impl FnOnce(&MemberFacts) -> T) -> (bool, Option<T>) {
-        let known = caller.doors().facts.known();
+        let known = caller.wiring().facts.known();
         let member = known.members.get(&self.node().key());
         let is_listed = member.is_some_and(|member| member.entries.contains_key(offer_key(self.service()).as_str()));
         (is_listed, member.map(|member| read(member)))
@@ -143,8 +143,8 @@ impl Destination {
 
 impl Watch {
     fn new(caller: Caller, to: Arc<Destination>) -> Watch {
-        let doors = caller.doors();
-        let here = doors.offers.find(to.service()).filter(|_| to.node().is_same_node(&doors.me));
+        let wiring = caller.wiring();
+        let here = wiring.offers.find(to.service()).filter(|_| to.node().is_same_node(&wiring.me));
         let here = here.map(|offered| (offered.clone(), offered.restarts()));
         let mut watch = Watch { caller, to, here, seen: None, was_listed: false };
         let (is_listed, endings) = watch.read_facts();
@@ -163,7 +163,7 @@ impl Watch {
         let Some((offered, restarts)) = self.here.take() else {
             let why = self.until_told().await;
             match why {
-                Down::Stopped | Down::Withdrawn => self.to.note_end(self.caller.doors()),
+                Down::Stopped | Down::Withdrawn => self.to.note_end(self.caller.wiring()),
                 Down::Restarted => {}
                 _ => self.to.has_lost_node.store(true, Ordering::Relaxed),
             }
@@ -174,16 +174,16 @@ impl Watch {
         match () {
             () if offered.restarts() != restarts => Down::Restarted,
             () if offered.has_stopped.load(Ordering::Relaxed) => Down::Stopped,
-            () if self.caller.doors().has_ended() => Down::NodeGone,
+            () if self.caller.wiring().has_ended() => Down::NodeGone,
             () => Down::Withdrawn,
         }
     }
 
     /// Waits for the end of an actor of another node.
     async fn until_told(&mut self) -> Down {
-        let doors = self.caller.doors().clone();
-        let mut facts = doors.facts.changes();
-        let mut groups = doors.group_changes.subscribe();
+        let wiring = self.caller.wiring().clone();
+        let mut facts = wiring.facts.changes();
+        let mut groups = wiring.group_changes.subscribe();
         let mut was_member = false;
         let mut has_asked = false;
         let mut unanswered = 0;
@@ -196,12 +196,12 @@ impl Watch {
                 Some(News::Nothing) => {}
                 Some(News::Unknown) | None => has_asked &= self.seen.is_none(),
             }
-            if doors.has_ended() || was_member && !is_member {
+            if wiring.has_ended() || was_member && !is_member {
                 return Down::NodeGone;
             }
             if self.was_listed && !is_listed {
                 // the facts of a member can vanish before it leaves the groups, and a node of an earlier release states no endings
-                let has_facts = doors.facts.known().members.contains_key(&self.to.node().key());
+                let has_facts = wiring.facts.known().members.contains_key(&self.to.node().key());
                 return if has_facts { Down::Absent } else { Down::NodeGone };
             }
             self.was_listed = is_listed;
@@ -226,7 +226,7 @@ impl Watch {
                 biased;
                 changed = facts.changed() => if changed.is_err() { return Down::NodeGone },
                 changed = groups.changed() => if changed.is_err() { return Down::NodeGone },
-                () = doors.clock.sleep(INQUIRY), if !is_told => {}
+                () = wiring.clock.sleep(INQUIRY), if !is_told => {}
             }
         }
     }
@@ -235,7 +235,7 @@ impl Watch {
     /// holds if this node cannot tell now.
     async fn is_on_a_member(&self, before: bool) -> bool {
         let caller = &self.caller;
-        let is_watched = caller.doors().membership.is_some();
+        let is_watched = caller.wiring().membership.is_some();
         is_watched && caller.members(&Gid::all()).await.map_or(before, |all| all.contains(&self.to.node().key()))
     }
 
@@ -248,7 +248,7 @@ impl Watch {
             Err(why) if why.is_refusal() => false,
             Err(why) => match why.kind {
                 ErrorKind::UnknownService => {
-                    self.to.note_end(caller.doors());
+                    self.to.note_end(caller.wiring());
                     false
                 }
                 ErrorKind::Stopping => false,

@@ -78,7 +78,7 @@ impl Chooser {
             Some(deadline) => actor.caller.with_deadline(deadline).time_limit(),
             None => actor.caller.time_limit(),
         };
-        Attempts::new(actor.caller.doors(), offering, self.choice()?, retry, limit)
+        Attempts::new(actor.caller.wiring(), offering, self.choice()?, retry, limit)
     }
 
     /// Sends a message to the member of an attempt.
@@ -93,11 +93,11 @@ impl Chooser {
         actor: &ActorInGroup,
         offering: &'a Offering<Endpoint>,
     ) -> Result<&'a Endpoint, CallError> {
-        let doors = actor.caller.doors();
+        let wiring = actor.caller.wiring();
         let choice = self.choice()?;
-        let member = offering.one(doors, choice, &[])?;
-        if choice == Choice::Any && member.address.to.local(doors).is_err() {
-            return Ok(&offering.one(doors, choice, &[member.provider.key]).unwrap_or(member).address);
+        let member = offering.one(wiring, choice, &[])?;
+        if choice == Choice::Any && member.address.to.local(wiring).is_err() {
+            return Ok(&offering.one(wiring, choice, &[member.provider.key]).unwrap_or(member).address);
         }
         Ok(&member.address)
     }
@@ -149,7 +149,7 @@ impl<M: RemoteMessage> GroupActor<M> {
         key: &K,
     ) -> impl Future<Output = Result<Provider, CallError>> + Send + use<M, K> {
         let OneMember { actor, chooser } = self.by_key(key);
-        async move { Ok(actor.0.offering()?.one(actor.0.caller.doors(), chooser.choice()?, &[])?.provider.clone()) }
+        async move { Ok(actor.0.offering()?.one(actor.0.caller.wiring(), chooser.choice()?, &[])?.provider.clone()) }
     }
 }
 
@@ -224,7 +224,7 @@ impl<M: RemoteMessage> OneMember<M> {
 
     /// Returns the address as one of actix, as [`RemoteRecipient::recipient`] does.
     pub fn recipient(&self) -> Recipient<M> {
-        bridge(Some(self.actor.0.caller.doors()), self.clone(), None)
+        bridge(Some(self.actor.0.caller.wiring()), self.clone(), None)
     }
 }
 

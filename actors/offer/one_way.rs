@@ -117,30 +117,30 @@ impl Endpoint {
             return self.post(caller, Packed::write(&message).map_err(|why| self.to.unwritable(why))?, pacing);
         };
         let context = caller.one_way_context()?;
-        let doors = caller.doors();
+        let wiring = caller.wiring();
         let bytes = LOCAL_BYTES.saturating_sub(LETTER_BYTES) + size_of::<M>();
-        let permit = match room.map_or_else(|| reserve(doors, self.destination(), bytes), Ok) {
+        let permit = match room.map_or_else(|| reserve(wiring, self.destination(), bytes), Ok) {
             Ok(permit) => permit,
             Err(why) if pacing == Pacing::None => return Err(why),
             Err(_) => {
                 return Ok(self.with_room(bytes, Box::new(move |to, room| to.tell_within(message, pacing, Some(room)))));
             }
         };
-        let mut wait = LocalWait::new(doors, &self.to, None);
+        let mut wait = LocalWait::new(wiring, &self.to, None);
         let sent = match address {
             LocalAddress::Plain(receiver) => receiver.send(message),
             LocalAddress::Scoped(send) => {
-                send(message, NodeHandle::new(doors.clone()).on_behalf_of(Origin::one_way(context, doors.clock)))
+                send(message, NodeHandle::new(wiring.clone()).on_behalf_of(Origin::one_way(context, wiring.clock)))
             }
         };
         let mut sent = sent.ok_or_else(|| has_stopped(&self.to))?;
         // This keeps the message in the mailbox, and its permit, until the actor has handled it.
-        doors.post(Box::pin(poll_fn(move |task| {
+        wiring.post(Box::pin(poll_fn(move |task| {
             let _permit = &permit;
             let Poll::Ready(result) = sent.poll_unpin(task) else { return wait.poll_deadline(task).map(drop) };
             wait.end();
             if result.is_none() {
-                wait.doors.reports.message_failed(MessageKind::OneWay, &wait.to, &crashed(&wait.to));
+                wait.wiring.reports.message_failed(MessageKind::OneWay, &wait.to, &crashed(&wait.to));
             }
             Poll::Ready(())
         })))?;
@@ -152,17 +152,17 @@ impl Endpoint {
     }
 
     fn pause_for_local(&self, caller: &Caller, pacing: Pacing) -> Pause {
-        let posted = &caller.doors().budgets.posted;
+        let posted = &caller.wiring().budgets.posted;
         if pacing == Pacing::None || posted.held() <= MAX_LOCAL_BACKLOG {
             return Pause::None;
         }
-        let doors = caller.doors().clone();
+        let wiring = caller.wiring().clone();
         let destination = self.destination();
         Pause::Other(Box::pin(async move {
             tokio::select! {
                 biased;
-                () = doors.budgets.posted.until(|posted| posted.held_by(destination) <= MAX_LOCAL_BACKLOG) => {}
-                () = doors.until(|lifecycle| lifecycle.phase() == Phase::Ended) => {}
+                () = wiring.budgets.posted.until(|posted| posted.held_by(destination) <= MAX_LOCAL_BACKLOG) => {}
+                () = wiring.until(|lifecycle| lifecycle.phase() == Phase::Ended) => {}
             }
             Ok(())
         }))
@@ -170,18 +170,18 @@ impl Endpoint {
 
     /// Puts a packed message into the outbox, where it joins the last one if it can.
     fn post(&self, caller: &Caller, message: Vec<u8>, pacing: Pacing) -> Result<Pause, CallError> {
-        let doors = caller.doors();
+        let wiring = caller.wiring();
         let draft = Draft { method: &self.to.method, message, context: caller.one_way_context()?, options: None };
-        if let Some(room) = self.to.target.outbox(&doors.outboxes)?.append(&draft, pacing) {
+        if let Some(room) = self.to.target.outbox(&wiring.outboxes)?.append(&draft, pacing) {
             return Ok(room.map_or(Pause::None, Pause::Room));
         }
         let bytes = draft.message.len();
         let (letter, context, options) = draft.into_parts();
         let accept = move |to: &Endpoint, permit| {
             let outgoing = Outgoing { letters: letter.into(), context, options, outcome: None, permit };
-            Ok(post(to.caller()?.doors(), &to.to.target, outgoing, pacing)?.map_or(Pause::None, Pause::Room))
+            Ok(post(to.caller()?.wiring(), &to.to.target, outgoing, pacing)?.map_or(Pause::None, Pause::Room))
         };
-        match reserve(doors, self.destination(), bytes) {
+        match reserve(wiring, self.destination(), bytes) {
             Ok(permit) => accept(self, permit),
             Err(why) if pacing == Pacing::None => Err(why),
             Err(_) => Ok(self.with_room(bytes, Box::new(accept))),
@@ -192,7 +192,7 @@ impl Endpoint {
     fn with_room(&self, bytes: usize, send: Box<SendWithRoom>) -> Pause {
         let to = self.clone();
         Pause::Other(Box::pin(async move {
-            let permit = wait_for_room(to.caller()?.doors(), to.destination(), bytes).await?;
+            let permit = wait_for_room(to.caller()?.wiring(), to.destination(), bytes).await?;
             Pause::wait(send(&to, permit)).await
         }))
     }

@@ -42,7 +42,7 @@ impl<I: Instance> Offer<I> {
             })
         });
         self.handles::<M>(method).add(reducing, move |_, scope, _, name| {
-            method::of_function(name, &function, Arc::downgrade(scope.caller().doors()))
+            method::of_function(name, &function, Arc::downgrade(scope.caller().wiring()))
         })
     }
 }

@@ -41,8 +41,8 @@ use crate::{
     lifecycle::{Part, PartReport, Progress},
     wiring::{
         caller::Caller,
-        doors::Doors,
         messages::{AddOffer, Members, RemoveOffer},
+        node_wiring::NodeWiring,
     },
 };
 
@@ -70,7 +70,7 @@ pub type Term = singleton::Term<Nid>;
 const LOOK: Duration = Duration::from_millis(500);
 
 /// The singletons of a node as a [`Part`] of its lifecycle. Their candidates follow [`is_active`](chinwag_protocol::lifecycle::Lifecycle::is_active).
-pub(crate) struct SingletonsPart(pub Arc<Doors>);
+pub(crate) struct SingletonsPart(pub Arc<NodeWiring>);
 
 impl SingletonsPart {
     /// It has two words, so that the part of no application has it already.
@@ -169,7 +169,7 @@ impl Group {
     ) -> Singleton<A> {
         let term = Arc::new(Mutex::new(None));
         let present = term.clone();
-        let own = self.caller().doors().me.key();
+        let own = self.caller().wiring().me.key();
         let make = move |_: &_| {
             // the term is set before the actor is started
             let term = *present.lock().unwrap_or_else(PoisonError::into_inner);
@@ -195,14 +195,14 @@ impl Group {
     /// ```
     pub async fn resign(&self, name: &str) -> Result<(), CallError> {
         let gid = self.gid()?;
-        let doors = self.caller().doors();
-        let Some(candidacy) = doors.offers.find(&candidacy(gid, name)) else {
+        let wiring = self.caller().wiring();
+        let Some(candidacy) = wiring.offers.find(&candidacy(gid, name)) else {
             return Err(CallError::new(
                 ErrorKind::NoOffer,
                 format!("this node does not run the singleton {name} of {gid}"),
             ));
         };
-        withdraw_all(doors, &candidacy).await;
+        withdraw_all(wiring, &candidacy).await;
         Ok(())
     }
 }
@@ -300,40 +300,40 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
         let Singleton { group, term, offer, min_members } = self;
         let gid = group.gid()?.clone();
         let caller = group.caller();
-        let doors = caller.doors();
+        let wiring = caller.wiring();
         let offer = AnyOffer::from(offer.only_in(gid.clone()));
         caller.refuse_new_offer()?;
         offer.check_names()?;
-        if doors.membership.is_none() {
+        if wiring.membership.is_none() {
             let why = "a node that takes no part in membership cannot run a singleton";
             return Err(CallError::new(ErrorKind::Unsupported, why));
         }
-        if !group.members().await?.contains(&doors.me.key()) {
+        if !group.members().await?.contains(&wiring.me.key()) {
             let why = format!("this node is not in {gid}, and cannot run its singleton {}", offer.name());
             return Err(CallError::new(ErrorKind::BadArgument, why));
         }
         let name = candidacy(&gid, offer.name());
-        if doors.offers.find(&name).is_some() {
+        if wiring.offers.find(&name).is_some() {
             let why = format!("this node can run the singleton {} of {gid} already", offer.name());
             return Err(CallError::new(ErrorKind::Reserved, why));
         }
         let key = format!("singleton/{gid}/{}", offer.name());
-        let machine = singleton::Singleton::new(doors.me.key());
+        let machine = singleton::Singleton::new(wiring.me.key());
         let roll_call = RollCall::new(min_members);
-        let began = doors.now();
-        let candidate = Candidate { doors: doors.clone(), gid, key, offer, term, machine, roll_call, began };
+        let began = wiring.now();
+        let candidate = Candidate { wiring: wiring.clone(), gid, key, offer, term, machine, roll_call, began };
         let start = move || -> (Arc<Offered>, Box<dyn Fn()>) {
             let candidacy = Arc::new(Offered::new(name, Vec::new(), Box::new(|| true)));
             crate::runtime::task::spawn(candidate.keep(candidacy.clone()));
             (candidacy, Box::new(|| {}))
         };
-        doors.routes.deliver(AddOffer(Box::new(start))).await?
+        wiring.routes.deliver(AddOffer(Box::new(start))).await?
     }
 }
 
 /// A node that can run a singleton.
 struct Candidate {
-    doors: Arc<Doors>,
+    wiring: Arc<NodeWiring>,
     gid: Gid,
     /// The key of the fact that says so.
     key: String,
@@ -350,11 +350,11 @@ type Questions = FuturesUnordered<BoxFuture<'static, Option<(Nid, Duration)>>>;
 impl Candidate {
     /// Runs until the node resigns or ends.
     async fn keep(mut self, candidacy: Arc<Offered>) {
-        let mut facts = self.doors.facts.changes();
-        let mut groups = self.doors.group_changes.subscribe();
-        let mut phases = self.doors.stage.subscribe();
+        let mut facts = self.wiring.facts.changes();
+        let mut groups = self.wiring.group_changes.subscribe();
+        let mut phases = self.wiring.stage.subscribe();
         let mut questions = Questions::new();
-        while self.is_candidate() || !matches!(self.doors.phase(), Phase::Draining | Phase::Ended) {
+        while self.is_candidate() || !matches!(self.wiring.phase(), Phase::Draining | Phase::Ended) {
             let pause = self.follow(&mut questions).await.unwrap_or_else(|why| {
                 log::warn!(target: "chinwag::offers", "the singleton {}: {why}", self.key);
                 LOOK
@@ -366,42 +366,42 @@ impl Candidate {
                 _ = facts.changed() => {}
                 _ = groups.changed() => {}
                 _ = phases.changed() => {}
-                () = self.doors.clock.sleep(pause) => {}
+                () = self.wiring.clock.sleep(pause) => {}
                 () = take_answers(&mut questions, &mut self.roll_call) => {}
             }
         }
-        self.doors.reports.note_idle(&self.offer.service(), None);
+        self.wiring.reports.note_idle(&self.offer.service(), None);
         // errors mean that the node has ended
         let _ = self.end().await;
-        let _ = self.doors.set_fact(&self.key, None).await;
-        let _ = self.doors.routes.deliver(RemoveOffer(candidacy.name.clone())).await;
+        let _ = self.wiring.set_fact(&self.key, None).await;
+        let _ = self.wiring.routes.deliver(RemoveOffer(candidacy.name.clone())).await;
     }
 
     /// Whether the lifecycle lets this node run the actor. A node that drains keeps its instance, and starts none.
     fn is_candidate(&self) -> bool {
-        let stage = self.doors.stage.borrow();
+        let stage = self.wiring.stage.borrow();
         stage.is_active(SingletonsPart::NAME) && (stage.phase() != Phase::Draining || self.machine.running().is_some())
     }
 
     /// Does what there is to do now. Returns when to look again.
     async fn follow(&mut self, questions: &mut Questions) -> Result<Duration, CallError> {
         let service = self.offer.service();
-        if self.machine.running().is_some() && self.doors.offers.find(&service).is_none() {
+        if self.machine.running().is_some() && self.wiring.offers.find(&service).is_none() {
             log::warn!(target: "chinwag::offers", "{service} has stopped; another instance is started");
             self.machine.stopped();
         }
-        let members = self.doors.groups.deliver(Members(self.gid.clone())).await?.unwrap_or_default();
-        let now = self.doors.now() - self.began;
+        let members = self.wiring.groups.deliver(Members(self.gid.clone())).await?.unwrap_or_default();
+        let now = self.wiring.now() - self.began;
         let others = self.others();
         let least = self.roll_call.least();
-        let may_run = self.is_candidate() && members.contains(&self.doors.nid) && members.len() >= least;
-        let is_chosen = may_run && others.keys().all(|other| *other > self.doors.nid);
+        let may_run = self.is_candidate() && members.contains(&self.wiring.nid) && members.len() >= least;
+        let is_chosen = may_run && others.keys().all(|other| *other > self.wiring.nid);
         if !is_chosen {
             self.roll_call = RollCall::new(least);
         } else if self.roll_call.begin_round(now) {
-            let asked = members.iter().map(|(_, member)| member).filter(|member| member.nid != self.doors.nid);
+            let asked = members.iter().map(|(_, member)| member).filter(|member| member.nid != self.wiring.nid);
             questions.extend(asked.map(|member| {
-                let caller = Caller::new(self.doors.clone());
+                let caller = Caller::new(self.wiring.clone());
                 let node = member.node.clone();
                 let nid = member.nid;
                 let call =
@@ -413,37 +413,37 @@ impl Candidate {
         // nodes that start together have met by then
         let is_idle = is_complete == Some(false) && (now >= PRESENT || self.machine.running().is_some());
         let lack = match members.len() {
-            _ if !is_idle || !self.is_candidate() || !members.contains(&self.doors.nid) => None,
+            _ if !is_idle || !self.is_candidate() || !members.contains(&self.wiring.nid) => None,
             size if size < least => Some(format!("it needs {least} members, and {} has {size}", self.gid)),
             _ => Some(format!("it needs {least} members, and fewer answer this node")),
         };
-        self.doors.reports.note_idle(&service, lack);
+        self.wiring.reports.note_idle(&service, lack);
         match is_complete {
             Some(true) => {}
             None => return Ok(LOOK),
             Some(false) => {
                 self.end().await?;
-                self.doors.set_fact(&self.key, None).await?;
+                self.wiring.set_fact(&self.key, None).await?;
                 return Ok(LOOK);
             }
         }
-        let step = self.machine.step(now, self.doors.facts.life(), &others);
+        let step = self.machine.step(now, self.wiring.facts.life(), &others);
         let highest = Value::from_serialize(&self.machine.highest())?;
-        self.doors.set_fact(&self.key, Some(highest)).await?;
+        self.wiring.set_fact(&self.key, Some(highest)).await?;
         match step {
             Step::Stay => {}
             Step::Wait(until) => return Ok(until.saturating_sub(now)),
             Step::Start(term) => {
                 *self.term.lock().unwrap_or_else(PoisonError::into_inner) = Some(term);
                 log::info!(target: "chinwag::offers", "this node runs {service} in term {}", term.number);
-                if let Err(why) = self.offer.clone().begin(&self.doors).await {
+                if let Err(why) = self.offer.clone().begin(&self.wiring).await {
                     self.machine.stopped();
                     return Err(why);
                 }
             }
             Step::Stop => {
                 log::info!(target: "chinwag::offers", "this node no longer runs {service}");
-                withdraw(&self.doors, service).await?;
+                withdraw(&self.wiring, service).await?;
                 return Ok(Duration::ZERO);
             }
         }
@@ -452,12 +452,12 @@ impl Candidate {
 
     /// Returns the other members that can run the actor, and the highest term that each has heard of.
     fn others(&self) -> BTreeMap<Nid, Option<Term>> {
-        let known = self.doors.facts.known();
-        let me = self.doors.me.key();
+        let known = self.wiring.facts.known();
+        let me = self.wiring.me.key();
         let stated = known.members.iter().filter(|(nid, _)| **nid != me);
         let stated = stated.filter_map(|(nid, facts)| Some((*nid, facts.entries.get(self.key.as_str())?.clone())));
         // Terms begin at lives, so a later one is made up. Otherwise one number could leave no room for the next term.
-        let latest = self.doors.facts.latest_life();
+        let latest = self.wiring.facts.latest_life();
         let term = |value: Value| value.deserialize::<Term>().ok().filter(|term| term.number <= latest);
         stated.map(|(nid, value)| (nid, term(value))).collect()
     }
@@ -467,7 +467,7 @@ impl Candidate {
         let runs = self.machine.running().is_some();
         self.machine.stopped();
         if runs {
-            withdraw(&self.doors, self.offer.service()).await?;
+            withdraw(&self.wiring, self.offer.service()).await?;
         }
         Ok(())
     }

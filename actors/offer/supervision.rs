@@ -9,7 +9,7 @@ use actix::{Actor, Context};
 use tokio::time::timeout_at;
 
 use super::{keeper, receiver::Created};
-use crate::{runtime::supervise::Supervised, service::Scope, wiring::doors::Doors};
+use crate::{runtime::supervise::Supervised, service::Scope, wiring::node_wiring::NodeWiring};
 
 /// How long a withdrawn actor may go on with the messages that it has. A guess: twice the default deadline of a call.
 const FINISHING_TIME: Duration = Duration::from_secs(10);
@@ -32,29 +32,29 @@ impl Supervision {
         name: &str,
         make: Arc<dyn Fn(&Scope) -> A + Send + Sync>,
     ) -> (Created<A>, End) {
-        let doors = scope.caller().doors();
-        let actor = Supervised::observed(name, keeper::observer(doors, name.into()));
+        let wiring = scope.caller().wiring();
+        let actor = Supervised::observed(name, keeper::observer(wiring, name.into()));
         let scope = scope.clone();
         let make = move || make(&scope);
         if self.has_own_thread
-            && doors.has_threads
+            && wiring.has_threads
             && let Err(why) = actor.start_on_own_thread(make.clone())
         {
             log::error!(target: "chinwag::offers", cause:% = why; "{name} runs on the node's thread, because it gets none of its own: {why}");
         }
         actor.start(make);
         let created = Created { actor, work: Arc::default() };
-        let node = Arc::downgrade(doors);
+        let node = Arc::downgrade(wiring);
         (created.clone(), Box::new(move || self.end(Withdrawn(created.clone()), &node)))
     }
 
-    fn end<A: Actor>(self, actor: Withdrawn<A>, node: &Weak<Doors>) {
-        let Some(doors) = node.upgrade().filter(|_| !self.ends_at_once && actor.0.work.unfinished() > 0) else {
+    fn end<A: Actor>(self, actor: Withdrawn<A>, node: &Weak<NodeWiring>) {
+        let Some(wiring) = node.upgrade().filter(|_| !self.ends_at_once && actor.0.work.unfinished() > 0) else {
             return;
         };
-        let end = doors.clock.after(FINISHING_TIME);
+        let end = wiring.clock.after(FINISHING_TIME);
         // A node that ends drops the task.
-        let _ = doors.post(Box::pin(async move {
+        let _ = wiring.post(Box::pin(async move {
             let _ = timeout_at(end, actor.0.work.until_idle()).await;
             drop(actor);
         }));

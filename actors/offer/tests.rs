@@ -421,7 +421,7 @@ async fn an_actor_can_be_offered_in_one_group() {
 #[actix::test]
 async fn members_are_filtered_by_tags_in_every_way_of_calling_them() {
     let node = start();
-    node.caller().doors().set_fact("tag/zone", Some("a".into())).await.unwrap();
+    node.caller().wiring().set_fact("tag/zone", Some("a".into())).await.unwrap();
     let sum = Arc::new(AtomicUsize::new(0));
     node.offer(Offer::new("listener", Listener(sum.clone()).start()).handles::<Told>("tell")).await.unwrap();
     let tell = node.group("all").actor::<Told>("listener", "tell");

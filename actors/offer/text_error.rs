@@ -172,7 +172,7 @@ impl<I: Instance> Offer<I> {
                 // the code that describes an error is the application's, and may panic
                 Some(Sent::Converted(Box::pin(AssertUnwindSafe(result).catch_unwind().map(|result| result.ok()?))))
             });
-            method::plain::<WithTextError<M>>(service, method, receiver, Arc::downgrade(scope.caller().doors()))
+            method::plain::<WithTextError<M>>(service, method, receiver, Arc::downgrade(scope.caller().wiring()))
         })
     }
 }

@@ -64,12 +64,12 @@ impl UnnamedActor {
     /// Adds the actor to the services of a node, or its messages to those that it takes there.
     pub(super) async fn publish(self, caller: &Caller, naming: Naming) -> Result<Endpoint, CallError> {
         caller.refuse_new_work()?;
-        let doors = caller.doors();
-        let (unique, _) = doors.routes.deliver(NameAndChance).await?;
-        let scope = Scope::new(NodeHandle::new(doors.clone()), Gid::local());
+        let wiring = caller.wiring();
+        let (unique, _) = wiring.routes.deliver(NameAndChance).await?;
+        let scope = Scope::new(NodeHandle::new(wiring.clone()), Gid::local());
         let (say, names) = oneshot::channel();
         let start = move || -> (Arc<Offered>, End) {
-            let known = self.identity.and_then(|identity| scope.caller().doors().offers.find_unnamed(identity));
+            let known = self.identity.and_then(|identity| scope.caller().wiring().offers.find_unnamed(identity));
             let offered = known.unwrap_or_else(|| {
                 let mut offered = Offered::new(unlisted_name(&unique), Vec::new(), self.is_connected);
                 offered.identity = self.identity;
@@ -83,10 +83,10 @@ impl UnnamedActor {
             let _ = say.send((offered.name.clone(), method));
             (offered, Box::new(|| {}))
         };
-        doors.routes.deliver(AddOffer(Box::new(start))).await??;
-        doors.watch_offers();
+        wiring.routes.deliver(AddOffer(Box::new(start))).await??;
+        wiring.watch_offers();
         let (service, method) = names.await.map_err(|_| not_running())?;
-        Ok(Endpoint::new(Some(caller.clone()), &doors.me, service, method?))
+        Ok(Endpoint::new(Some(caller.clone()), &wiring.me, service, method?))
     }
 }
 

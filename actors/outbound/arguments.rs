@@ -27,7 +27,7 @@ pub(super) fn calls_at_once(caller: &Caller, arguments: &[Value], members: usize
     let bytes = text.max(memory_bytes(arguments)).max(1);
     let mut calls = members.min(MOST_BYTES / bytes).clamp(1, MAX_CONCURRENT_CALLS);
     while calls > 1 && calls * bytes > FREE_BYTES {
-        match caller.doors().budgets.arguments.take(caller.client(), calls * bytes) {
+        match caller.wiring().budgets.arguments.take(caller.client(), calls * bytes) {
             Ok(spent) => return (calls, Some(spent)),
             Err(_) => calls /= 2,
         }

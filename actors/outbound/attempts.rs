@@ -23,7 +23,7 @@ use crate::{
     request::options::Options,
     runtime::time_limit::TimeLimit,
     telemetry::reports::is_missing,
-    wiring::{caller::Caller, doors::Doors},
+    wiring::{caller::Caller, node_wiring::NodeWiring},
 };
 
 /// The most members that get one message. A guess: nodes that are restarted one after another are rarely more than two at a time.
@@ -57,7 +57,7 @@ impl Retry {
 
 /// The members that one call has gone to. It knows nothing of the message, so its code is not compiled again for each type.
 pub(crate) struct Attempts<'a, A> {
-    doors: &'a Doors,
+    wiring: &'a NodeWiring,
     offering: &'a Offering<A>,
     choice: Choice,
     retry: Retry,
@@ -81,7 +81,7 @@ pub(crate) struct Try<'a, A> {
 
 impl<'a, A> Attempts<'a, A> {
     pub(crate) fn new(
-        doors: &'a Doors,
+        wiring: &'a NodeWiring,
         offering: &'a Offering<A>,
         choice: Choice,
         retry: Retry,
@@ -90,7 +90,17 @@ impl<'a, A> Attempts<'a, A> {
         offering.check_choice(choice)?;
         let began = Instant::now();
         let deadline = limit.counted_from(began);
-        Ok(Attempts { doors, offering, choice, retry, began, deadline, earlier: Vec::new(), last: None, failure: None })
+        Ok(Attempts {
+            wiring,
+            offering,
+            choice,
+            retry,
+            began,
+            deadline,
+            earlier: Vec::new(),
+            last: None,
+            failure: None,
+        })
     }
 
     /// Chooses the next member.
@@ -99,11 +109,11 @@ impl<'a, A> Attempts<'a, A> {
     /// That of the last member, if no other one may get the call.
     #[inline(never)]
     pub(crate) fn next(&mut self) -> Result<Try<'a, A>, CallError> {
-        let Attempts { doors, offering, choice, .. } = *self;
+        let Attempts { wiring, offering, choice, .. } = *self;
         self.earlier.extend(self.last.take());
         let most = if choice == Choice::Any && self.retry == Retry::IfRefused { MAX_REFUSALS } else { MAX_TRIES };
         let may_try = self.earlier.len() < most as usize;
-        let member = match may_try.then(|| offering.choose(doors, (choice, false), &self.earlier)).flatten() {
+        let member = match may_try.then(|| offering.choose(wiring, (choice, false), &self.earlier)).flatten() {
             Some(member) if member.has_method => member,
             owner => {
                 let refusal = || owner.map_or_else(|| offering.no_offer(), |owner| offering.lacks_method(owner));
@@ -114,10 +124,10 @@ impl<'a, A> Attempts<'a, A> {
         Ok(Try {
             provider: &member.provider,
             address: &member.address,
-            time_left: (!self.earlier.is_empty()).then(|| doors.clock.until(self.deadline)),
+            time_left: (!self.earlier.is_empty()).then(|| wiring.clock.until(self.deadline)),
             timing: offering
                 .balancer(choice)
-                .map(|balancer| balancer.time(doors, member.candidate(), offering.members.len())),
+                .map(|balancer| balancer.time(wiring, member.candidate(), offering.members.len())),
             under_way: member.count_call(),
         })
     }
@@ -148,21 +158,21 @@ pub(crate) async fn call_one_member(caller: Caller, mut call: Call, unknown: Cal
     let Options { with, key } = Options::read(&format!("{}.{}", call.service, call.method), call.arguments.get(1))?;
     let choice = key.map_or(Ok(Choice::Any), |key| hash_key(&key).map(Choice::Owner))?;
     let remote = Remote::new(call.service.clone(), call.method.clone()).of(call.gid.clone());
-    let doors = caller.doors();
+    let wiring = caller.wiring();
     let end = caller.time_limit().instant();
     let offering = loop {
         let offering = Offering::find(&caller, remote.clone(), &with, |_| ())?;
         if !offering.members.is_empty() || !with.is_empty() {
             break offering;
         }
-        if !was_keyed(&doors.facts.known(), &call.gid, &call.service) {
+        if !was_keyed(&wiring.facts.known(), &call.gid, &call.service) {
             return Err(unknown);
         }
         // the second pause lets the reason reach the caller
         if Instant::now() + 2 * keyed::PAUSE >= end {
             return Err(offering.no_offer());
         }
-        doors.clock.sleep(keyed::PAUSE).await;
+        wiring.clock.sleep(keyed::PAUSE).await;
     };
     offering.check_method()?;
     let keyed =
@@ -172,7 +182,7 @@ pub(crate) async fn call_one_member(caller: Caller, mut call: Call, unknown: Cal
         return Box::pin(keyed::call(&caller, &call, &with, keyed)).await;
     }
     call.arguments.truncate(1);
-    let mut attempts = Attempts::new(doors, &offering, choice, Retry::IfRefused, caller.time_limit())?;
+    let mut attempts = Attempts::new(wiring, &offering, choice, Retry::IfRefused, caller.time_limit())?;
     loop {
         let attempt = attempts.next()?;
         let Provider { node, service, .. } = attempt.provider;

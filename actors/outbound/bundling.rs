@@ -35,8 +35,8 @@ use crate::{
     telemetry::reports::MessageKind,
     wiring::{
         caller::Caller,
-        doors::Doors,
         messages::Broadcast,
+        node_wiring::NodeWiring,
         outboxes::{Draft, Item, Key, OF_NODE, Outbox, Outgoing, Pacing, Queue, bytes_of, runs_of},
     },
 };
@@ -90,16 +90,16 @@ pub(crate) async fn spread(
 
 /// Spreads a message that has to be a rumor of its own, and only reports its failure. Returns once that has started.
 pub(crate) async fn spread_alone(caller: &Caller, gid: &Gid, message: impl Fn() -> Message) -> Result<(), CallError> {
-    let doors = caller.doors();
+    let wiring = caller.wiring();
     let sample = message();
-    let permit = reserve(doors, gid, sample.memory_bytes()).await?;
+    let permit = reserve(wiring, gid, sample.memory_bytes()).await?;
     let replies = loop {
-        if let Some(replies) = try_start(doors, gid, context_of(caller), message()).await {
+        if let Some(replies) = try_start(wiring, gid, context_of(caller), message()).await {
             break replies;
         }
     };
-    let node = doors.clone();
-    doors.post(Box::pin(async move {
+    let node = wiring.clone();
+    wiring.post(Box::pin(async move {
         let (service, method, _) = sample.calls();
         for why in outcome_of(replies.await).err() {
             report(&node, 1, service, method, &why);
@@ -109,15 +109,15 @@ pub(crate) async fn spread_alone(caller: &Caller, gid: &Gid, message: impl Fn() 
 }
 
 /// Waits until the bundles for an actor have started, so that a rumor of another kind follows them.
-pub(crate) async fn until_started(doors: &Doors, (gid, actor): Actor<'_>) {
-    if let Some(started) = doors.outboxes.of(&Key::of_group(gid, actor.clone())).with(OF_NODE, Queue::watch) {
+pub(crate) async fn until_started(wiring: &NodeWiring, (gid, actor): Actor<'_>) {
+    if let Some(started) = wiring.outboxes.of(&Key::of_group(gid, actor.clone())).with(OF_NODE, Queue::watch) {
         // nothing is sent, and the channel closes
         let _ = started.await;
     }
 }
 
-async fn reserve(doors: &Arc<Doors>, gid: &Gid, bytes: usize) -> Result<Permit, CallError> {
-    wait_for_room(doors, client_of(Client::origin(0), gid.as_str()), bytes).await
+async fn reserve(wiring: &Arc<NodeWiring>, gid: &Gid, bytes: usize) -> Result<Permit, CallError> {
+    wait_for_room(wiring, client_of(Client::origin(0), gid.as_str()), bytes).await
 }
 
 /// A rumor has nothing of its sender's context but the rights.
@@ -136,31 +136,31 @@ async fn accept(
     options: Option<Value>,
     outcome: Option<oneshot::Sender<Result<(), CallError>>>,
 ) -> Result<Option<oneshot::Receiver<()>>, CallError> {
-    let doors = caller.doors();
-    let permit = reserve(doors, gid, letter.message.bytes().len()).await?;
-    if doors.has_ended() {
+    let wiring = caller.wiring();
+    let permit = reserve(wiring, gid, letter.message.bytes().len()).await?;
+    if wiring.has_ended() {
         return Err(stopping(&"this message"));
     }
     let pacing = if outcome.is_none() { Pacing::UntilRoom } else { Pacing::None };
     let letter =
         Item::Letter(Outgoing { letters: letter.into(), context: context_of(caller), options, outcome, permit });
-    let outbox = doors.outboxes.of(&Key::of_group(gid, actor.clone()));
+    let outbox = wiring.outboxes.of(&Key::of_group(gid, actor.clone()));
     let (room, needs_task) = outbox.with(OF_NODE, |queue| (queue.room(pacing), queue.push(letter)));
     if needs_task {
         let bundling =
-            Bundling { doors: doors.clone(), gid: gid.clone(), actor: actor.clone(), outbox, is_done: false };
-        doors.post(Box::pin(bundling.run()))?;
+            Bundling { wiring: wiring.clone(), gid: gid.clone(), actor: actor.clone(), outbox, is_done: false };
+        wiring.post(Box::pin(bundling.run()))?;
     }
     Ok(room)
 }
 
 /// Starts a rumor, and returns the future of the first peers' replies. Returns `None` after a pause if a member is too far behind.
-async fn try_start(doors: &Doors, gid: &Gid, context: CallContext, message: Message) -> Option<Replies> {
+async fn try_start(wiring: &NodeWiring, gid: &Gid, context: CallContext, message: Message) -> Option<Replies> {
     let (signal, started) = oneshot::channel();
-    let origin = Origin::within(context, doors.clock);
+    let origin = Origin::within(context, wiring.clock);
     let broadcast =
         Broadcast { gid: gid.clone(), message, origin, urgency: Urgency::Normal, replay: false, started: Some(signal) };
-    let mut replies = doors.gossip.deliver(broadcast).map(|reply| reply?).boxed();
+    let mut replies = wiring.gossip.deliver(broadcast).map(|reply| reply?).boxed();
     let reply = tokio::select! {
         biased;
         Ok(()) = started => return Some(replies),
@@ -169,7 +169,7 @@ async fn try_start(doors: &Doors, gid: &Gid, context: CallContext, message: Mess
     if !reply.as_ref().is_err_and(|why| why.is_refused_as(&ErrorKind::Busy)) {
         return Some(std::future::ready(reply).boxed());
     }
-    doors.clock.sleep(RETRY_PAUSE).await;
+    wiring.clock.sleep(RETRY_PAUSE).await;
     None
 }
 
@@ -178,15 +178,15 @@ fn outcome_of(reply: Reply) -> Result<(), CallError> {
 }
 
 /// Reports the failure of messages that nobody waits for. Members that refuse a rumor report that themselves.
-fn report(doors: &Doors, count: usize, actor: &str, method: &str, why: &CallError) {
+fn report(wiring: &NodeWiring, count: usize, actor: &str, method: &str, why: &CallError) {
     if why.kind != ErrorKind::Partial {
-        doors.reports.messages_failed(count, MessageKind::Rumor, &format_args!("{actor}.{method}"), why);
+        wiring.reports.messages_failed(count, MessageKind::Rumor, &format_args!("{actor}.{method}"), why);
     }
 }
 
 /// The task that empties the outbox of an actor in a group.
 struct Bundling {
-    doors: Arc<Doors>,
+    wiring: Arc<NodeWiring>,
     gid: Gid,
     actor: Text,
     outbox: Arc<Outbox>,
@@ -258,7 +258,7 @@ impl Bundling {
         loop {
             let first = batch.first()?;
             let message = Bundle::message_of(&self.actor, &runs_of(&batch), first.options.clone())?;
-            if let Some(replies) = try_start(&self.doors, &self.gid, first.context.clone(), message).await {
+            if let Some(replies) = try_start(&self.wiring, &self.gid, first.context.clone(), message).await {
                 return Some((batch, replies));
             }
             batch.retain(|outgoing| !outgoing.outcome.as_ref().is_some_and(oneshot::Sender::is_closed));
@@ -271,7 +271,7 @@ impl Bundling {
             // nothing is sent, and the channel closes
             let _ = letter.await;
         }
-        let due = *due.get_or_insert_with(|| self.doors.clock.after(FILLING));
+        let due = *due.get_or_insert_with(|| self.wiring.clock.after(FILLING));
         drop(timeout_at(due, self.with(|queue| queue.arrival_of(MOST_LETTERS))).await);
     }
 
@@ -285,7 +285,7 @@ impl Bundling {
             match (sender, &outcome) {
                 // an error means that the sender no longer waits
                 (Some(sender), _) => drop(sender.send(outcome.clone())),
-                (None, Err(why)) => report(&self.doors, letters.count(), &self.actor, &letters.first().method, why),
+                (None, Err(why)) => report(&self.wiring, letters.count(), &self.actor, &letters.first().method, why),
                 (None, Ok(())) => {}
             }
         }

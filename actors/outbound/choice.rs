@@ -23,7 +23,7 @@ use crate::{
         providers::{BUNDLES, Provider, check_for_many, providers},
     },
     runtime::{errors::unknown_method, supervise::not_running},
-    wiring::{caller::Caller, doors::Doors, outboxes::Key},
+    wiring::{caller::Caller, node_wiring::NodeWiring, outboxes::Key},
 };
 
 /// How long a node that starts may take to learn what the members offer. A guess: it takes less than half a second.
@@ -83,35 +83,35 @@ impl<A> Offering<A> {
         address: impl Fn(&Provider) -> A,
     ) -> Result<Offering<A>, CallError> {
         let Remote { gid, service: name, method, .. } = remote;
-        let doors = caller.doors();
-        if doors.has_ended() {
+        let wiring = caller.wiring();
+        if wiring.has_ended() {
             return Err(not_running());
         }
-        let group = doors.views.borrow().get(&gid)?;
+        let group = wiring.views.borrow().get(&gid)?;
         let offerer = |provider: Provider| Offerer {
             address: address(&provider),
             has_method: provider.methods.iter().any(|offered| *offered == *method),
-            calls: doors.calls.on(doors.now(), provider.key, provider.draining),
+            calls: wiring.calls.on(wiring.now(), provider.key, provider.draining),
             provider,
         };
-        let known = doors.facts.known();
+        let known = wiring.facts.known();
         let members: Vec<_> = providers(&known, &group, &gid, &name, with).into_iter().map(offerer).collect();
         let facts = |key| known.members.get(key).map(|member| &member.entries).filter(|entries| !entries.is_empty());
         let takes_bundles =
             members.iter().all(|member| facts(&member.provider.key).is_some_and(|facts| facts.contains_key(BUNDLES)));
         let has_silent_members =
-            group.iter().any(|(_, member)| facts(&member.nid).is_none() && !member.node.is_same_node(&doors.me));
-        let unknown = match doors.membership {
+            group.iter().any(|(_, member)| facts(&member.nid).is_none() && !member.node.is_same_node(&wiring.me));
+        let unknown = match wiring.membership {
             Some(_) => Vec::new(),
             None => group
                 .iter()
-                .filter(|(_, member)| !member.node.is_same_node(&doors.me))
+                .filter(|(_, member)| !member.node.is_same_node(&wiring.me))
                 .map(|(sid, _)| sid.clone())
                 .collect(),
         };
         Ok(Offering {
             is_keyed: members.iter().any(|member| member.provider.is_keyed),
-            balancer: Balancer::new(doors, [name.clone(), method.clone()]),
+            balancer: Balancer::new(wiring, [name.clone(), method.clone()]),
             members,
             unknown,
             gid,
@@ -124,8 +124,8 @@ impl<A> Offering<A> {
     }
 
     /// Whether every member that may offer the actor performs bundles. A node that has just started may lack the facts of some.
-    pub(crate) fn takes_bundles(&self, doors: &Doors) -> bool {
-        self.takes_bundles && self.unknown.is_empty() && !(self.has_silent_members && doors.now() < FACTS_TIME)
+    pub(crate) fn takes_bundles(&self, wiring: &NodeWiring) -> bool {
+        self.takes_bundles && self.unknown.is_empty() && !(self.has_silent_members && wiring.now() < FACTS_TIME)
     }
 
     /// Checks that a member offers the actor, and one of them the method.
@@ -134,10 +134,10 @@ impl<A> Offering<A> {
     }
 
     /// Checks that a message may go to all members.
-    pub(crate) fn check_for_all(&self, doors: &Doors, message: &impl Serialize) -> Result<(), CallError> {
+    pub(crate) fn check_for_all(&self, wiring: &NodeWiring, message: &impl Serialize) -> Result<(), CallError> {
         match self.is_keyed.then(|| Value::from_serialize(message)) {
             Some(Ok(message)) => check_for_many(
-                &doors.facts.known(),
+                &wiring.facts.known(),
                 &self.gid,
                 &Remote::new(self.name.clone(), self.method.clone()),
                 Some(&message),
@@ -179,9 +179,9 @@ impl<A> Offering<A> {
     }
 
     /// Chooses the member for a one-way message, which is sent once.
-    pub(crate) fn one(&self, doors: &Doors, choice: Choice, excluded: &[Nid]) -> Result<&Offerer<A>, CallError> {
+    pub(crate) fn one(&self, wiring: &NodeWiring, choice: Choice, excluded: &[Nid]) -> Result<&Offerer<A>, CallError> {
         self.check_choice(choice)?;
-        let member = self.choose(doors, (choice, true), excluded).ok_or_else(|| self.no_offer())?;
+        let member = self.choose(wiring, (choice, true), excluded).ok_or_else(|| self.no_offer())?;
         if let Some(balancer) = self.balancer(choice) {
             balancer.count(&member.provider, self.members.len());
         }
@@ -191,31 +191,31 @@ impl<A> Offering<A> {
     /// Chooses among the members that have not been tried. The flag says whether the message is one-way.
     pub(super) fn choose(
         &self,
-        doors: &Doors,
+        wiring: &NodeWiring,
         how @ (choice, _): (Choice, bool),
         tried: &[Nid],
     ) -> Option<&Offerer<A>> {
         let fits = |member: &&Offerer<A>| {
             (member.has_method || choice != Choice::Any) && !tried.contains(&member.provider.key)
         };
-        let may_be_held_up = choice == Choice::Any && (doors.outboxes.has_stuck() || doors.paths.stalled().is_some());
+        let may_be_held_up = choice == Choice::Any && (wiring.outboxes.has_stuck() || wiring.paths.stalled().is_some());
         if !may_be_held_up && self.members.iter().all(|member| fits(&member)) {
-            return self.choose_among(doors, how, &self.members);
+            return self.choose_among(wiring, how, &self.members);
         }
         let mut members = Vec::from_iter(self.members.iter().filter(fits));
         if may_be_held_up {
-            let rank = |member: &Offerer<A>| (member.provider.draining, holdup(doors, &member.provider));
+            let rank = |member: &Offerer<A>| (member.provider.draining, holdup(wiring, &member.provider));
             let ranks = Vec::from_iter(members.iter().map(|member| rank(member)));
             let least = ranks.iter().min();
             let mut ranks = ranks.iter();
             members.retain(|_| ranks.next() == least);
         }
-        self.choose_among(doors, how, &members).copied()
+        self.choose_among(wiring, how, &members).copied()
     }
 
     fn choose_among<'a, T: std::borrow::Borrow<Offerer<A>>>(
         &self,
-        doors: &Doors,
+        wiring: &NodeWiring,
         (choice, is_one_way): (Choice, bool),
         members: &'a [T],
     ) -> Option<&'a T> {
@@ -223,15 +223,15 @@ impl<A> Offering<A> {
         let member = |index: usize| members[index].borrow().candidate();
         members.get(match choice {
             Choice::Owner(hash) => of_key(hash, members.iter().map(|member| &member.borrow().provider.key)),
-            Choice::Any => self.balancer.choose(doors, members.len(), is_one_way, &member),
+            Choice::Any => self.balancer.choose(wiring, members.len(), is_one_way, &member),
         }?)
     }
 }
 
 /// Returns whether the path to a member has stalled, and else for how long the one-way messages to its actor have been stuck.
-fn holdup(doors: &Doors, member: &Provider) -> (bool, Duration) {
-    let stuck = doors.outboxes.stuck_for(&Key::of_node(&member.node, member.service.clone()));
-    (doors.paths.is_avoided(doors.now(), member.key), stuck)
+fn holdup(wiring: &NodeWiring, member: &Provider) -> (bool, Duration) {
+    let stuck = wiring.outboxes.stuck_for(&Key::of_node(&member.node, member.service.clone()));
+    (wiring.paths.is_avoided(wiring.now(), member.key), stuck)
 }
 
 /// Returns the error of a node that cannot know what other members offer.

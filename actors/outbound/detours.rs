@@ -17,7 +17,7 @@ use tokio::time::timeout_at;
 
 use crate::{
     runtime::hedge::first_success,
-    wiring::{caller::Caller, doors::Doors},
+    wiring::{caller::Caller, node_wiring::NodeWiring},
 };
 
 /// The bytes for which a way through a third member gets a second more, because nothing shows its progress. A guess.
@@ -29,7 +29,7 @@ const DRAWN: usize = 32;
 
 /// The ways around the path to a member, for one request.
 pub(crate) struct Detour<'a> {
-    pub doors: &'a Arc<Doors>,
+    pub wiring: &'a Arc<NodeWiring>,
     pub to: (Nid, &'a NodeAddr),
     pub time_left: Duration,
     /// The bytes of the request and of its answer, if these matter.
@@ -44,10 +44,10 @@ impl Detour<'_> {
         relayed: impl Fn(&Member) -> Call,
         read: impl Fn(Answer) -> Option<T>,
     ) -> Result<T, CallError> {
-        let doors = self.doors;
-        let sent = self.doors.now();
-        let direct = direct.inspect(|reply| doors.paths.note(doors.now(), self.to.0, sent, Outcome::of(reply)));
-        let has_stalled = doors.paths.has_stalled(self.to.0);
+        let wiring = self.wiring;
+        let sent = self.wiring.now();
+        let direct = direct.inspect(|reply| wiring.paths.note(wiring.now(), self.to.0, sent, Outcome::of(reply)));
+        let has_stalled = wiring.paths.has_stalled(self.to.0);
         let stalls =
             if has_stalled { std::future::ready(()).left_future() } else { std::future::pending().right_future() };
         race(direct, stalls, || self.take(&relayed, &read), has_stalled).await
@@ -59,28 +59,28 @@ impl Detour<'_> {
         relayed: impl Fn(&Member) -> Call,
         read: impl Fn(Answer) -> Option<T>,
     ) -> Option<T> {
-        let doors = self.doors;
+        let wiring = self.wiring;
         let (member, node) = self.to;
-        let caller = &Caller::new(doors.clone());
-        let end = doors.clock.after(self.time_left);
+        let caller = &Caller::new(wiring.clone());
+        let end = wiring.clock.after(self.time_left);
         let relayed = &relayed;
         let read = &read;
         let through = |via: Member| async move {
             let Call { service, method, arguments, .. } = relayed(&via);
             let arguments = vec![Value::from(arguments), Remote::new(service, method).on(node.clone()).to_value()];
             let call =
-                Call::new(Gid::local(), "comm", "send", arguments).within(CallContext::new(doors.clock.until(end)));
+                Call::new(Gid::local(), "comm", "send", arguments).within(CallContext::new(wiring.clock.until(end)));
             caller.send(&via.node, call).await.ok().and_then(read).map(|answer| (via.nid, answer)).ok_or(())
         };
-        let attempts = Vec::from_iter(third_members(doors, member).await.into_iter().map(through));
+        let attempts = Vec::from_iter(third_members(wiring, member).await.into_iter().map(through));
         // a way through a third member has two paths
-        let pause = 2 * doors.paths.patience(Some(member)).stall();
+        let pause = 2 * wiring.paths.patience(Some(member)).stall();
         let pause = pause + Duration::from_secs_f64(self.bytes as f64 / BYTES_IN_A_SECOND);
-        let trying = timeout_at(end, first_success(doors.clock, (pause, TRIED), attempts));
+        let trying = timeout_at(end, first_success(wiring.clock, (pause, TRIED), attempts));
         let (via, answer) = trying.await.ok().and_then(Result::ok).unzip();
         match via {
-            Some(via) => doors.paths.note_detour(doors.now(), member, via),
-            None => doors.paths.note_no_detour(member),
+            Some(via) => wiring.paths.note_detour(wiring.now(), member, via),
+            None => wiring.paths.note_no_detour(member),
         }
         answer
     }
@@ -110,28 +110,28 @@ pub(super) async fn race<T, F: Future<Output = Option<T>>>(
 }
 
 /// Returns whether any other member of the cluster answers, which shows that this node is not the one that is cut off.
-pub(super) async fn has_witness(doors: &Arc<Doors>, but: Nid) -> bool {
-    let caller = &Caller::new(doors.clone());
-    let context = CallContext::new(doors.paths.patience(None).timeout());
+pub(super) async fn has_witness(wiring: &Arc<NodeWiring>, but: Nid) -> bool {
+    let caller = &Caller::new(wiring.clone());
+    let context = CallContext::new(wiring.paths.patience(None).timeout());
     let call = &Call::new(Gid::local(), "status", "get", vec!["sid".into()]).within(context);
     let ask = |member: Member| async move { caller.send(&member.node, call.clone()).await }.boxed();
-    let asking: Vec<_> = third_members(doors, but).await.into_iter().map(ask).collect();
-    first_success(doors.clock, (Duration::ZERO, TRIED), asking).await.is_ok()
+    let asking: Vec<_> = third_members(wiring, but).await.into_iter().map(ask).collect();
+    first_success(wiring.clock, (Duration::ZERO, TRIED), asking).await.is_ok()
 }
 
 /// Draws a few members of the cluster that may reach a peer: the one that has, and then those of a third zone whose paths move.
-async fn third_members(doors: &Arc<Doors>, peer: Nid) -> Vec<Member> {
-    let all = Caller::new(doors.clone()).members(&Gid::all()).await.unwrap_or_default();
-    let first = doors.random.draw() as usize % all.len().max(1);
-    let me = doors.me.key();
-    let via = doors.paths.via(peer);
+async fn third_members(wiring: &Arc<NodeWiring>, peer: Nid) -> Vec<Member> {
+    let all = Caller::new(wiring.clone()).members(&Gid::all()).await.unwrap_or_default();
+    let first = wiring.random.draw() as usize % all.len().max(1);
+    let me = wiring.me.key();
+    let via = wiring.paths.via(peer);
     let drawn = (0..all.len().min(DRAWN)).filter_map(|step| all.member((first + step) % all.len()));
     let mut members = Vec::from_iter(via.and_then(|via| all.by_nid(&via)));
     members.extend(
         drawn.map(|(_, member)| member).filter(|member| ![Some(me), Some(peer), via].contains(&Some(member.nid))),
     );
-    let zones = doors.facts.zones();
-    let stalled = doors.paths.stalled();
+    let zones = wiring.facts.zones();
+    let stalled = wiring.paths.stalled();
     let rank = |Member { nid, .. }: &Member| {
         let is_beside = |end: &Nid| zones.as_ref().is_some_and(|zones| zones.distance(end, nid) == Distance::Near);
         (

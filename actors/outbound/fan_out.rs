@@ -42,7 +42,7 @@ pub(crate) async fn call_members(
 ) -> (impl Stream<Item = (Sid, Reply)> + Send + Unpin + use<>, usize) {
     let once = members.iter().filter(|(sid, member)| members.sid_of(&member.nid) == Some(sid));
     let unreachable = caller.unreachable().await;
-    let known = caller.doors().facts.known();
+    let known = caller.wiring().facts.known();
     let names = OwnNames::new(&known, gid, &remote.service);
     let targets: Vec<_> = once
         .map(|(sid, member)| {
@@ -129,7 +129,7 @@ pub(crate) async fn reduce_members(
         if let Some(value) = reduced {
             let bytes = value.memory_bytes();
             if bytes > LARGE_ANSWER {
-                let room = caller.doors().budgets.answers.take(caller.client(), bytes);
+                let room = caller.wiring().budgets.answers.take(caller.client(), bytes);
                 held.push(room.map_err(|_| CallError::no_room_for_answer(group.0))?);
             }
             values.push(value);
@@ -145,22 +145,22 @@ async fn bring(
     arguments: Vec<Value>,
     reduce: Option<Reduce>,
 ) -> Result<BoxStream<'static, Brought>, CallError> {
-    check_for_many(&caller.doors().facts.known(), gid, remote, arguments.first())?;
+    check_for_many(&caller.wiring().facts.known(), gid, remote, arguments.first())?;
     let as_brought = |(sid, reply)| Brought::Reply(sid, reply);
-    if group.len() <= caller.doors().most_direct {
+    if group.len() <= caller.wiring().most_direct {
         return Ok(call_members(caller, gid, group, remote, arguments).await.0.map(as_brought).boxed());
     }
     caller.refuse_new_work()?;
-    let doors = caller.doors();
+    let wiring = caller.wiring();
     let end = caller.time_limit().instant();
     let unreachable = caller.unreachable().await;
-    let (name, _) = doors.routes.deliver(NameAndChance).await?;
-    let task = Task { gid: gid.clone(), remote: remote.clone(), arguments, reduce, lasts: doors.clock.until(end) };
+    let (name, _) = wiring.routes.deliver(NameAndChance).await?;
+    let task = Task { gid: gid.clone(), remote: remote.clone(), arguments, reduce, lasts: wiring.clock.until(end) };
     let directly = {
         let caller = caller.clone();
         let task = task.clone();
         move |members: Group| {
-            let caller = caller.with_deadline(caller.doors().clock.until(end));
+            let caller = caller.with_deadline(caller.wiring().clock.until(end));
             let task = task.clone();
             let calling =
                 async move { call_members(&caller, &task.gid, &members, &task.remote, task.arguments).await.0 };
@@ -170,8 +170,8 @@ async fn bring(
     let unheard = (!unreachable.is_empty()).then(|| directly(group.only(|member| unreachable.contains(&member.nid))));
     let in_tree = group.in_key_order(..).filter(|(_, member)| !unreachable.contains(&member.nid));
     let (sids, members): (Vec<Sid>, Vec<_>) = in_tree.map(|(sid, member)| (sid.clone(), member.node.clone())).unzip();
-    let latest_life = doors.ask_membership(LatestLife).await.unwrap_or_default();
-    let id = call_id(&doors.me.sid(), &name, doors.time_of_day(), latest_life);
+    let latest_life = wiring.ask_membership(LatestLife).await.unwrap_or_default();
+    let id = call_id(&wiring.me.sid(), &name, wiring.time_of_day(), latest_life);
     let group = group.clone();
     let parts = Branches { caller: caller.clone(), id, task, members, end }.gather(0, false).map(move |gathered| {
         let replies = gathered.replies.into_iter();

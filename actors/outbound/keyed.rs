@@ -39,9 +39,9 @@ fn call_of(member: &Provider, call: &Call, arguments: Vec<Value>) -> Call {
 
 /// Performs a call on this node or another one of the members with these tags.
 pub(super) async fn call(caller: &Caller, call: &Call, with: &[(Text, Value)], first: Vec<Provider>) -> Reply {
-    let doors = caller.doors();
+    let wiring = caller.wiring();
     let message = call.arguments.first().cloned().unwrap_or_default();
-    if let Some(own) = first.iter().find(|member| member.node.is_same_node(&doors.me)) {
+    if let Some(own) = first.iter().find(|member| member.node.is_same_node(&wiring.me)) {
         match caller.call_on(&own.node, call_of(own, call, vec![message.clone()])).await {
             Err(why) if why.is_refused_as(&ErrorKind::Stopping) => {}
             reply => return reply,
@@ -50,11 +50,12 @@ pub(super) async fn call(caller: &Caller, call: &Call, with: &[(Text, Value)], f
     let key = message.get("key").and_then(Value::as_str).unwrap_or_default();
     let hash = hash_key(key).unwrap_or_default();
     let name = format!("{}/{}/{key}", call.gid, call.service);
-    let numbers = doors.extensions.find_or_add(|| Numbers::new(doors.random.draw(), &doors.me, doors.time_of_day()));
+    let numbers =
+        wiring.extensions.find_or_add(|| Numbers::new(wiring.random.draw(), &wiring.me, wiring.time_of_day()));
     let end = caller.time_limit().instant();
     let number_from = async |least: u64| {
         let busy = |_| CallError::new(ErrorKind::Busy, format!("too many calls wait for one key of {}", call.service));
-        timeout_at(end, numbers.open(&name, least.max(doors.time_of_day()))).await.map_err(busy)
+        timeout_at(end, numbers.open(&name, least.max(wiring.time_of_day()))).await.map_err(busy)
     };
     let mut number = number_from(0).await?;
     let mut members = first;
@@ -86,7 +87,7 @@ pub(super) async fn call(caller: &Caller, call: &Call, with: &[(Text, Value)], f
             is_repeat |= why.performed() != Performed::No;
             tried.push(member.key);
         } else {
-            doors.clock.sleep(PAUSE).await;
+            wiring.clock.sleep(PAUSE).await;
             tried.clear();
         }
         // an attempt without time could only turn a clear reason into an unknown outcome
@@ -94,7 +95,7 @@ pub(super) async fn call(caller: &Caller, call: &Call, with: &[(Text, Value)], f
             break;
         }
         if let Ok(group) = caller.members(&call.gid).await {
-            members = providers(&doors.facts.known(), &group, &call.gid, &call.service, with);
+            members = providers(&wiring.facts.known(), &group, &call.gid, &call.service, with);
             members.retain(|member| takes(member, &call.method));
         }
     }
@@ -114,11 +115,11 @@ fn passes_on(why: &CallError) -> bool {
 /// Fails once a member does not answer, soon enough for the next member to find that out for itself. One whose handlers are slow answers,
 /// and keeps the call.
 async fn watch(caller: &Caller, member: &Provider) -> Result<Infallible, CallError> {
-    let patience = caller.doors().paths.patience(Some(member.key));
-    let own = Caller::new(caller.doors().clone()).despite_drain().with_deadline(patience.timeout());
+    let patience = caller.wiring().paths.patience(Some(member.key));
+    let own = Caller::new(caller.wiring().clone()).despite_drain().with_deadline(patience.timeout());
     let mut pause = 2 * patience.stall();
     loop {
-        caller.doors().clock.sleep(pause).await;
+        caller.wiring().clock.sleep(pause).await;
         let ping = own.call_on(&member.node, Call::new(Gid::local(), "status", "get", vec!["sid".into()])).await;
         // a member that drains refuses the ping, and still answers the call
         if ping.is_err_and(|why| matches!(why.kind, ErrorKind::DeadlineExceeded | ErrorKind::Unreachable)) {

@@ -29,8 +29,8 @@ use crate::{
     runtime::clock::Clock,
     wiring::{
         caller::Caller,
-        doors::Doors,
         messages::{Inputs, SendCall},
+        node_wiring::NodeWiring,
         outboxes::{CallBounds, Key},
     },
 };
@@ -70,7 +70,7 @@ impl Lanes {
 
     /// Returns the most calls that are under way to one peer or one of its actors, and the most that wait for one.
     pub(crate) fn fullest(&self) -> (usize, usize) {
-        self.lanes.borrow().values().fold(self.caller.doors().outboxes.fullest(), |(under_way, waiting), lane| {
+        self.lanes.borrow().values().fold(self.caller.wiring().outboxes.fullest(), |(under_way, waiting), lane| {
             (under_way.max(lane.under_way.held()), waiting.max(lane.waiting.held()))
         })
     }
@@ -80,9 +80,9 @@ impl Lanes {
         if let Err(error) = call.check_names() {
             return ready(Err(error));
         }
-        if to.is_same_node(&self.caller.doors().me) {
-            let doors = self.caller.doors().clone();
-            return Box::pin(async move { doors.dispatch(Source::Nested, call).await });
+        if to.is_same_node(&self.caller.wiring().me) {
+            let wiring = self.caller.wiring().clone();
+            return Box::pin(async move { wiring.dispatch(Source::Nested, call).await });
         }
         let lane = match self.lane(to, &Key::of_node(to, Text::default())) {
             Ok(lane) => lane,
@@ -90,10 +90,10 @@ impl Lanes {
         };
         let to = to.clone();
         let transport = self.transport.clone();
-        let doors = self.caller.doors().clone();
+        let wiring = self.caller.wiring().clone();
         Box::pin(async move {
-            let reply = lane.make_call(&to, call, doors.clock, |to, call| transport.call(to, call)).await;
-            note_answer(&doors, &to, &reply).await;
+            let reply = lane.make_call(&to, call, wiring.clock, |to, call| transport.call(to, call)).await;
+            note_answer(&wiring, &to, &reply).await;
             reply
         })
     }
@@ -106,7 +106,7 @@ impl Lanes {
         // An address from the wire has been checked already, but one from this program has not.
         to.check().map_err(|why| CallError::argument("comm.send", 2, "remote", why))?;
         self.drop_unused_lanes();
-        let CallBounds { under_way, waiting } = self.caller.doors().outboxes.bounds;
+        let CallBounds { under_way, waiting } = self.caller.wiring().outboxes.bounds;
         let lane = Rc::new(Lane { under_way: Limiter::new(under_way), waiting: Limiter::new(waiting) });
         self.lanes.borrow_mut().insert(key.clone(), lane.clone());
         Ok(lane)
@@ -122,10 +122,10 @@ impl Lanes {
 }
 
 /// Tells the membership of an answer, which is a sign of life of a node that no member has heard from yet.
-pub(super) async fn note_answer<T>(doors: &Doors, from: &NodeAddr, reply: &Result<T, CallError>) {
-    if doors.standing.has_unheard() && reply.as_ref().err().is_none_or(CallError::is_answer) {
+pub(super) async fn note_answer<T>(wiring: &NodeWiring, from: &NodeAddr, reply: &Result<T, CallError>) {
+    if wiring.standing.has_unheard() && reply.as_ref().err().is_none_or(CallError::is_answer) {
         // A node with membership off returns an error, which is ignored.
-        let _ = Box::pin(doors.ask_membership(Inputs::of([Input::Answered(from.key())]))).await;
+        let _ = Box::pin(wiring.ask_membership(Inputs::of([Input::Answered(from.key())]))).await;
     }
 }
 

@@ -26,7 +26,7 @@ use crate::{
     runtime::{backoff::Backoff, errors::stopping, task::spawn},
     telemetry::reports::MessageKind,
     wiring::{
-        doors::Doors,
+        node_wiring::NodeWiring,
         outboxes::{Batch, Item, LETTER_BYTES, Outbox, Outgoing, Queue, Stream, Target, bytes_of, runs_of},
     },
 };
@@ -49,9 +49,9 @@ pub(crate) const LOCAL_BYTES: usize = 512;
 ///
 /// # Errors
 /// [`ErrorKind::Busy`] if too many wait, or too many for this destination.
-pub(crate) fn reserve(doors: &Doors, destination: Client, bytes: usize) -> Result<Permit, CallError> {
+pub(crate) fn reserve(wiring: &NodeWiring, destination: Client, bytes: usize) -> Result<Permit, CallError> {
     let full = |why| CallError::new(ErrorKind::Busy, format!("too many bytes of messages wait already: {why}"));
-    doors.budgets.posted.take(destination, LETTER_BYTES + bytes).map_err(full)
+    wiring.budgets.posted.take(destination, LETTER_BYTES + bytes).map_err(full)
 }
 
 /// Returns whose share of that room the one-way messages to an actor take.
@@ -63,24 +63,28 @@ pub(crate) fn destination(node: &NodeAddr, actor: &str) -> Client {
 ///
 /// # Errors
 /// [`ErrorKind::Busy`] if the message is larger than all room, and [`ErrorKind::Stopping`].
-pub(crate) async fn wait_for_room(doors: &Arc<Doors>, destination: Client, bytes: usize) -> Result<Permit, CallError> {
+pub(crate) async fn wait_for_room(
+    wiring: &Arc<NodeWiring>,
+    destination: Client,
+    bytes: usize,
+) -> Result<Permit, CallError> {
     let mut reserved = Err(stopping(&"this message"));
-    let room = doors.budgets.posted.until(|posted| {
+    let room = wiring.budgets.posted.until(|posted| {
         // read first: a permit that is dropped in between would otherwise make the message look too large
         let is_empty = posted.held() == 0;
-        reserved = reserve(doors, destination, bytes);
+        reserved = reserve(wiring, destination, bytes);
         reserved.is_ok() || is_empty
     });
     tokio::select! {
         biased;
         () = room => reserved,
-        () = doors.until(|lifecycle| lifecycle.phase() == Phase::Ended) => Err(stopping(&"this message")),
+        () = wiring.until(|lifecycle| lifecycle.phase() == Phase::Ended) => Err(stopping(&"this message")),
     }
 }
 
 /// Sends the one-way messages of a queue.
 pub(super) struct Posting<'a, E, K> {
-    pub doors: &'a Doors,
+    pub wiring: &'a NodeWiring,
     pub target: &'a Target,
     pub queue: (&'a Outbox, usize),
     /// Makes a call in the actor's lane, past the queue.
@@ -112,7 +116,7 @@ where
 {
     /// Sends the letters at the front of the queue until the actor has them, or its node refuses some or is gone.
     pub(super) async fn send(&self) {
-        let clock = self.doors.clock;
+        let clock = self.wiring.clock;
         let mut heard = Instant::now();
         let mut backoff = SILENCE;
         loop {
@@ -190,7 +194,7 @@ where
         let Some(call) = self.with(first) else { return Ok(()) };
         let post = Post { stream: None, first: WINDOWED, actor: self.target.key.actor.clone(), letters: Vec::new() };
         let (id, update) = self.post(call, post.pack()).await?;
-        let window = SendWindow::with_credit(self.doors.now(), self.usable(update).map_or(0, |update| update.credit));
+        let window = SendWindow::with_credit(self.wiring.now(), self.usable(update).map_or(0, |update| update.credit));
         self.with(|queue| queue.stream = Some(Stream { id, is_windowed: update.is_some(), window }));
         Ok(())
     }
@@ -203,7 +207,7 @@ where
         let Some(mut stream) = queue.stream.take() else { return Next::Wait(None) };
         let Stream { id, is_windowed, ref mut window } = stream;
         // Only within this node does a context also say who the client is. A post for `comm` is refused as a whole if it is too deep.
-        let has_causes = is_windowed && !self.target.is_of(&self.doors.me) && self.target.key.actor != "comm";
+        let has_causes = is_windowed && !self.target.is_of(&self.wiring.me) && self.target.key.actor != "comm";
         let shares = |first: &Outgoing, next: &Outgoing| {
             if has_causes { first.context.rights == next.context.rights } else { first.is_like(next) }
         };
@@ -229,7 +233,7 @@ where
                 batch.iter().flat_map(|outgoing| std::iter::repeat_n(&outgoing.context, outgoing.letters.count()));
             Next::Send(ticket, call, post.pack_before(&runs, Some(&Causes::of(contexts))))
         };
-        let now = self.doors.now();
+        let now = self.wiring.now();
         let next = if let Some((ticket, batch)) = window.send(now, fill) {
             write(ticket, &batch.letters, &batch.letters[0].context)
         } else if let Some(follow) =
@@ -255,14 +259,14 @@ where
         let letter = Letter { method: call.typed.call.method.clone(), message: call.typed.message.clone() };
         let post = Post { stream: Some(stream), first, actor: call.typed.call.service.clone(), letters: vec![letter] };
         let mut outer = Call::new(Gid::local(), "comm", "follow", Vec::new()).within(call.typed.call.context.clone());
-        outer.context.time_left = self.doors.clock.until(call.deadline);
+        outer.context.time_left = self.wiring.clock.until(call.deadline);
         let (follower, following) = Following::new(call);
         batch.followers.push(follower);
         Some(Next::Follow(following, outer, post.pack()))
     }
 
     fn note_answer(&self, ticket: Ticket, update: Option<WindowUpdate>) {
-        let now = self.doors.now();
+        let now = self.wiring.now();
         let update = self.usable(update);
         // their permits are given back outside of the lock
         drop(self.with(|queue| queue.stream.as_mut().map(|stream| stream.window.answered(now, ticket, update))));
@@ -337,7 +341,7 @@ where
     fn report_lost(&self, count: usize, method: &str, why: &CallError) {
         let Target { key, node, .. } = self.target;
         let name = format!("{}.{method} of {node}", key.actor);
-        self.doors.reports.messages_failed(count, MessageKind::OneWay, &name, why);
+        self.wiring.reports.messages_failed(count, MessageKind::OneWay, &name, why);
     }
 
     /// Sends the letters as calls, because their node has refused a post for this reason.
@@ -352,7 +356,7 @@ where
                 Call::new(Gid::local(), self.target.key.actor.clone(), method.clone(), Vec::new()).within(context);
             call.context.time_left = PATIENCE;
             match (self.exchange)(call, message).await {
-                Err(why) if why.is_refused_as(&ErrorKind::Busy) => self.doors.clock.sleep(RETRY_PAUSE).await,
+                Err(why) if why.is_refused_as(&ErrorKind::Busy) => self.wiring.clock.sleep(RETRY_PAUSE).await,
                 Err(why) if why.is_refusal() => return self.give_up(&why),
                 reply => {
                     self.with(Queue::drop_letter);

@@ -23,8 +23,8 @@ use crate::{
     platform::transport::{MakeTransport, Transport},
     wiring::{
         caller::Caller,
-        doors::{Doors, Threads},
         messages::SendCall,
+        node_wiring::{NodeWiring, Threads},
     },
 };
 
@@ -36,7 +36,7 @@ pub(crate) struct CommHere {
 
 /// The actor of a node's `comm` on this thread.
 struct Here {
-    node: Weak<Doors>,
+    node: Weak<NodeWiring>,
     comm: Recipient<SendCall>,
     /// The runtime that runs the actor, and the actor's transport, once it runs. The thread may have left that runtime since.
     running: Option<(Id, rc::Weak<dyn Transport>)>,
@@ -47,36 +47,36 @@ thread_local! {
 }
 
 impl Threads for CommHere {
-    fn comm(&self, doors: &Arc<Doors>) -> Option<Recipient<SendCall>> {
-        self.find(doors, |here, _| here.comm.clone())
+    fn comm(&self, wiring: &Arc<NodeWiring>) -> Option<Recipient<SendCall>> {
+        self.find(wiring, |here, _| here.comm.clone())
     }
 
-    fn transport(&self, doors: &Arc<Doors>) -> Option<Rc<dyn Transport>> {
-        self.find(doors, |_, transport| transport)
+    fn transport(&self, wiring: &Arc<NodeWiring>) -> Option<Rc<dyn Transport>> {
+        self.find(wiring, |_, transport| transport)
     }
 }
 
 impl CommHere {
     /// Looks at the actor of `comm` on this thread and at its transport, if they can be used now. Starts the actor if there is none.
-    fn find<T>(&self, doors: &Arc<Doors>, look: impl FnOnce(&Here, Rc<dyn Transport>) -> T) -> Option<T> {
+    fn find<T>(&self, wiring: &Arc<NodeWiring>, look: impl FnOnce(&Here, Rc<dyn Transport>) -> T) -> Option<T> {
         if thread::current().id() == self.node {
             return None;
         }
         let runtime = Handle::try_current().ok()?.id();
         HERE.with_borrow_mut(|here| {
-            let is_of_node = |here: &Here| Weak::as_ptr(&here.node) == Arc::as_ptr(doors) && here.comm.connected();
+            let is_of_node = |here: &Here| Weak::as_ptr(&here.node) == Arc::as_ptr(wiring) && here.comm.connected();
             if let Some(found) = here.iter().find(|here| is_of_node(here)) {
                 let (_, transport) = found.running.as_ref().filter(|(of, _)| *of == runtime)?;
                 return Some(look(found, transport.upgrade()?));
             }
             here.retain(|here| here.comm.connected() && here.node.upgrade().is_some_and(|node| !node.has_ended()));
-            here.push(self.start(doors)?);
+            here.push(self.start(wiring)?);
             None
         })
     }
 
-    fn start(&self, doors: &Arc<Doors>) -> Option<Here> {
-        let node = doors.clone();
+    fn start(&self, wiring: &Arc<NodeWiring>) -> Option<Here> {
+        let node = wiring.clone();
         let transports = self.transports.clone();
         let comm = Comm::start_in_arbiter(&Arbiter::try_current()?, move |context| {
             context.set_mailbox_capacity(0);
@@ -92,6 +92,6 @@ impl CommHere {
             });
             Comm::new(Rc::new(Lanes::new(transport, Caller::new(node))))
         });
-        Some(Here { node: Arc::downgrade(doors), comm: comm.recipient(), running: None })
+        Some(Here { node: Arc::downgrade(wiring), comm: comm.recipient(), running: None })
     }
 }

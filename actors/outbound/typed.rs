@@ -37,8 +37,8 @@ use crate::{
         thread_bound::ThreadBound,
     },
     wiring::{
-        doors::Doors,
         messages::DispatchPacked,
+        node_wiring::NodeWiring,
         outboxes::{Item, OF_NODE, Outbox, Outgoing, Pacing, Queue, Queued, Target},
     },
 };
@@ -55,13 +55,15 @@ enum Here {
 }
 
 impl Here {
-    fn of(doors: &Arc<Doors>, target: &Target) -> Here {
-        if let Some(transport) = doors.transport.get() {
+    fn of(wiring: &Arc<NodeWiring>, target: &Target) -> Here {
+        if let Some(transport) = wiring.transport.get() {
             return Here::Node(transport);
         }
-        let threads =
-            doors.comm_here.as_ref().filter(|_| !target.is_of(&doors.me) && forwarding() != Some(Author::OtherThread));
-        threads.and_then(|threads| threads.transport(doors)).map_or(Here::None, Here::Own)
+        let threads = wiring
+            .comm_here
+            .as_ref()
+            .filter(|_| !target.is_of(&wiring.me) && forwarding() != Some(Author::OtherThread));
+        threads.and_then(|threads| threads.transport(wiring)).map_or(Here::None, Here::Own)
     }
 
     fn carrier(&self) -> Option<usize> {
@@ -79,24 +81,24 @@ impl Here {
 }
 
 /// Sends a message from any thread, and returns the future of its answer. `call` has its context.
-pub(crate) fn send(doors: &Arc<Doors>, target: &Arc<Target>, call: Call, message: Packed) -> Answering {
+pub(crate) fn send(wiring: &Arc<NodeWiring>, target: &Arc<Target>, call: Call, message: Packed) -> Answering {
     let is_waiting = |outbox: &Arc<Outbox>| outbox.with(OF_NODE, |queue| queue.is_pumped);
-    if target.is_of(&doors.me) && !target.outbox(&doors.outboxes).is_ok_and(is_waiting) {
-        return Answering::Boxed(Box::pin(to_itself(doors, call, message).map(|reply| reply?)));
+    if target.is_of(&wiring.me) && !target.outbox(&wiring.outboxes).is_ok_and(is_waiting) {
+        return Answering::Boxed(Box::pin(to_itself(wiring, call, message).map(|reply| reply?)));
     }
     let (replier, answer) = Replier::with_answer();
-    match call.check_names().and_then(|()| target.outbox(&doors.outboxes)) {
-        Ok(outbox) => enqueue_call((doors, target, outbox), Typed { call, message, lane: target.lane }, replier),
+    match call.check_names().and_then(|()| target.outbox(&wiring.outboxes)) {
+        Ok(outbox) => enqueue_call((wiring, target, outbox), Typed { call, message, lane: target.lane }, replier),
         Err(why) => replier.reply(Err(why)),
     }
-    if !doors.standing.has_unheard() {
+    if !wiring.standing.has_unheard() {
         return Answering::Awaited(answer);
     }
-    let doors = doors.clone();
+    let wiring = wiring.clone();
     let target = target.clone();
     Answering::Boxed(Box::pin(async move {
         let reply = answer.await;
-        note_answer(&doors, &target.node, &reply).await;
+        note_answer(&wiring, &target.node, &reply).await;
         reply.map(Packed::from)
     }))
 }
@@ -118,16 +120,16 @@ impl Future for Answering {
     }
 }
 
-fn to_itself(doors: &Doors, call: Call, message: Packed) -> Delivery<Result<Packed, CallError>> {
-    doors.routes.deliver(DispatchPacked(Source::Nested, Request::new(call, doors.clock), message))
+fn to_itself(wiring: &NodeWiring, call: Call, message: Packed) -> Delivery<Result<Packed, CallError>> {
+    wiring.routes.deliver(DispatchPacked(Source::Nested, Request::new(call, wiring.clock), message))
 }
 
-type Destination<'a> = (&'a Arc<Doors>, &'a Arc<Target>, &'a Arc<Outbox>);
+type Destination<'a> = (&'a Arc<NodeWiring>, &'a Arc<Target>, &'a Arc<Outbox>);
 
 fn enqueue_call(to: Destination<'_>, typed: Typed, mut replier: Replier) {
-    let (doors, target, outbox) = to;
+    let (wiring, target, outbox) = to;
     let client = typed.call.context.client();
-    let here = Here::of(doors, target);
+    let here = Here::of(wiring, target);
     // Another thread may forward the next message, and can only put that into the queue of the node.
     let step = outbox.with_next(here.carrier(), forwarding().is_none(), |queue, index| {
         // the sender may be a task that cannot start the task of a link
@@ -139,10 +141,10 @@ fn enqueue_call(to: Destination<'_>, typed: Typed, mut replier: Replier) {
             return Either::Left((transport, typed, replier));
         }
         // a queue has room for what it could send at once, if it did not have to start a task first
-        let is_next = queue.under_way.held() + queue.waiting.held() < doors.outboxes.bounds.under_way;
+        let is_next = queue.under_way.held() + queue.waiting.held() < wiring.outboxes.bounds.under_way;
         match if is_next { Ok(queue.waiting.charge(client, 1)) } else { queue.waiting.take(client, 1) } {
             Ok(permit) => {
-                let deadline = doors.clock.after(typed.call.context.time_left);
+                let deadline = wiring.clock.after(typed.call.context.time_left);
                 Either::Right(
                     queue
                         .push(Item::Call(Box::new(Queued { typed, deadline, replier, waiting: Some(permit) })))
@@ -173,29 +175,29 @@ fn enqueue_call(to: Destination<'_>, typed: Typed, mut replier: Replier) {
 /// # Errors
 /// [`ErrorKind::Stopping`] if the node has ended, and [`ErrorKind::BadArgument`] if the address is not valid.
 pub(crate) fn post(
-    doors: &Arc<Doors>,
+    wiring: &Arc<NodeWiring>,
     target: &Arc<Target>,
     outgoing: Outgoing,
     pacing: Pacing,
 ) -> Result<Option<oneshot::Receiver<()>>, CallError> {
-    if doors.has_ended() {
+    if wiring.has_ended() {
         return Err(stopping(&"this message"));
     }
-    let outbox = target.outbox(&doors.outboxes)?;
-    let here = Here::of(doors, target);
+    let outbox = target.outbox(&wiring.outboxes)?;
+    let here = Here::of(wiring, target);
     let (new, room) = outbox.with_next(here.carrier(), false, |queue, index| {
         let room = queue.room(pacing);
         (queue.push(Item::Letter(outgoing)).then_some(index), room)
     });
     for index in new {
-        Pump::start((doors, target, outbox), index, here.carrying(index));
+        Pump::start((wiring, target, outbox), index, here.carrying(index));
     }
     Ok(room)
 }
 
 /// The task that empties a queue.
 struct Pump {
-    doors: Arc<Doors>,
+    wiring: Arc<NodeWiring>,
     target: Arc<Target>,
     outbox: Arc<Outbox>,
     index: usize,
@@ -212,24 +214,24 @@ impl Drop for Pump {
             (false, None) => drop(self.outbox.with(self.index, |queue| queue.rest())),
             (false, Some(_)) => {
                 self.outbox.with(self.index, Queue::abandon);
-                Pump::start((&self.doors, &self.target, &self.outbox), self.index, None);
+                Pump::start((&self.wiring, &self.target, &self.outbox), self.index, None);
             }
         }
     }
 }
 
 impl Pump {
-    fn start((doors, target, outbox): Destination<'_>, index: usize, here: Option<&Rc<dyn Transport>>) {
+    fn start((wiring, target, outbox): Destination<'_>, index: usize, here: Option<&Rc<dyn Transport>>) {
         let own = here.filter(|_| index != OF_NODE).cloned().map(ThreadBound::new);
         let arbiter = own.as_ref().and_then(|_| Arbiter::try_current());
-        let node = doors.clone();
+        let node = wiring.clone();
         let target = target.clone();
         let outbox = outbox.clone();
-        let pump = Pump { doors: node, target, outbox, index, own, is_done: false }.run();
+        let pump = Pump { wiring: node, target, outbox, index, own, is_done: false }.run();
         // a thread that has ended drops the task
         match arbiter {
             Some(arbiter) => drop(arbiter.spawn(pump)),
-            None => drop(doors.post(Box::pin(pump))),
+            None => drop(wiring.post(Box::pin(pump))),
         }
     }
 
@@ -264,7 +266,7 @@ impl Pump {
                     });
                     if let Some(Some(Item::Call(queued))) = first {
                         let Queued { mut typed, deadline, mut replier, .. } = *queued;
-                        typed.call.context.time_left = self.doors.clock.until(deadline);
+                        typed.call.context.time_left = self.wiring.clock.until(deadline);
                         replier.permit = Some(permit);
                         self.send_now(typed, replier);
                     }
@@ -277,35 +279,35 @@ impl Pump {
         let exchange = |call, message| {
             let (replier, answer) = Replier::new();
             self.send_now(Typed { call, message, lane: self.target.lane }, replier);
-            let doors = self.doors.clone();
+            let wiring = self.wiring.clone();
             let target = self.target.clone();
             async move {
                 let reply = answer.await;
-                note_answer(&doors, &target.node, &reply).await;
+                note_answer(&wiring, &target.node, &reply).await;
                 reply.map(Packed::from)
             }
         };
         let keeps_order = || {
             let node = &self.target.node;
-            node.is_same_node(&self.doors.me) || self.transport().is_some_and(|transport| transport.is_linked(node))
+            node.is_same_node(&self.wiring.me) || self.transport().is_some_and(|transport| transport.is_linked(node))
         };
         let queue = (&*self.outbox, self.index);
-        let posting = Posting { doors: &self.doors, target: &self.target, queue, exchange, keeps_order };
+        let posting = Posting { wiring: &self.wiring, target: &self.target, queue, exchange, keeps_order };
         let mut lag = Lag { pump: self, moved: None, released: Duration::ZERO };
         self.expiring(posting.send(), || lag.look()).await;
     }
 
     /// Returns the transport of this thread, unless the node has ended.
     fn transport(&self) -> Option<Rc<dyn Transport>> {
-        self.own.as_ref().unwrap_or(&self.doors.transport).get()
+        self.own.as_ref().unwrap_or(&self.wiring.transport).get()
     }
 
     fn send_now(&self, typed: Typed, replier: Replier) {
         if replier.is_gone() {
             return;
         }
-        if self.target.is_of(&self.doors.me) {
-            let reply = to_itself(&self.doors, typed.call, typed.message);
+        if self.target.is_of(&self.wiring.me) {
+            let reply = to_itself(&self.wiring, typed.call, typed.message);
             return drop(spawn(reply.map(|reply| replier.reply(reply.and_then(|reply| reply).map(Into::into)))));
         }
         // without a transport the node has ended, which the end of the replier says
@@ -350,18 +352,18 @@ struct Lag<'a> {
 
 impl Lag<'_> {
     fn look(&mut self) {
-        let Pump { doors, target, outbox, index, .. } = self.pump;
-        let now = doors.now();
+        let Pump { wiring, target, outbox, index, .. } = self.pump;
+        let now = wiring.now();
         let (taken, lag) =
             outbox.with(*index, |queue| (queue.taken, queue.stream.as_ref().map(|stream| stream.window.lag(now))));
         let (_, since) = *self.moved.insert(self.moved.filter(|(known, _)| *known == taken).unwrap_or((taken, now)));
         let lag = lag.unwrap_or(now - since);
         let explains = |patience: Patience| lag <= patience.stall() + patience.distance;
         // the key of a node is a hash, which most looks do not need
-        if lag <= doors.paths.patience(None).margin || explains(doors.paths.patience(Some(target.node.key()))) {
+        if lag <= wiring.paths.patience(None).margin || explains(wiring.paths.patience(Some(target.node.key()))) {
             return self.end();
         }
-        doors.outboxes.note_stuck((&target.key, *index), Some(lag));
+        wiring.outboxes.note_stuck((&target.key, *index), Some(lag));
         // if all members are slow, a sender thus gains few messages
         if lag >= 2 * self.released {
             self.released = lag;
@@ -371,7 +373,7 @@ impl Lag<'_> {
 
     fn end(&mut self) {
         if !std::mem::take(&mut self.released).is_zero() {
-            self.pump.doors.outboxes.note_stuck((&self.pump.target.key, self.pump.index), None);
+            self.pump.wiring.outboxes.note_stuck((&self.pump.target.key, self.pump.index), None);
         }
     }
 }

@@ -70,7 +70,7 @@ impl Group {
 
 impl NameInGroup<Values> {
     pub(super) fn of_values(group: &Group, name: Text) -> Arc<NameInGroup<Values>> {
-        let place = NameInGroup::new(group, name, |doors, gid| values::hub(doors, gid, Saved::default()));
+        let place = NameInGroup::new(group, name, |wiring, gid| values::hub(wiring, gid, Saved::default()));
         for hub in place.hub() {
             hub.with(|values| values.is_used = true);
         }

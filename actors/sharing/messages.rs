@@ -142,7 +142,7 @@ impl<M> Messages<M> {
             }
             Delivery::Gap(gap) => Err(Gap { publisher: gap.publisher, missed: gap.missed, unreadable: None }),
         };
-        item.inspect_err(|gap| self.0.place.caller.doors().reports.gap(&self.0.place, gap))
+        item.inspect_err(|gap| self.0.place.caller.wiring().reports.gap(&self.0.place, gap))
     }
 }
 

@@ -16,7 +16,7 @@ use crate::{
     handle::Group,
     outbound::hubs::require_member,
     telemetry::reports::MessageKind,
-    wiring::{caller::Caller, doors::Doors, reading::reading},
+    wiring::{caller::Caller, node_wiring::NodeWiring, reading::reading},
 };
 
 pub(super) struct NameInGroup<M> {
@@ -44,11 +44,11 @@ impl<M: Machine> NameInGroup<M> {
     pub(super) fn new(
         group: &Group,
         name: Text,
-        hub: impl FnOnce(&Arc<Doors>, &Gid) -> Arc<Hub<M>>,
+        hub: impl FnOnce(&Arc<NodeWiring>, &Gid) -> Arc<Hub<M>>,
     ) -> Arc<NameInGroup<M>> {
         let caller = group.caller().clone();
         Arc::new(NameInGroup {
-            hub: group.gid().map(|gid| hub(caller.doors(), gid)),
+            hub: group.gid().map(|gid| hub(caller.wiring(), gid)),
             caller,
             name,
             is_replicated: false,
@@ -92,7 +92,7 @@ impl<M: Machine> NameInGroup<M> {
 
     /// Logs and counts what a reader does not get.
     pub(super) fn report(&self, why: &CallError) {
-        self.caller.doors().reports.message_failed(MessageKind::Shared, self, why);
+        self.caller.wiring().reports.message_failed(MessageKind::Shared, self, why);
     }
 }
 

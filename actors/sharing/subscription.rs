@@ -44,7 +44,7 @@ use crate::{
         work::WorkToken,
     },
     telemetry::reports::MessageKind,
-    wiring::{doors::Doors, reading::reading},
+    wiring::{node_wiring::NodeWiring, reading::reading},
 };
 
 /// How many messages a subscriber takes from its queue at once, and needs no permit for. A guess: enough to make the lock of the queue cheap.
@@ -79,11 +79,11 @@ impl Subscription {
     where
         M: Message<Result: Send> + DeserializeOwned + Send + 'static,
     {
-        let doors = messages.0.place.caller.doors().clone();
+        let wiring = messages.0.place.caller.wiring().clone();
         let gaps = Arc::new(AtomicU64::new(0));
         let (forwarding, registration) = AbortHandle::new_pair();
         let forwarder = Forwarder {
-            doors: doors.clone(),
+            wiring: wiring.clone(),
             messages,
             taken: VecDeque::new(),
             unanswered: Unanswered::new(Receiver::of_recipient(to), 0),
@@ -97,8 +97,8 @@ impl Subscription {
             worked: Duration::ZERO,
             work: None,
         };
-        let thread = actix::Arbiter::try_current().filter(|_| doors.has_threads);
-        doors.post(Box::pin(Abortable::new(forwarder.run(thread), registration).map(drop)))?;
+        let thread = actix::Arbiter::try_current().filter(|_| wiring.has_threads);
+        wiring.post(Box::pin(Abortable::new(forwarder.run(thread), registration).map(drop)))?;
         Ok(Subscription { forwarding, gaps })
     }
 
@@ -117,7 +117,7 @@ struct Charge {
 }
 
 struct Forwarder<M: Message<Result: Send> + Send + 'static> {
-    doors: Arc<Doors>,
+    wiring: Arc<NodeWiring>,
     messages: Messages<M>,
     /// What has left the subscriber's queue, and is not in the mailbox yet.
     taken: VecDeque<Delivery>,
@@ -175,7 +175,7 @@ impl<M: Message<Result: Send> + DeserializeOwned + Send + 'static> Forwarder<M> 
     async fn wait_while_blocked(&mut self, thread: &ArbiterHandle) {
         let (running, runs) = oneshot::channel::<()>();
         thread.spawn_fn(move || drop(running));
-        let patience = self.doors.clock.to_real(self.doors.hubs.config.stall_time / 2);
+        let patience = self.wiring.clock.to_real(self.wiring.hubs.config.stall_time / 2);
         let _ = timeout(patience, select(poll_fn(|task| self.collect(task)), runs)).await;
     }
 
@@ -221,7 +221,7 @@ impl<M: Message<Result: Send> + DeserializeOwned + Send + 'static> Forwarder<M> 
             // the messages that have ended with the mailbox are counted first
             return self.collect(task).map(|()| None);
         }
-        self.work.get_or_insert_with(|| self.doors.stage.work.begin());
+        self.work.get_or_insert_with(|| self.wiring.stage.work.begin());
         let place = self.messages.0.place.clone();
         match reading(&place.caller, || (0..self.pace.at_once).map_while(|_| self.send_one()).count()) {
             // an answer makes room, and wakes the task
@@ -273,13 +273,13 @@ impl<M: Message<Result: Send> + DeserializeOwned + Send + 'static> Forwarder<M> 
         if self.charged + bytes > MAX_UNANSWERED_BYTES {
             return None;
         }
-        let permit = self.doors.budgets.posted.take(client_of(Client::NODE, "topics"), bytes).ok()?;
+        let permit = self.wiring.budgets.posted.take(client_of(Client::NODE, "topics"), bytes).ok()?;
         Some(Charge { bytes, _permit: Some(permit) })
     }
 
     /// Notes the answers that have come. It is ready if none is missing.
     fn collect(&mut self, task: &mut Context<'_>) -> Poll<()> {
-        let Forwarder { doors, messages, unanswered, charged, has_answered, taken, .. } = self;
+        let Forwarder { wiring, messages, unanswered, charged, has_answered, taken, .. } = self;
         let further = taken.len().min(MAX_AT_ONCE);
         unanswered.receiver.home().clone().locate(task, &mut |task| {
             unanswered.collect(task, further, |charge, result| {
@@ -287,7 +287,7 @@ impl<M: Message<Result: Send> + DeserializeOwned + Send + 'static> Forwarder<M> 
                 *charged -= charge.bytes;
                 if result.is_none() {
                     let subscriber = format!("a subscriber of {}", messages.0.place);
-                    doors.reports.message_failed(MessageKind::Shared, &subscriber, &crashed(&subscriber));
+                    wiring.reports.message_failed(MessageKind::Shared, &subscriber, &crashed(&subscriber));
                 }
             })
         })

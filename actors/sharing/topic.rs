@@ -80,7 +80,7 @@ impl NodeHandle {
     /// Lets a [`Part`](crate::lifecycle::Part) publish during its last hand-over, with a handle from
     /// [`despite_drain`](NodeHandle::despite_drain). Drop the result there, or the node waits until the time of its drain or stop is over.
     pub fn keep_topics_open(&self) -> OpenTopics {
-        OpenTopics { _held: self.caller().doors().hubs.publishers.subscribe() }
+        OpenTopics { _held: self.caller().wiring().hubs.publishers.subscribe() }
     }
 }
 

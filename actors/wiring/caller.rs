@@ -20,15 +20,15 @@ use crate::{
         time_limit::TimeLimit,
     },
     wiring::{
-        doors::Doors,
         messages::{AddCallback, Apply, CallbackFuture, Lasting, Members, SendCall, Unreachable},
+        node_wiring::NodeWiring,
     },
 };
 
 /// Makes calls on a node. The call on whose behalf it makes them, if there is one, bounds their time and their depth.
 #[derive(Clone)]
 pub(crate) struct Caller {
-    doors: Arc<Doors>,
+    wiring: Arc<NodeWiring>,
     origin: Option<Arc<Origin>>,
     /// The client on whose behalf calls are made when `origin` is `None`.
     sender: Sender,
@@ -42,13 +42,13 @@ pub(crate) struct Caller {
 
 impl Caller {
     /// Makes calls on behalf of no other call.
-    pub(crate) fn new(doors: Arc<Doors>) -> Caller {
-        Caller { doors, origin: None, sender: Sender::default(), trace: None, deadline: None, outlasts_drain: false }
+    pub(crate) fn new(wiring: Arc<NodeWiring>) -> Caller {
+        Caller { wiring, origin: None, sender: Sender::default(), trace: None, deadline: None, outlasts_drain: false }
     }
 
-    /// The node's doors.
-    pub(crate) fn doors(&self) -> &Arc<Doors> {
-        &self.doors
+    /// The node's wiring.
+    pub(crate) fn wiring(&self) -> &Arc<NodeWiring> {
+        &self.wiring
     }
 
     /// Returns a caller on the same node whose calls are made on behalf of another call.
@@ -60,7 +60,7 @@ impl Caller {
     /// the peer that asked for them, and have no more rights.
     pub(crate) fn on_its_own(&self) -> Caller {
         let sender = self.origin.as_deref().map_or(self.sender, Origin::sender);
-        Caller { doors: self.doors.clone(), origin: None, sender, trace: self.trace.clone(), ..*self }
+        Caller { wiring: self.wiring.clone(), origin: None, sender, trace: self.trace.clone(), ..*self }
     }
 
     /// Returns a caller on the same node whose calls have these rights at the most.
@@ -117,7 +117,7 @@ impl Caller {
     pub(crate) async fn call(&self, gid: Gid, service: &str, method: &str, arguments: impl IntoArguments) -> Reply {
         let call = Call::new(gid, service, method, arguments.into_arguments()?);
         let source = if self.origin.is_some() { Source::Nested } else { Source::Handle };
-        self.doors.dispatch(source, call.within(self.context()?)).await
+        self.wiring.dispatch(source, call.within(self.context()?)).await
     }
 
     /// Calls one of the node's own services.
@@ -139,9 +139,9 @@ impl Caller {
     /// Hands a call that has its context to `comm`: to the actor of this thread if it has one, or else to that of the node.
     pub(crate) async fn send(&self, to: &NodeAddr, call: Call) -> Reply {
         let message = SendCall { to: to.clone(), call };
-        match self.doors.comm_here.as_ref().and_then(|threads| threads.comm(&self.doors)) {
+        match self.wiring.comm_here.as_ref().and_then(|threads| threads.comm(&self.wiring)) {
             Some(comm) => comm.send(message).await.map_err(|_| crashed(&"comm"))?,
-            None => self.doors.comm.deliver(message).await?,
+            None => self.wiring.comm.deliver(message).await?,
         }
     }
 
@@ -154,7 +154,7 @@ impl Caller {
     /// Calls a function on the node's own initiative, which a node does until it has ended.
     pub(crate) async fn run(&self, function: Function, arguments: Vec<Value>) -> Reply {
         let message = Apply { function, arguments, origin: self.origin() };
-        self.doors.routes.deliver(message).await?
+        self.wiring.routes.deliver(message).await?
     }
 
     /// Calls a subscribed function with each event, one at a time, until it has failed often in a row: its subscriber may be gone.
@@ -183,19 +183,19 @@ impl Caller {
     {
         let callback = move |arguments| -> CallbackFuture { Box::pin(callback(arguments)) };
         let message = AddCallback { lasting, callback: Box::new(callback) };
-        let name = self.doors.routes.deliver(message).await??;
-        Ok(stub::function(&self.doors.me, &name, "call"))
+        let name = self.wiring.routes.deliver(message).await??;
+        Ok(stub::function(&self.wiring.me, &name, "call"))
     }
 
     /// The members of a group, as this node sees it.
     pub(crate) async fn members(&self, gid: &Gid) -> Result<Arc<Group>, CallError> {
-        self.doors.groups.deliver(Members(gid.clone())).await?
+        self.wiring.groups.deliver(Members(gid.clone())).await?
     }
 
     /// The members that have never answered anybody, although they were asked.
     pub(crate) async fn unreachable(&self) -> BTreeSet<Nid> {
-        if self.doors.standing.has_unheard() {
-            self.doors.ask_membership(Unreachable).await.unwrap_or_default()
+        if self.wiring.standing.has_unheard() {
+            self.wiring.ask_membership(Unreachable).await.unwrap_or_default()
         } else {
             BTreeSet::new()
         }
@@ -209,13 +209,13 @@ impl Caller {
     /// Refuses work that no call under way has asked for, on a node that stops, or that drains and whose handlers have finished. One that
     /// has ended refuses all work.
     pub(crate) fn refuse_new_work(&self) -> Result<(), CallError> {
-        let stage = &self.doors.stage;
+        let stage = &self.wiring.stage;
         if stage.refuses_sends() { self.refuse_new_offer().inspect_err(|_| stage.note_refused_send()) } else { Ok(()) }
     }
 
     /// Does the same from the moment at which the node refuses the calls of others.
     pub(crate) fn refuse_new_offer(&self) -> Result<(), CallError> {
-        if self.doors.refuses(|| self.origin.is_none() && !self.outlasts_drain) {
+        if self.wiring.refuses(|| self.origin.is_none() && !self.outlasts_drain) {
             Err(stopping(&"this call"))
         } else {
             Ok(())
@@ -224,20 +224,20 @@ impl Caller {
 
     /// The call on whose behalf calls are made, or one that begins now.
     pub(crate) fn origin(&self) -> Origin {
-        self.origin.as_deref().cloned().unwrap_or_else(|| Origin::within(self.new_context(), self.doors.clock))
+        self.origin.as_deref().cloned().unwrap_or_else(|| Origin::within(self.new_context(), self.wiring.clock))
     }
 
     /// How long a message that is sent now can wait for its answer.
     pub(crate) fn time_limit(&self) -> TimeLimit {
         match &self.origin {
-            None => TimeLimit::After(self.doors.clock.to_real(self.deadline())),
-            Some(origin) => TimeLimit::At(self.doors.clock.after(origin.time_for_a_call().min(self.deadline()))),
+            None => TimeLimit::After(self.wiring.clock.to_real(self.deadline())),
+            Some(origin) => TimeLimit::At(self.wiring.clock.after(origin.time_for_a_call().min(self.deadline()))),
         }
     }
 
     /// Returns the origin of the calls that are made to answer a message sent now.
     pub(crate) fn nested_origin(&self) -> Result<Origin, CallError> {
-        Ok(Origin::within(self.context()?, self.doors.clock))
+        Ok(Origin::within(self.context()?, self.wiring.clock))
     }
 
     /// Returns the context of a message that nobody waits for, and that outlives the call on whose behalf it is sent.

@@ -1,6 +1,6 @@
 //! The messages that a node's actors send each other, with their results.
 //!
-//! They are plain structs, so that a sender depends on a message and not on the actor that handles it: [`crate::wiring::doors`]
+//! They are plain structs, so that a sender depends on a message and not on the actor that handles it: [`crate::wiring::node_wiring`]
 //! says which actor handles which. Messages that only one actor and its own tasks use stand beside that actor.
 
 use std::{collections::BTreeSet, fmt, future::Future, pin::Pin, rc::Rc, sync::Arc, time::Duration};

@@ -2,9 +2,9 @@
 
 pub(crate) mod caller;
 pub(crate) mod closing;
-pub(crate) mod doors;
 pub(crate) mod group_changes;
 pub(crate) mod messages;
+pub(crate) mod node_wiring;
 pub(crate) mod outboxes;
 pub(crate) mod reading;
 pub(crate) mod seeds;

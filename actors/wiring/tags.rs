@@ -7,20 +7,24 @@ use chinwag_protocol::{
     value::Value,
 };
 
-use super::doors::Doors;
+use super::node_wiring::NodeWiring;
 use crate::{cluster::providers::has_tags, request::options::Options};
 
 /// Checks that a call on an offered service is for this node, by the options that stand after the message.
 ///
 /// # Errors
 /// [`ErrorKind::BadArgument`] for options that are none, and [`ErrorKind::NoOffer`] if the call is for members with other tags.
-pub(crate) fn check_tags(doors: &Doors, name: &dyn fmt::Display, options: Option<&Value>) -> Result<(), CallError> {
+pub(crate) fn check_tags(
+    wiring: &NodeWiring,
+    name: &dyn fmt::Display,
+    options: Option<&Value>,
+) -> Result<(), CallError> {
     if options.is_none() {
         return Ok(());
     }
     let Options { with, .. } = Options::read(&name.to_string(), options)?;
-    if !doors.facts.known().members.get(&doors.me.key()).is_some_and(|own| has_tags(own, &with)) {
-        let message = format!("{} has other tags than {name} is called with", doors.me);
+    if !wiring.facts.known().members.get(&wiring.me.key()).is_some_and(|own| has_tags(own, &with)) {
+        let message = format!("{} has other tags than {name} is called with", wiring.me);
         return Err(CallError::new(ErrorKind::NoOffer, message));
     }
     Ok(())

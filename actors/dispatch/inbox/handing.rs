@@ -31,7 +31,7 @@ use crate::{
     },
     runtime::{pace::Pace, task::spawn},
     telemetry::{meters::Meter, reports::is_missing},
-    wiring::doors::Ingress as _,
+    wiring::node_wiring::Ingress as _,
 };
 
 /// How long a message is tried again while its service is full. An offered actor that runs never is.
@@ -101,7 +101,7 @@ impl Inbox {
             if message.letters.is_some() {
                 let Call { gid, service, .. } = &message.call;
                 let method = message.method(first);
-                let reports = &self.pipeline.caller.doors().reports;
+                let reports = &self.pipeline.caller.wiring().reports;
                 reports.ran_without_pause(&format_args!("{gid}.{service}.{method}"), took);
             }
             alike.start += count;

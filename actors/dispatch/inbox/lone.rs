@@ -17,7 +17,7 @@ use crate::{
     limits::limiter::{Permit, client_of},
     request::letters::LoneOutcome,
     telemetry::{meters::LateCount, reports::MessageKind},
-    wiring::doors::Doors,
+    wiring::node_wiring::NodeWiring,
 };
 
 /// The most lone rumors without an answer, and the most memory of each. Together they are too little to need a share of the inbox.
@@ -32,7 +32,7 @@ struct InMailbox {
     names: Call,
     began: Instant,
     count: LateCount,
-    node: Weak<Doors>,
+    node: Weak<NodeWiring>,
     /// A drain waits for it.
     _turn: Permit,
 }
@@ -56,7 +56,7 @@ impl Inbox {
         let Some((outcome, meter)) = self.pipeline.run_lone(&names, &letter.message) else { return false };
         state.meters.count_served();
         let count = state.meters.count_later(meter);
-        let node = Arc::downgrade(self.pipeline.caller.doors());
+        let node = Arc::downgrade(self.pipeline.caller.wiring());
         let rumor = InMailbox { outcome, names, began: message.arrived, count, node, _turn: turn };
         Arc::new(Lone(Mutex::new(Some(rumor)))).wake();
         true
@@ -71,9 +71,9 @@ impl Wake for Lone {
         rumor.count.end(rumor.began.elapsed(), result.is_err());
         // a node that ends reports its messages together
         if let Err(why) = result
-            && let Some(doors) = rumor.node.upgrade().filter(|doors| !doors.has_ended())
+            && let Some(wiring) = rumor.node.upgrade().filter(|wiring| !wiring.has_ended())
         {
-            doors.reports.message_failed(MessageKind::Rumor, &rumor.names, &why);
+            wiring.reports.message_failed(MessageKind::Rumor, &rumor.names, &why);
         }
         *slot = None;
     }

@@ -77,7 +77,7 @@ impl Gossip {
     ) -> Result<impl Future<Output = Result<GroupReply, CallError>> + use<>, CallError> {
         let Broadcast { gid, message, origin, urgency, replay, started } = message;
         if !message.is_news() {
-            self.caller.doors().check_inside(&gid)?;
+            self.caller.wiring().check_inside(&gid)?;
         }
         let rights = origin.sender().rights;
         let message = message.with_rights(rights);

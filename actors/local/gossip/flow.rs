@@ -66,7 +66,7 @@ impl Gossip {
                 tell(rumor.outcome, value(()));
             }
             FlowOutput::Gap { origin, missed } => {
-                self.caller.doors().reports.rumors_missed(gid, &origin.sid(), missed);
+                self.caller.wiring().reports.rumors_missed(gid, &origin.sid(), missed);
                 self.liveness.notify(Event::Gap { gid: gid.clone(), origin, missed });
             }
             FlowOutput::Seek(id) => {
@@ -94,7 +94,7 @@ impl Gossip {
         let timeout = group.request_timeout(Method::Pull, &self.state);
         let reply = match group.address_of(&to, &entry.members).or_else(|| self.address_in_cluster(to)) {
             Some(node) => {
-                questions::ask(&self.state, self.caller.doors(), Member { nid: to, node }, gid, question, timeout)
+                questions::ask(&self.state, self.caller.wiring(), Member { nid: to, node }, gid, question, timeout)
             }
             None => ready(Err(left_group())),
         };
@@ -126,7 +126,7 @@ impl Gossip {
             let unfinished = self.inbox.unfinished(client_of(Some(from), &entry.members, state.nid)) as u64;
             Ok(Reply::Behind(begun.wrapping_mul(1 << 16).wrapping_add(unfinished)))
         })?;
-        if matches!(question, Question::Progress { .. }) && self.caller.doors().is_stopping() {
+        if matches!(question, Question::Progress { .. }) && self.caller.wiring().is_stopping() {
             return Err(stopping(&"gossip.progress"));
         }
         questions::write_reply(reply)

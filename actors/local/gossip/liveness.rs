@@ -26,19 +26,19 @@ use crate::{
     local::membership::{MembershipState, PublishedMembership, wire},
     runtime::task::spawn,
     wiring::{
-        doors::Doors,
         messages::{Inputs, Observed},
+        node_wiring::NodeWiring,
         state::NodeState,
     },
 };
 
 /// What membership knows of the lives of nodes, for gossip, whose messages are numbered by life.
-pub(crate) struct KnownLives(Option<PublishedMembership>, Weak<Doors>);
+pub(crate) struct KnownLives(Option<PublishedMembership>, Weak<NodeWiring>);
 
 impl KnownLives {
     /// Returns whether this node starts, and has yet to reach its seeds.
     pub(crate) fn is_joining(&self) -> bool {
-        self.1.upgrade().is_some_and(|doors| !doors.standing.has_joined() && doors.phase() == Phase::Starting)
+        self.1.upgrade().is_some_and(|wiring| !wiring.standing.has_joined() && wiring.phase() == Phase::Starting)
     }
 
     /// Returns which lives of other nodes this node accepts. Without membership, nothing shows whether its clock is right, so
@@ -58,12 +58,12 @@ impl KnownLives {
 #[derive(Clone)]
 pub(crate) struct LivenessObserver {
     membership: Option<PublishedMembership>,
-    doors: Arc<Doors>,
+    wiring: Arc<NodeWiring>,
 }
 
 impl LivenessObserver {
-    pub(crate) fn new(membership: Option<PublishedMembership>, doors: Arc<Doors>) -> LivenessObserver {
-        LivenessObserver { membership, doors }
+    pub(crate) fn new(membership: Option<PublishedMembership>, wiring: Arc<NodeWiring>) -> LivenessObserver {
+        LivenessObserver { membership, wiring }
     }
 
     fn read(&self) -> Option<Ref<'_, MembershipState>> {
@@ -71,7 +71,7 @@ impl LivenessObserver {
     }
 
     fn report(&self, observed: Observed) {
-        if let Some(membership) = &self.doors.membership {
+        if let Some(membership) = &self.wiring.membership {
             // Delivery fails if the node has ended.
             spawn(membership.deliver(observed).map(drop));
         }
@@ -89,7 +89,7 @@ impl LivenessObserver {
 
     /// Returns what membership knows of the lives of nodes.
     pub(super) fn lives(&self) -> KnownLives {
-        KnownLives(self.membership.clone(), Arc::downgrade(&self.doors))
+        KnownLives(self.membership.clone(), Arc::downgrade(&self.wiring))
     }
 
     /// Makes membership state the later life that gossip has taken.

@@ -25,7 +25,7 @@ use crate::{
     dispatch::inbox::Inbox,
     lifecycle::{Part, Progress},
     persistence::saving::WORKING_OFF,
-    wiring::{caller::Caller, doors::Doors, messages::Enter, state::NodeState},
+    wiring::{caller::Caller, messages::Enter, node_wiring::NodeWiring, state::NodeState},
 };
 
 /// How many members are asked at once, so that a silent one delays nothing. A guess.
@@ -37,7 +37,7 @@ const PAUSE: Duration = Duration::from_millis(10);
 /// Gossip as a part of the node's lifecycle.
 pub(crate) struct GossipPart {
     pub state: Rc<NodeState>,
-    pub doors: Arc<Doors>,
+    pub wiring: Arc<NodeWiring>,
     pub gossip: Rc<GossipState>,
     pub inbox: Rc<Inbox>,
 }
@@ -63,7 +63,7 @@ impl Part for GossipPart {
         progress.waits_for("members to tell which rumors its groups have had");
         let enter = async |gid: &Gid| {
             // if the actor panics, its replacement enters the group
-            let _ = self.doors.gossip.deliver(Enter { gid: gid.clone(), through: None }).await;
+            let _ = self.wiring.gossip.deliver(Enter { gid: gid.clone(), through: None }).await;
             if let Some(group) = self.gossip.groups.borrow_mut().get_mut(gid) {
                 group.promise(self.state.now());
             }
@@ -72,7 +72,7 @@ impl Part for GossipPart {
     }
 
     async fn hand_over(&self, progress: &Progress) -> Result<(), CallError> {
-        if let Some(saving) = self.state.saving.as_ref().filter(|_| progress.is_last() && self.doors.is_stopping()) {
+        if let Some(saving) = self.state.saving.as_ref().filter(|_| progress.is_last() && self.wiring.is_stopping()) {
             let end = self.state.now() + WORKING_OFF;
             while self.state.budgets.has_messages() && self.state.now() < end {
                 self.state.clock.sleep(PAUSE).await;
@@ -83,14 +83,14 @@ impl Part for GossipPart {
         if progress.is_last() {
             while self.state.budgets.has_messages() {
                 let here = self.inbox.len() + self.state.budgets.held_back.held();
-                let count = here + self.doors.stage.work.unfinished() + self.doors.outboxes.letters();
+                let count = here + self.wiring.stage.work.unfinished() + self.wiring.outboxes.letters();
                 progress.waits_for(format!("{count} rumors and one-way messages to be performed"));
                 self.state.clock.sleep(PAUSE).await;
             }
             // their handlers may have sent more
             self.hand_over_own(progress).await;
         }
-        let refused = self.doors.stage.sends_cut_off();
+        let refused = self.wiring.stage.sends_cut_off();
         if refused > 0 {
             let why =
                 format!("handlers took too long, so the node has refused the last {refused} sends of its program");
@@ -98,7 +98,7 @@ impl Part for GossipPart {
         }
         // a node need not have the methods of its own rumors
         let parked = self.inbox.len() - self.inbox.unfinished(Client::NODE);
-        if progress.is_last() && self.doors.is_stopping() && self.state.saving.is_none() && parked > 0 {
+        if progress.is_last() && self.wiring.is_stopping() && self.state.saving.is_none() && parked > 0 {
             let why = format!("{parked} rumors wait for a service or a method that this node lacks");
             return Err(CallError::new(ErrorKind::UnknownService, why));
         }
@@ -142,14 +142,14 @@ impl GossipPart {
     async fn ask_members(&self, gid: &Gid, mark: Place, timeout: Duration, asking: &RefCell<Confirmations>) -> bool {
         loop {
             // the membership never removes an address that has answered nobody
-            let unheard = Caller::new(self.doors.clone()).unreachable().await;
+            let unheard = Caller::new(self.wiring.clone()).unreachable().await;
             asking.borrow_mut().unfit.extend(unheard);
             let member = self.next_member(gid, &asking.borrow());
             if let Some(member @ Member { nid, .. }) = member {
                 asking.borrow_mut().open.insert(nid);
                 // without an age, a newcomer fetches the rumors, too, and holds them for others
                 let question = Question::Progress { mark, age: Duration::ZERO };
-                let is_unfit = match ask(&self.state, &self.doors, member, gid, question, timeout).await {
+                let is_unfit = match ask(&self.state, &self.wiring, member, gid, question, timeout).await {
                     Ok(answer) if answer.clone().into_value().as_f64().is_none() => return true,
                     Ok(_) => false,
                     // membership finds out whether the member has ended, or only the link is cut
@@ -175,7 +175,7 @@ impl GossipPart {
     /// Draws a member that does not drain and is not being asked.
     fn next_member(&self, gid: &Gid, Confirmations { open, unfit }: &Confirmations) -> Option<Member> {
         let members = self.state.groups.borrow().get(gid).ok()?;
-        let facts = self.doors.facts.known();
+        let facts = self.wiring.facts.known();
         let drains = |nid: &Nid| facts.members.get(nid).is_some_and(|member| member.entries.contains_key(DRAINING));
         let fits = |nid: &Nid| *nid != self.state.nid && !open.contains(nid) && !unfit.contains(nid) && !drains(nid);
         let first = self.state.chance(|chance| chance.random_range(0..members.len().max(1) as u64)) as usize;

@@ -45,7 +45,8 @@ impl Gossip {
             group.postpone(&id);
         }
         // A rumor that a stopping node never stores as seen is left to the next process. Earlier ones are still performed.
-        if let Some(why) = self.caller.doors().check_admits(Source::Server, &call).err().filter(|_| held_back.is_none())
+        if let Some(why) =
+            self.caller.wiring().check_admits(Source::Server, &call).err().filter(|_| held_back.is_none())
         {
             return tell(outcome, Err(why));
         }
@@ -110,7 +111,7 @@ impl Gossip {
     /// Reports a rumor that does not reach the inbox.
     fn refuse(&self, message: &Message, why: CallError, outcome: Option<oneshot::Sender<Reply>>) {
         let (service, method, count) = message.calls();
-        let reports = &self.caller.doors().reports;
+        let reports = &self.caller.wiring().reports;
         reports.messages_failed(count as usize, MessageKind::Rumor, &format_args!("{service}.{method}"), &why);
         tell(outcome, Err(why));
     }

@@ -25,7 +25,7 @@ use chinwag_protocol::{
 use crate::{
     outbound::detours::Detour,
     request::{ReplyFuture, value},
-    wiring::{doors::Doors, state::NodeState},
+    wiring::{node_wiring::NodeWiring, state::NodeState},
 };
 
 /// The life of a peer, and its positions.
@@ -34,7 +34,7 @@ type WrittenPositions = (u64, Vec<(String, String, u64)>);
 /// Asks a peer, also through third members if its path has stalled.
 pub(super) fn ask(
     state: &NodeState,
-    doors: &Arc<Doors>,
+    wiring: &Arc<NodeWiring>,
     to: Member,
     gid: &Gid,
     question: Question,
@@ -50,9 +50,9 @@ pub(super) fn ask(
     let arguments = [gid.as_str().into(), state.nid.to_string().into()].into_iter().chain(rest).collect();
     let call = Call::new(Gid::local(), "gossip", method, arguments);
     let direct = state.call(&to.node, call.clone(), timeout);
-    let doors = doors.clone();
+    let wiring = wiring.clone();
     Box::pin(async move {
-        let detour = Detour { doors: &doors, to: (to.nid, &to.node), time_left: timeout, bytes: 0 };
+        let detour = Detour { wiring: &wiring, to: (to.nid, &to.node), time_left: timeout, bytes: 0 };
         detour.beside(direct, |_| call.clone(), Some).await
     })
 }

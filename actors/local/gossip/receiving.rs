@@ -19,7 +19,7 @@ use super::{
 use crate::{
     request::{FromPeer, Response},
     runtime::{errors::unknown_method, task::let_woken_tasks_run},
-    wiring::doors::AnswersPeers,
+    wiring::node_wiring::AnswersPeers,
 };
 
 /// The methods that peers can call.

@@ -124,7 +124,7 @@ impl Gossip {
         pull: peer::Outgoing,
         timeout: Duration,
     ) -> LocalBoxFuture<'static, peer::Reply> {
-        let doors = self.caller.doors().clone();
+        let wiring = self.caller.wiring().clone();
         let direct = self.state.ask(&to.1, pull.clone(), timeout);
         Box::pin(async move {
             let relayed = |via: &Member| {
@@ -132,7 +132,7 @@ impl Gossip {
                 peer::Outgoing::from(peer::Request { from: Some(via.clone()), stated, ..pull.request().clone() }).call()
             };
             let read = |answer| Method::Pull.read_reply(Ok(answer)).ok();
-            Detour { doors: &doors, to: (to.0, &to.1), time_left: timeout, bytes: 0 }
+            Detour { wiring: &wiring, to: (to.0, &to.1), time_left: timeout, bytes: 0 }
                 .beside(direct, relayed, read)
                 .await
         })

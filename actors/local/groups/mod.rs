@@ -150,13 +150,13 @@ impl Groups {
     ) -> impl Future<Output = Result<(), CallError>> + use<> {
         let mut changes = self.map.take_service_changes();
         changes.entered.extend(entered);
-        let doors = self.caller.doors().clone();
+        let wiring = self.caller.wiring().clone();
         outlasting(async move {
-            if let Some(membership) = &doors.membership {
+            if let Some(membership) = &wiring.membership {
                 // If the membership actor panics, its replacement finds the change.
                 let _ = membership.deliver(GroupChanged { spawned }).await;
             }
-            follow(doors, changes, None).await
+            follow(wiring, changes, None).await
         })
     }
 }

@@ -1,7 +1,7 @@
 //! Carries the facts that members state about themselves. The protocol is [`chinwag_protocol::facts`].
 //!
 //! ```text
-//! Doors::set_fact        -> Inputs  -> the changes of a short time -> gossip in `all` -> `gossip.changes` on each member
+//! NodeWiring::set_fact        -> Inputs  -> the changes of a short time -> gossip in `all` -> `gossip.changes` on each member
 //! a newcomer answers     -> its facts are fetched -> the news of the newcomer carries them
 //! the answer to a probe  -> CompareFacts, if the peer's hash differs -> requests to that peer, page by page
 //! the members change     -> the facts of the new ones are shown, and those of the others no longer
@@ -94,7 +94,7 @@ impl Membership {
         let not_text = || CallError::argument("membership.tag", 1, "name", "a tag's name is text");
         let name = arguments.first().and_then(Value::as_str).ok_or_else(not_text)?;
         let value = arguments.get(1).filter(|value| **value != Value::Undefined);
-        let facts = &self.handle.caller.doors().facts;
+        let facts = &self.handle.caller.wiring().facts;
         facts.set(self.state.nid, &tag_key(name), value.cloned()).map(drop)
     }
 
@@ -189,7 +189,7 @@ fn hashes(stated: &Stated) -> Option<(u64, u64)> {
 impl ActorHandle {
     /// Takes note of what a member states in an answer: how busy it is, and whether it holds other facts than this node.
     pub(super) async fn note_facts(&self, peer: Nid, stated: &Stated) {
-        let facts = &self.caller.doors().facts;
+        let facts = &self.caller.wiring().facts;
         facts.note_load(peer, stated.calls);
         if stated.facts.is_some_and(|theirs| facts.differ(theirs)) {
             // delivery fails if the node has ended

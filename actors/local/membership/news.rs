@@ -188,7 +188,7 @@ impl Membership {
         arguments: Vec<Value>,
         timeout: Duration,
     ) -> impl Future<Output = Vec<String>> + use<> {
-        let doors = self.handle.caller.doors().clone();
+        let wiring = self.handle.caller.wiring().clone();
         let clock = self.state.clock;
         let arguments = Value::from(arguments);
         async move {
@@ -201,7 +201,7 @@ impl Membership {
                     replay: true,
                     started: None,
                 };
-                match doors.gossip.deliver(message).await {
+                match wiring.gossip.deliver(message).await {
                     Ok(Err(busy)) if busy.kind == ErrorKind::Busy => clock.sleep(BUSY_PAUSE).await,
                     Ok(Err(why)) => {
                         // A later comparison spreads what this broadcast did not.

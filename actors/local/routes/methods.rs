@@ -60,7 +60,7 @@ impl TableGuard {
 impl Drop for TableGuard {
     fn drop(&mut self) {
         self.0.state.scripts.close();
-        self.0.caller.doors().extensions.close();
+        self.0.caller.wiring().extensions.close();
         if let Some(mut table) = self.0.table.try_borrow_mut() {
             table.clear();
         }
@@ -177,11 +177,11 @@ impl RouteMethods {
                     return self.schemas(&gid, &name);
                 }
                 // this is how a monitor asks for an actor that has only an address
-                let doors = self.caller.doors();
-                if let Some(offered) = doors.offers.find(&name).filter(|_| is_unlisted(&name))
+                let wiring = self.caller.wiring();
+                if let Some(offered) = wiring.offers.find(&name).filter(|_| is_unlisted(&name))
                     && !offered.is_monitored.swap(true, Ordering::Relaxed)
                 {
-                    doors.tell_monitors(|_| {});
+                    wiring.tell_monitors(|_| {});
                 }
                 match self.table.borrow().find(&gid, &name) {
                     Ok(route) => self.describe(&gid, &name, route),
@@ -270,17 +270,17 @@ impl RouteMethods {
     /// Tells the members that this node offers a service with these methods, or that it no longer does. Has no effect for the service
     /// of a group, which is not offered.
     fn state_offer(&self, gid: &Gid, name: &str, methods: Option<Value>) -> Result<(), CallError> {
-        let doors = self.caller.doors();
-        if gid.is_local() && doors.facts.set(doors.me.key(), &offer_key(name), methods)? {
-            let doors = doors.clone();
-            crate::runtime::task::spawn(async move { doors.spread_facts().await });
+        let wiring = self.caller.wiring();
+        if gid.is_local() && wiring.facts.set(wiring.me.key(), &offer_key(name), methods)? {
+            let wiring = wiring.clone();
+            crate::runtime::task::spawn(async move { wiring.spread_facts().await });
         }
         Ok(())
     }
 
     /// Returns the JSON schemas of the messages that an actor takes, by method. A method whose offer states none has `null`.
     fn schemas(&self, gid: &Gid, name: &str) -> Reply {
-        let offers = &self.caller.doors().offers;
+        let offers = &self.caller.wiring().offers;
         let unknown = || {
             let message = format!("this node offers no actor {name}; ask a node that does for the schemas");
             CallError::new(ErrorKind::NoOffer, message)
@@ -291,7 +291,7 @@ impl RouteMethods {
     /// Returns an actor that members of a group offer, as other nodes see it.
     fn describe_offered(&self, gid: &Gid, name: &str) -> Option<Answer> {
         let members = self.state.groups.borrow().get(gid).ok().filter(|_| !gid.is_local())?;
-        let mut offered = offered_in(&self.caller.doors().facts.known(), &members, gid);
+        let mut offered = offered_in(&self.caller.wiring().facts.known(), &members, gid);
         let methods = offered.remove(name)?;
         let stub = |method: &String| Value::Function(stub::function_of(&self.state.me, gid, name, method));
         let stubs: Object = methods.iter().map(|method| (method.as_str(), stub(method))).collect();

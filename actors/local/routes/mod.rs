@@ -40,11 +40,11 @@ use crate::{
     runtime::thread_bound::ThreadBound,
     scripts::Job,
     wiring::{
-        doors::Ingress as _,
         messages::{
             AddCallback, Apply, Cross, Crossed, Dispatch, DispatchPacked, Evaluate, InterruptScripts, Lasting,
             NameAndChance, ScriptsIdle, StartService,
         },
+        node_wiring::Ingress as _,
     },
 };
 
@@ -96,7 +96,7 @@ impl Actor for Routes {
         }
         self.expire_callbacks(context);
         // an error means that the actor was replaced, which shares the pipeline with this one
-        let _ = self.routes.caller.doors().pipeline.set(ThreadBound::new(self.routes.pipeline.clone()));
+        let _ = self.routes.caller.wiring().pipeline.set(ThreadBound::new(self.routes.pipeline.clone()));
     }
 }
 

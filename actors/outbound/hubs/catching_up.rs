@@ -21,7 +21,7 @@ pub(crate) async fn values(caller: &Caller, hub: &Hub<Values>) -> Result<(), Cal
     let end = deadline(caller, hub);
     require_member(caller, hub).await?;
     hub.until(|values, now| match values.schedule.has_caught_up() {
-        false if now >= end || caller.doors().is_stopping() => {
+        false if now >= end || caller.wiring().is_stopping() => {
             let awaited: Vec<_> = values.schedule.awaited().take(3).map(|nid| nid.sid().to_string()).collect();
             let source = if awaited.is_empty() { "a member".to_owned() } else { awaited.join(", ") };
             Err(not_known(caller, &format_args!("the values of {}", hub.gid), &source))
@@ -41,7 +41,7 @@ pub(crate) async fn topics(
     what: &(dyn fmt::Display + Sync),
 ) -> Result<(), CallError> {
     let end = deadline(caller, hub);
-    hub.until(|_, now| match caller.doors().stage.borrow().knows_members() {
+    hub.until(|_, now| match caller.wiring().stage.borrow().knows_members() {
         false if now >= end => Err(not_known(caller, &format_args!("who is in {what}"), "the members")),
         knows_members => Ok(knows_members.then_some(())),
     })
@@ -51,12 +51,12 @@ pub(crate) async fn topics(
 }
 
 fn deadline<M: Machine>(caller: &Caller, hub: &Hub<M>) -> Duration {
-    hub.now() + caller.doors().clock.until(caller.time_limit().instant())
+    hub.now() + caller.wiring().clock.until(caller.time_limit().instant())
 }
 
 /// Returns the error for a read whose answer the node does not know yet.
 pub(crate) fn not_known(caller: &Caller, what: &dyn fmt::Display, awaited: &str) -> CallError {
-    let me = &caller.doors().me;
+    let me = &caller.wiring().me;
     let why = format!(
         "{me} does not know {what} yet, because it is catching up and waits for {awaited}; try again. `chinwag doctor` names silent members, and `chinwag call local status ready` goes on without them"
     );

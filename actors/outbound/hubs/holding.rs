@@ -27,7 +27,7 @@ use super::{
 };
 use crate::{
     runtime::{backoff::Backoff, hedge::first_success},
-    wiring::{caller::Caller, doors::Doors, outboxes::Target},
+    wiring::{caller::Caller, node_wiring::NodeWiring, outboxes::Target},
 };
 
 /// How many members are asked at a time. A guess.
@@ -39,22 +39,22 @@ const PAUSE: [Duration; 2] = [Duration::from_millis(2), Duration::from_millis(10
 /// Asks a question of a comparison. Returns the answer, whether the member has caught up, and whether it stays in the group. The
 /// question takes no detour if `has_substitute` says that another member would do as well.
 pub(super) async fn ask(
-    doors: &Arc<Doors>,
+    wiring: &Arc<NodeWiring>,
     (gid, member, target): (&Gid, Nid, &Arc<Target>),
     question: (&Question, Purpose),
     is_first: bool,
     has_substitute: bool,
 ) -> Result<(Answer, bool, bool), CallError> {
-    let sealed = envelope::seal(gid, &doors.me.key(), &question);
+    let sealed = envelope::seal(gid, &wiring.me.key(), &question);
     let target = target.clone();
     // the answer to the first question of a comparison is small
     let (answer_bytes, time_left) = if is_first {
-        (0, doors.paths.patience(Some(member)).long_timeout())
+        (0, wiring.paths.patience(Some(member)).long_timeout())
     } else {
         (MOST_VALUE_BYTES, DEFAULT_DEADLINE)
     };
     let request = Request { member, target, method: "compare", sealed, answer_bytes, time_left, follows: false };
-    let text = if has_substitute { request.send_directly(doors).await? } else { send(doors, request, || {}).await? };
+    let text = if has_substitute { request.send_directly(wiring).await? } else { send(wiring, request, || {}).await? };
     // a node of an earlier release does not state the last, and refuses the question once it stops
     let ((answer, has_caught_up), stays) = envelope::read_extended_answer(&text)?;
     Ok((answer, has_caught_up, stays.unwrap_or(true)))
@@ -72,9 +72,14 @@ pub(super) enum Holder {
 ///
 /// # Errors
 /// [`ErrorKind::Unreachable`] if no member is left that could take them.
-pub(super) async fn until_held(doors: &Arc<Doors>, gid: &Gid, writes: &Seen, holder: Holder) -> Result<(), CallError> {
-    let caller = Caller::new(doors.clone());
-    let me = doors.me.key();
+pub(super) async fn until_held(
+    wiring: &Arc<NodeWiring>,
+    gid: &Gid,
+    writes: &Seen,
+    holder: Holder,
+) -> Result<(), CallError> {
+    let caller = Caller::new(wiring.clone());
+    let me = wiring.me.key();
     loop {
         let members = caller.members(gid).await?;
         let unheard = caller.unreachable().await;
@@ -83,21 +88,21 @@ pub(super) async fn until_held(doors: &Arc<Doors>, gid: &Gid, writes: &Seen, hol
             let asked = Vec::from_iter(asked.iter().filter_map(|member| members.by_nid(member).cloned()));
             asked
                 .into_iter()
-                .map(|member| confirm(doors, gid, member.nid, target(&member.node, "compare", gid), writes))
+                .map(|member| confirm(wiring, gid, member.nid, target(&member.node, "compare", gid), writes))
         };
         let [far, unknown] = [Distance::Far, Distance::Unknown].map(|distance| match holder {
             Holder::Any => Vec::new(),
-            Holder::InAnotherZone => staying_at(doors, distance, &others),
+            Holder::InAnotherZone => staying_at(wiring, distance, &others),
         });
         let is_held = if !far.is_empty() {
             // one that cannot take them stays in the way until it leaves the view or drains
-            first_success(doors.clock, hedge(doors, &far), attempts(far)).await.is_ok()
+            first_success(wiring.clock, hedge(wiring, &far), attempts(far)).await.is_ok()
         } else {
             // any of these may be the only member of another zone
             let outcomes = join_all(attempts(unknown)).await;
             !outcomes.contains(&Err(Failure::Silent))
                 && (outcomes.contains(&Ok(()))
-                    || match first_success(doors.clock, hedge(doors, &others), attempts(others)).await {
+                    || match first_success(wiring.clock, hedge(wiring, &others), attempts(others)).await {
                         Ok(()) => true,
                         Err(failures) if failures.contains(&Failure::Silent) => false,
                         Err(_) => {
@@ -111,22 +116,22 @@ pub(super) async fn until_held(doors: &Arc<Doors>, gid: &Gid, writes: &Seen, hol
         if is_held {
             return Ok(());
         }
-        doors.clock.sleep(PAUSE[1]).await;
+        wiring.clock.sleep(PAUSE[1]).await;
     }
 }
 
 /// Returns those of some members that are at a distance and not draining. There are none in a cluster without zones.
-fn staying_at(doors: &Doors, distance: Distance, members: &[Nid]) -> Vec<Nid> {
-    let Some(zones) = doors.facts.zones() else { return Vec::new() };
-    let known = doors.facts.known();
-    let me = doors.me.key();
+fn staying_at(wiring: &NodeWiring, distance: Distance, members: &[Nid]) -> Vec<Nid> {
+    let Some(zones) = wiring.facts.zones() else { return Vec::new() };
+    let known = wiring.facts.known();
+    let me = wiring.me.key();
     let stays = |member: &Nid| known.members.get(member).is_none_or(|facts| !facts.entries.contains_key(DRAINING));
     members.iter().copied().filter(|member| zones.distance(&me, member) == distance && stays(member)).collect()
 }
 
 /// Returns after what time a further member is asked, and how many at a time. The first one has to answer, pull, and answer again.
-fn hedge(doors: &Doors, members: &[Nid]) -> (Duration, usize) {
-    let patience = doors.paths.patience(members.first().copied());
+fn hedge(wiring: &NodeWiring, members: &[Nid]) -> (Duration, usize) {
+    let patience = wiring.paths.patience(members.first().copied());
     (patience.stall() + 2 * patience.distance, AT_ONCE)
 }
 
@@ -144,7 +149,7 @@ enum Failure {
 }
 
 async fn confirm(
-    doors: &Arc<Doors>,
+    wiring: &Arc<NodeWiring>,
     gid: &Gid,
     member: Nid,
     target: Arc<Target>,
@@ -153,9 +158,9 @@ async fn confirm(
     let question = Question::everything();
     let mut backoff = Backoff::new(PAUSE[0], PAUSE[1]);
     loop {
-        match ask(doors, (gid, member, &target), (&question, Purpose::HandOver), true, false).await {
+        match ask(wiring, (gid, member, &target), (&question, Purpose::HandOver), true, false).await {
             Ok((answer, _, true)) if answer.covers(writes) => return Ok(()),
-            Ok((.., true)) => doors.clock.sleep(backoff.pause()).await,
+            Ok((.., true)) => wiring.clock.sleep(backoff.pause()).await,
             Err(why) if Outcome::of_error(&why).may_pass() => return Err(Failure::Silent),
             _ => return Err(Failure::Unable),
         }

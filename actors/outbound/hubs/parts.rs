@@ -17,7 +17,7 @@ use super::{
 use crate::{
     cluster::hub::{Hub, Values},
     lifecycle::{Part, Phase, Progress},
-    wiring::{doors::Doors, state::NodeState},
+    wiring::{node_wiring::NodeWiring, state::NodeState},
 };
 
 /// In how many groups a node catches up or hands over at a time. A guess.
@@ -29,7 +29,7 @@ const SEED_PAUSE: Duration = Duration::from_millis(50);
 /// The shared values of all groups.
 pub(crate) struct ValuesPart {
     pub state: Rc<NodeState>,
-    pub doors: Arc<Doors>,
+    pub wiring: Arc<NodeWiring>,
 }
 
 impl Part for ValuesPart {
@@ -37,7 +37,7 @@ impl Part for ValuesPart {
         let shared: Vec<Gid> = {
             let groups = self.state.groups.borrow();
             let founded = self.state.founded.borrow();
-            let has_past = |gid: &&Gid| !founded.contains(gid) || self.doors.hubs.values.find(gid).is_some();
+            let has_past = |gid: &&Gid| !founded.contains(gid) || self.wiring.hubs.values.find(gid).is_some();
             let is_shared = |gid: &&Gid| {
                 groups.get(gid).is_ok_and(|members| members.len() > 1 && members.contains(&self.state.nid))
             };
@@ -52,9 +52,9 @@ impl Part for ValuesPart {
             (is_member && !seen.0.is_empty()).then(|| (hub.gid.clone(), seen))
         };
         let handing =
-            stream::iter(self.doors.hubs.values.all().into_iter().filter_map(held)).map(async |(gid, seen)| {
+            stream::iter(self.wiring.hubs.values.all().into_iter().filter_map(held)).map(async |(gid, seen)| {
                 progress.waits_for(format!("another member to take the values of {gid}"));
-                while until_held(&self.doors, &gid, &seen, Holder::Any).await.is_err() {
+                while until_held(&self.wiring, &gid, &seen, Holder::Any).await.is_err() {
                     if self.is_saved() || !self.has_seed_on_its_way(&gid).await {
                         return Some(gid.to_string());
                     }
@@ -73,7 +73,7 @@ impl Part for ValuesPart {
 
 impl ValuesPart {
     async fn catch_up_in(&self, gid: &Gid, progress: &Progress) {
-        let hub = values::hub(&self.doors, gid, Saved::default());
+        let hub = values::hub(&self.wiring, gid, Saved::default());
         let mut said: Option<Vec<Nid>> = None;
         // an error means that the node has ended
         while let Ok(Some(awaited)) = hub
@@ -139,7 +139,7 @@ impl ValuesPart {
 }
 
 /// The topics of all groups. They have no history, so there is nothing to catch up with.
-pub(crate) struct TopicsPart(pub Arc<Doors>);
+pub(crate) struct TopicsPart(pub Arc<NodeWiring>);
 
 impl Part for TopicsPart {
     /// Sends the last messages, and tells the members that there are no more. Their subscribers then get no gap.

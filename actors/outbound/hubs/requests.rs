@@ -18,7 +18,7 @@ use crate::{
         detours::{Detour, race},
         typed,
     },
-    wiring::{doors::Doors, outboxes::Target},
+    wiring::{node_wiring::NodeWiring, outboxes::Target},
 };
 
 /// A request to a member.
@@ -36,31 +36,31 @@ pub(super) struct Request {
 }
 
 /// Returns whether the requests to a member take its link.
-pub(super) fn is_direct(doors: &Doors, member: Nid, node: &NodeAddr) -> bool {
-    !is_indirect(doors, member) && doors.transport.get().is_some_and(|transport| transport.is_linked(node))
+pub(super) fn is_direct(wiring: &NodeWiring, member: Nid, node: &NodeAddr) -> bool {
+    !is_indirect(wiring, member) && wiring.transport.get().is_some_and(|transport| transport.is_linked(node))
 }
 
-fn is_indirect(doors: &Doors, member: Nid) -> bool {
-    doors.paths.via(member).is_some() && doors.paths.is_avoided(doors.now(), member)
+fn is_indirect(wiring: &NodeWiring, member: Nid) -> bool {
+    wiring.paths.via(member).is_some() && wiring.paths.is_avoided(wiring.now(), member)
 }
 
 /// Sends a request now, and returns the future of its answer. `on_progress` is called from time to time while a slow link carries it.
 pub(super) fn send<P: Fn() + Send + Sync>(
-    doors: &Arc<Doors>,
+    wiring: &Arc<NodeWiring>,
     request: Request,
     on_progress: P,
 ) -> impl Future<Output = Result<String, CallError>> + Send + use<P> {
-    let sent = (request.follows || !is_indirect(doors, request.member)).then(|| request.send_directly(doors));
-    let doors = doors.clone();
+    let sent = (request.follows || !is_indirect(wiring, request.member)).then(|| request.send_directly(wiring));
+    let wiring = wiring.clone();
     let began = Instant::now();
     async move {
         let Some(sent) = sent else {
-            return match Box::pin(request.go_around(&doors, began)).await {
+            return match Box::pin(request.go_around(&wiring, began)).await {
                 Some(answer) => Ok(answer),
-                None => request.send_directly(&doors).await,
+                None => request.send_directly(&wiring).await,
             };
         };
-        let stalls = request.until_stalled(&doors, &on_progress);
+        let stalls = request.until_stalled(&wiring, &on_progress);
         if request.follows {
             return tokio::select! {
                 biased;
@@ -68,9 +68,10 @@ pub(super) fn send<P: Fn() + Send + Sync>(
                 () = stalls => Err(CallError::new(ErrorKind::DeadlineExceeded, "the link makes no progress")),
             };
         }
-        let moved = || doors.transport.get().and_then(|transport| transport.stalled_for(&request.target.node));
+        let moved = || wiring.transport.get().and_then(|transport| transport.stalled_for(&request.target.node));
         // the time of a transfer counts from its last progress
-        let around = || request.go_around(&doors, moved().map_or(began, |stalled| began.max(Instant::now() - stalled)));
+        let around =
+            || request.go_around(&wiring, moved().map_or(began, |stalled| began.max(Instant::now() - stalled)));
         race(sent, stalls, around, true).await
     }
 }
@@ -78,25 +79,25 @@ pub(super) fn send<P: Fn() + Send + Sync>(
 impl Request {
     pub(super) fn send_directly(
         &self,
-        doors: &Arc<Doors>,
+        wiring: &Arc<NodeWiring>,
     ) -> impl Future<Output = Result<String, CallError>> + Send + use<> {
         let call = Call::new(Gid::local(), "comm", self.method, Vec::new()).within(CallContext::new(self.time_left));
-        let node = doors.clone();
+        let node = wiring.clone();
         let member = self.member;
-        let sent = doors.now();
-        typed::send(doors, &self.target, call, self.sealed.clone()).map(move |reply| {
+        let sent = wiring.now();
+        typed::send(wiring, &self.target, call, self.sealed.clone()).map(move |reply| {
             node.paths.note(node.now(), member, sent, Outcome::of(&reply));
             read_result::<String>(reply)
         })
     }
 
     /// Ends once the link has made no progress for twice the stall time, which outlasts one retransmission of TCP.
-    async fn until_stalled(&self, doors: &Doors, on_progress: &(impl Fn() + Sync)) {
+    async fn until_stalled(&self, wiring: &NodeWiring, on_progress: &(impl Fn() + Sync)) {
         let mut was_stalled = false;
         loop {
-            let stall = doors.paths.patience(Some(self.member)).stall();
-            doors.clock.sleep(stall).await;
-            let stalled_for = doors.transport.get().and_then(|transport| transport.stalled_for(&self.target.node));
+            let stall = wiring.paths.patience(Some(self.member)).stall();
+            wiring.clock.sleep(stall).await;
+            let stalled_for = wiring.transport.get().and_then(|transport| transport.stalled_for(&self.target.node));
             let is_stalled = stalled_for.is_none_or(|time| time >= stall);
             if !is_stalled {
                 on_progress();
@@ -108,11 +109,11 @@ impl Request {
     }
 
     /// Tries third members for the time of a request that `began` then.
-    async fn go_around(&self, doors: &Arc<Doors>, began: Instant) -> Option<String> {
-        let time_left = self.time_left.checked_sub(doors.clock.since(began))?;
+    async fn go_around(&self, wiring: &Arc<NodeWiring>, began: Instant) -> Option<String> {
+        let time_left = self.time_left.checked_sub(wiring.clock.since(began))?;
         let bytes = self.sealed.bytes().len() + self.answer_bytes;
         let call = Call::new(Gid::local(), "comm", self.method, vec![Packed::from(self.sealed.as_blob()?).to_text()]);
         let read = |answer: Answer| answer.into_value().as_str().map(str::to_owned);
-        Detour { doors, to: (self.member, &self.target.node), time_left, bytes }.take(|_| call.clone(), read).await
+        Detour { wiring, to: (self.member, &self.target.node), time_left, bytes }.take(|_| call.clone(), read).await
     }
 }

@@ -19,17 +19,17 @@ use super::{
     requests::{Request, is_direct, send},
     view::{Notice, View},
 };
-use crate::{cluster::hub::Hub, wiring::doors::Doors};
+use crate::{cluster::hub::Hub, wiring::node_wiring::NodeWiring};
 
 /// Returns the topics of a group, and starts their task unless it runs.
-pub(crate) fn hub(doors: &Arc<Doors>, gid: &Gid) -> Arc<Hub<Topics>> {
-    let (hub, is_new) = doors.hubs.topics.find_or(gid, || {
-        let topics = Topics::new(doors.me.key(), mix(doors.hubs.epoch) ^ doors.random.draw(), doors.hubs.config);
-        Hub::new(gid.clone(), topics.within(&doors.hubs.topic_bytes), doors.uptime)
+pub(crate) fn hub(wiring: &Arc<NodeWiring>, gid: &Gid) -> Arc<Hub<Topics>> {
+    let (hub, is_new) = wiring.hubs.topics.find_or(gid, || {
+        let topics = Topics::new(wiring.me.key(), mix(wiring.hubs.epoch) ^ wiring.random.draw(), wiring.hubs.config);
+        Hub::new(gid.clone(), topics.within(&wiring.hubs.topic_bytes), wiring.uptime)
     });
     if is_new {
         // a node that has ended drops the task, which closes the hub
-        let _ = doors.post(Box::pin(run(View::new(doors, hub.clone(), "feed"))));
+        let _ = wiring.post(Box::pin(run(View::new(wiring, hub.clone(), "feed"))));
     }
     hub
 }
@@ -60,12 +60,12 @@ async fn run(mut view: View<Topics>) {
                     time_left: DEFAULT_DEADLINE,
                     follows,
                 };
-                (request.target.clone(), send(&view.doors, request, moves))
+                (request.target.clone(), send(&view.wiring, request, moves))
             });
-            let doors = view.doors.clone();
+            let wiring = view.wiring.clone();
             under_way.push(async move {
                 let Some((target, sent)) = sent else { return (to, token, Err(Failure::Silent)) };
-                let answer = sent.await.and_then(|text| read_answer(&text, is_direct(&doors, to, &target.node)));
+                let answer = sent.await.and_then(|text| read_answer(&text, is_direct(&wiring, to, &target.node)));
                 (to, token, answer.map_err(failure))
             });
         }
@@ -100,7 +100,7 @@ async fn run(mut view: View<Topics>) {
             }),
             _ => {}
         }
-        if view.members.is_none() && view.doors.hubs.topics.remove_unused(&view.hub) {
+        if view.members.is_none() && view.wiring.hubs.topics.remove_unused(&view.hub) {
             return;
         }
         view.note_progress();

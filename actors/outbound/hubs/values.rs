@@ -30,32 +30,32 @@ use crate::{
     cluster::hub::{Hub, Values},
     outbound::{bundling::gossip, detours::has_witness},
     runtime::errors::stopping,
-    wiring::{caller::Caller, doors::Doors, messages::Save, outboxes::Target},
+    wiring::{caller::Caller, messages::Save, node_wiring::NodeWiring, outboxes::Target},
 };
 
 /// Returns the values of a group, and starts their task unless it runs. A new replica begins with `saved`.
-pub(crate) fn hub(doors: &Arc<Doors>, gid: &Gid, saved: Saved) -> Arc<Hub<Values>> {
-    let (hub, is_new) = doors.hubs.values.find_or(gid, || {
-        let replica = Replica::new(new_writer(doors), doors.hubs.unsaved.is_some().then_some(saved))
-            .keeping_removals(doors.hubs.removal_time)
-            .within(&doors.hubs.value_bytes);
+pub(crate) fn hub(wiring: &Arc<NodeWiring>, gid: &Gid, saved: Saved) -> Arc<Hub<Values>> {
+    let (hub, is_new) = wiring.hubs.values.find_or(gid, || {
+        let replica = Replica::new(new_writer(wiring), wiring.hubs.unsaved.is_some().then_some(saved))
+            .keeping_removals(wiring.hubs.removal_time)
+            .within(&wiring.hubs.value_bytes);
         let mut schedule = Schedule::default();
-        if doors.hubs.was_whole(gid).is_some() || doors.stage.borrow().overrides() > 0 {
+        if wiring.hubs.was_whole(gid).is_some() || wiring.stage.borrow().overrides() > 0 {
             schedule.resume();
         }
         let values = Values { replica, schedule, member_since: None, is_used: false };
-        Hub::new(gid.clone(), values, doors.uptime)
+        Hub::new(gid.clone(), values, wiring.uptime)
     });
     if is_new {
         // a node that has ended drops the task, which closes the hub
-        let _ = doors.post(Box::pin(run(View::new(doors, hub.clone(), "compare"))));
+        let _ = wiring.post(Box::pin(run(View::new(wiring, hub.clone(), "compare"))));
     }
     hub
 }
 
 /// Nodes can be given the same seed, so the draw alone would not do.
-fn new_writer(doors: &Doors) -> u64 {
-    mix(mix(doors.hubs.epoch) ^ doors.random.draw()) ^ doors.nid.bits()
+fn new_writer(wiring: &NodeWiring) -> u64 {
+    mix(mix(wiring.hubs.epoch) ^ wiring.random.draw()) ^ wiring.nid.bits()
 }
 
 /// Makes a write, which gets the time since the node started and the time of day. Returns once it is on the disk, if the node has one, and
@@ -65,18 +65,18 @@ pub(crate) async fn write(
     (hub, is_replicated): (&Hub<Values>, bool),
     write: impl FnOnce(&mut Replica, Duration, u64) -> Result<(Key, Entry), CallError>,
 ) -> Result<(), CallError> {
-    let doors = caller.doors();
+    let wiring = caller.wiring();
     let deadline = caller.time_limit().instant();
     require_member(caller, hub).await?;
     if is_replicated && caller.members(&hub.gid).await?.len() < 2 {
         let why = format!("nothing is written, because {} has no other member that could hold the value", hub.gid);
         return Err(CallError::new(ErrorKind::Unreachable, why));
     }
-    let written = hub.with(|values| write(&mut values.replica, hub.now(), doors.time_of_day()))?;
-    doors.hubs.touch();
+    let written = hub.with(|values| write(&mut values.replica, hub.now(), wiring.time_of_day()))?;
+    wiring.hubs.touch();
     // only nodes may call `comm.merge`, whoever has asked for the write
-    let letter = Letter { method: "merge".into(), message: envelope::seal(&hub.gid, &doors.nid, &written) };
-    let node = Caller::new(doors.clone());
+    let letter = Letter { method: "merge".into(), message: envelope::seal(&hub.gid, &wiring.nid, &written) };
+    let node = Caller::new(wiring.clone());
     let gid = hub.gid.clone();
     let spreading = async move {
         if let Err(why) = async { gossip(&node, (&gid, &"comm".into()), letter, None).await?.await }.await {
@@ -90,9 +90,9 @@ pub(crate) async fn write(
         }
         // the writer's thread may have no timers
         let (tell, told) = oneshot::channel();
-        let node = doors.clone();
+        let node = wiring.clone();
         let gid = hub.gid.clone();
-        doors.post(Box::pin(async move {
+        wiring.post(Box::pin(async move {
             let held = async {
                 spreading.await;
                 until_held(&node, &gid, &Seen::of(written.1.dot), Holder::InAnotherZone).await
@@ -111,7 +111,7 @@ pub(crate) async fn write(
         }))?;
         told.await.unwrap_or_else(|_| Err(stopping(&"this write")))
     };
-    let saving = async { doors.hubs.unsaved.is_none() || doors.lifecycle.deliver(Save).await.unwrap_or(false) };
+    let saving = async { wiring.hubs.unsaved.is_none() || wiring.lifecycle.deliver(Save).await.unwrap_or(false) };
     let why = match join(sharing, saving).await {
         (Ok(()), true) => return Ok(()),
         (Err(why), _) => {
@@ -126,7 +126,7 @@ pub(crate) async fn write(
 
 async fn run(mut view: View<Values>) {
     view.begin().await;
-    let removal_time = view.doors.hubs.removal_time;
+    let removal_time = view.wiring.hubs.removal_time;
     let mut swept = view.hub.now();
     let mut under_way = FuturesUnordered::new();
     loop {
@@ -140,7 +140,7 @@ async fn run(mut view: View<Values>) {
             Some((peer, outcome)) = under_way.next() => {
                 let members = view.members.clone().unwrap_or_default();
                 Option::inspect(outcome, |outcome| hub.with(|values| values.schedule.ended(hub.now(), peer, &members, *outcome)));
-                view.doors.hubs.touch();
+                view.wiring.hubs.touch();
             }
             () = waking => {}
             // this may be somebody who has only begun to wait
@@ -148,7 +148,7 @@ async fn run(mut view: View<Values>) {
         }
         let now = hub.now();
         if now >= swept + removal_time / 4 {
-            hub.with(|values| values.replica.forget_past_removals(now, removal_time, view.doors.time_of_day()));
+            hub.with(|values| values.replica.forget_past_removals(now, removal_time, view.wiring.time_of_day()));
             swept = now;
         }
         if let Some(members) = view.members.clone().filter(|_| hub.with(|values| values.member_since.is_some())) {
@@ -157,21 +157,21 @@ async fn run(mut view: View<Values>) {
                 hub.with(|values| values.schedule.set_near(near));
             }
             while let Some(peer) =
-                hub.with(|values| values.schedule.next(now, &view.me, &members, view.doors.random.draw()))
+                hub.with(|values| values.schedule.next(now, &view.me, &members, view.wiring.random.draw()))
             {
-                let doors = view.doors.clone();
+                let wiring = view.wiring.clone();
                 let hub = hub.clone();
                 let target = view.target(peer);
                 // a third member passes the values on by its own comparisons
                 let has_substitute = members.len() > 2 && hub.with(|values| values.schedule.has_caught_up());
-                under_way.push(async move { (peer, compare(&doors, &hub, peer, target, has_substitute).await) });
+                under_way.push(async move { (peer, compare(&wiring, &hub, peer, target, has_substitute).await) });
             }
         }
         drop(hub);
         if has_news {
             view.note_progress();
         }
-        if is_needless(&view) && view.doors.hubs.values.remove_unused(&view.hub) {
+        if is_needless(&view) && view.wiring.hubs.values.remove_unused(&view.hub) {
             return;
         }
     }
@@ -185,7 +185,7 @@ fn is_needless(view: &View<Values>) -> bool {
         (is_blank, has_caught_up, schedule.is_sure(), *is_used)
     });
     if has_caught_up {
-        view.doors.hubs.note_whole(&view.hub.gid, Some(is_sure && view.is_member()));
+        view.wiring.hubs.note_whole(&view.hub.gid, Some(is_sure && view.is_member()));
     }
     is_blank && (view.members.is_none() || has_caught_up && !is_used)
 }
@@ -213,9 +213,9 @@ async fn take_notice(view: &mut View<Values>, notice: Notice) {
                         values.schedule.set_members(&view.me, members);
                     }
                     None => {
-                        values.replica.clear(new_writer(&view.doors));
+                        values.replica.clear(new_writer(&view.wiring));
                         values.schedule = Schedule::default();
-                        view.doors.hubs.touch();
+                        view.wiring.hubs.touch();
                     }
                 }
                 values.schedule.set_settled(view.is_settled());
@@ -226,14 +226,14 @@ async fn take_notice(view: &mut View<Values>, notice: Notice) {
 
 /// Pulls what a peer has. Returns `None` if the comparison was dropped.
 async fn compare(
-    doors: &Arc<Doors>,
+    wiring: &Arc<NodeWiring>,
     hub: &Hub<Values>,
     peer: Nid,
     target: Option<Arc<Target>>,
     has_substitute: bool,
 ) -> Option<Outcome> {
     let Some(target) = target else { return Some(Outcome::Absent) };
-    let why = match pull(doors, hub, peer, &target, has_substitute).await {
+    let why = match pull(wiring, hub, peer, &target, has_substitute).await {
         Ok(outcome) => return outcome,
         Err(why) => why,
     };
@@ -246,9 +246,9 @@ async fn compare(
         ErrorKind::Forbidden | ErrorKind::Unauthorized => Outcome::Absent,
         _ if matches!(path::Outcome::of_error(&why), Ending | Refused | Unsupported) => Outcome::Absent,
         // an address that has never answered anybody has not been given values either
-        _ if Caller::new(doors.clone()).unreachable().await.contains(&peer) => Outcome::Absent,
+        _ if Caller::new(wiring.clone()).unreachable().await.contains(&peer) => Outcome::Absent,
         _ => {
-            if hub.with(|values| values.schedule.lacks_witness()) && has_witness(doors, peer).await {
+            if hub.with(|values| values.schedule.lacks_witness()) && has_witness(wiring, peer).await {
                 hub.with(|values| values.schedule.note_witness());
             }
             Outcome::Silent
@@ -257,7 +257,7 @@ async fn compare(
 }
 
 async fn pull(
-    doors: &Arc<Doors>,
+    wiring: &Arc<NodeWiring>,
     hub: &Hub<Values>,
     peer: Nid,
     target: &Arc<Target>,
@@ -266,7 +266,7 @@ async fn pull(
     let ((mut comparison, mut question), waits) =
         hub.with(|values| (Comparison::begin(&values.replica), values.schedule.waits_for(&peer)));
     let purpose = if waits { Purpose::Follow } else { Purpose::Compare };
-    let pulling = Pulling { doors, hub, peer, target, purpose, has_substitute };
+    let pulling = Pulling { wiring, hub, peer, target, purpose, has_substitute };
     let mut outcome = None;
     let parts = loop {
         let (answer, has_caught_up) = pulling.ask(&question, outcome.is_none()).await?;
@@ -290,7 +290,7 @@ async fn pull(
 
 /// The requests of one comparison.
 struct Pulling<'a> {
-    doors: &'a Arc<Doors>,
+    wiring: &'a Arc<NodeWiring>,
     hub: &'a Hub<Values>,
     peer: Nid,
     target: &'a Arc<Target>,
@@ -303,7 +303,7 @@ impl Pulling<'_> {
     async fn ask(&self, question: &Question, is_first: bool) -> Result<(Answer, bool), CallError> {
         let to = (&self.hub.gid, self.peer, self.target);
         let (answer, has_caught_up, _) =
-            ask(self.doors, to, (question, self.purpose), is_first, self.has_substitute).await?;
+            ask(self.wiring, to, (question, self.purpose), is_first, self.has_substitute).await?;
         Ok((answer, has_caught_up))
     }
 

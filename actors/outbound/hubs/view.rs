@@ -20,8 +20,8 @@ use crate::{
     runtime::watch,
     wiring::{
         caller::Caller,
-        doors::Doors,
         messages::{Members, Subscribe},
+        node_wiring::NodeWiring,
         outboxes::Target,
     },
 };
@@ -38,7 +38,7 @@ pub(super) enum Notice {
 
 /// Owns a hub for its task, and closes it when the task ends with the node.
 pub(super) struct View<M: Machine> {
-    pub doors: Arc<Doors>,
+    pub wiring: Arc<NodeWiring>,
     pub hub: Arc<Hub<M>>,
     pub me: Nid,
     /// `None` while the node does not know the group.
@@ -63,11 +63,11 @@ impl<M: Machine> Drop for View<M> {
 }
 
 impl<M: Machine> View<M> {
-    pub(super) fn new(doors: &Arc<Doors>, hub: Arc<Hub<M>>, method: &'static str) -> View<M> {
-        let me = doors.me.key();
-        let changes = doors.group_changes.subscribe();
+    pub(super) fn new(wiring: &Arc<NodeWiring>, hub: Arc<Hub<M>>, method: &'static str) -> View<M> {
+        let me = wiring.me.key();
+        let changes = wiring.group_changes.subscribe();
         View {
-            doors: doors.clone(),
+            wiring: wiring.clone(),
             hub,
             me,
             members: None,
@@ -75,9 +75,9 @@ impl<M: Machine> View<M> {
             targets: BTreeMap::new(),
             changes,
             events: None,
-            phases: doors.stage.subscribe(),
+            phases: wiring.stage.subscribe(),
             standing: (false, false),
-            overrides: doors.stage.borrow().overrides(),
+            overrides: wiring.stage.borrow().overrides(),
             looked: Duration::ZERO,
         }
     }
@@ -85,15 +85,15 @@ impl<M: Machine> View<M> {
     /// Waits briefly until the node has joined, so that it does not take itself for the only member.
     pub(super) async fn begin(&mut self) {
         // without events, a restart is noticed at the next contact
-        self.events = self.doors.ask_membership(Subscribe(Client::NODE)).await.and_then(|events| events).ok();
+        self.events = self.wiring.ask_membership(Subscribe(Client::NODE)).await.and_then(|events| events).ok();
         let joined = async {
             tokio::select! {
                 biased;
-                _ = self.doors.until_joined() => {}
-                () = self.doors.until(|machine| machine.phase() != Phase::Starting) => {}
+                _ = self.wiring.until_joined() => {}
+                () = self.wiring.until(|machine| machine.phase() != Phase::Starting) => {}
             }
         };
-        let _ = timeout(self.doors.clock.to_real(PATIENCE), joined).await;
+        let _ = timeout(self.wiring.clock.to_real(PATIENCE), joined).await;
         self.changes.mark_changed();
     }
 
@@ -126,9 +126,9 @@ impl<M: Machine> View<M> {
 
     /// Reads the members again, and returns whether they have changed.
     pub(super) async fn read(&mut self) -> bool {
-        let Ok(read) = self.doors.groups.deliver(Members(self.hub.gid.clone())).await else { return false };
+        let Ok(read) = self.wiring.groups.deliver(Members(self.hub.gid.clone())).await else { return false };
         let former = std::mem::replace(&mut self.members, read.ok());
-        let (_, was_gone) = std::mem::replace(&mut self.standing, standing_of(&self.doors.stage.borrow()));
+        let (_, was_gone) = std::mem::replace(&mut self.standing, standing_of(&self.wiring.stage.borrow()));
         let has_changed =
             former.as_ref().map(Arc::as_ptr) != self.members.as_ref().map(Arc::as_ptr) || was_gone != self.standing.1;
         self.targets.retain(|_, _| !has_changed);
@@ -152,11 +152,11 @@ impl<M: Machine> View<M> {
 
     /// Draws another member of this node's zone.
     pub(super) fn near_member(&self) -> Option<Nid> {
-        let zones = self.doors.facts.zones()?;
+        let zones = self.wiring.facts.zones()?;
         let near = Vec::from_iter(
             self.keys().filter(|key| *key != self.me && zones.distance(&self.me, key) == Distance::Near),
         );
-        near.get(self.doors.random.draw().checked_rem(near.len() as u64)? as usize).copied()
+        near.get(self.wiring.random.draw().checked_rem(near.len() as u64)? as usize).copied()
     }
 
     /// Returns where the requests for a member go, or `None` if it has left the group.
@@ -169,7 +169,7 @@ impl<M: Machine> View<M> {
     pub(super) fn sleep_until(&self, time: Option<Duration>) -> impl Future<Output = ()> + Send + use<M> {
         const SOON: Duration = Duration::from_millis(20);
         let time = time.into_iter().chain(self.hub.is_awaited().then_some(self.looked + SOON)).min();
-        let clock = self.doors.clock;
+        let clock = self.wiring.clock;
         let left = time.map(|time| time.saturating_sub(self.hub.now()));
         async move {
             match left {
@@ -203,9 +203,9 @@ pub(super) fn target(node: &NodeAddr, method: &str, gid: &Gid) -> Arc<Target> {
 pub(crate) async fn require_member<M: Machine>(caller: &Caller, hub: &Hub<M>) -> Result<(), CallError> {
     caller.refuse_new_work()?;
     let gid = &hub.gid;
-    let me = &caller.doors().me;
+    let me = &caller.wiring().me;
     loop {
-        refuse_after_leaving(caller.doors(), gid)?;
+        refuse_after_leaving(caller.wiring(), gid)?;
         if hub.with(|machine| machine.is_member()) {
             return Ok(());
         }
@@ -223,11 +223,11 @@ pub(crate) async fn require_member<M: Machine>(caller: &Caller, hub: &Hub<M>) ->
 }
 
 /// Refuses the topics and values of `groups` on a node that has left its cluster.
-pub(crate) fn refuse_after_leaving(doors: &Doors, groups: &dyn std::fmt::Display) -> Result<(), CallError> {
-    if doors.phase() != Phase::Left {
+pub(crate) fn refuse_after_leaving(wiring: &NodeWiring, groups: &dyn std::fmt::Display) -> Result<(), CallError> {
+    if wiring.phase() != Phase::Left {
         return Ok(());
     }
-    let me = &doors.me;
+    let me = &wiring.me;
     let why = format!(
         "{me} has left its cluster, and only members have the topics and values of {groups}; `chinwag join` brings it back"
     );

@@ -1,6 +1,6 @@
 //! Which actor handles which messages, and the addresses of a node's actors.
 //!
-//! A door names messages and no actor type, so a sender depends on [`crate::wiring::messages`] alone.
+//! The type of an address names messages and no actor type, so a sender depends on [`crate::wiring::messages`] alone.
 
 use std::{
     rc::Rc,
@@ -55,7 +55,7 @@ use crate::{
 };
 
 /// Declares a trait for whatever handles all of these messages.
-macro_rules! door {
+macro_rules! address {
     ($(#[$doc:meta])* $name:ident: $first:ty $(, $message:ty)*) => {
         $(#[$doc])*
         pub(crate) trait $name: Deliver<$first> $(+ Deliver<$message>)* {}
@@ -63,30 +63,30 @@ macro_rules! door {
     };
 }
 
-door! {
+address! {
     /// The route table: every call enters the node through it.
-    RoutesDoor: Dispatch, DispatchPacked, Cross, StartService, Apply, NameAndChance, AddCallback, Evaluate, InterruptScripts, ScriptsIdle,
+    RoutesAddress: Dispatch, DispatchPacked, Cross, StartService, Apply, NameAndChance, AddCallback, Evaluate, InterruptScripts, ScriptsIdle,
         Install, AddOffer, RemoveOffer, AddGroup, RemoveGroup, Close
 }
-door! {
+address! {
     /// The service `comm`, which calls other nodes.
-    CommDoor: SendCall
+    CommAddress: SendCall
 }
-door! {
+address! {
     /// The map of groups.
-    GroupsDoor: Members, OwnGroups, Configuration, StampEdit, StampAgain, Meet
+    GroupsAddress: Members, OwnGroups, Configuration, StampEdit, StampAgain, Meet
 }
-door! {
+address! {
     /// The gossip of all groups.
-    GossipDoor: Request, FromPeer, Broadcast, Enter, StatedHashes, Returned, Deleted, SetFanout
+    GossipAddress: Request, FromPeer, Broadcast, Enter, StatedHashes, Returned, Deleted, SetFanout
 }
-door! {
+address! {
     /// The membership: which nodes are alive.
-    MembershipDoor: Request, FromPeer, Inputs, Observed, Unreachable, LatestLife, Greet, GroupChanged, Subscribe, Farewell
+    MembershipAddress: Request, FromPeer, Inputs, Observed, Unreachable, LatestLife, Greet, GroupChanged, Subscribe, Farewell
 }
-door! {
+address! {
     /// The actor that starts and ends what the node runs.
-    LifecycleDoor: Reconcile, Keep, AddPart, Advance, Stop, Save, FinishSaving, Close
+    LifecycleAddress: Reconcile, Keep, AddPart, Advance, Stop, Save, FinishSaving, Close
 }
 
 /// The pipeline, as callers on the node's own thread reach it without a message.
@@ -107,10 +107,10 @@ pub(crate) trait AnswersPeers {
 /// Finds what calls other nodes on the thread that asks, if that is not the node's.
 pub(crate) trait Threads: Send + Sync {
     /// Returns the thread's actor of `comm`.
-    fn comm(&self, doors: &Arc<Doors>) -> Option<Recipient<SendCall>>;
+    fn comm(&self, wiring: &Arc<NodeWiring>) -> Option<Recipient<SendCall>>;
 
     /// Returns the transport of this thread, under the same conditions.
-    fn transport(&self, doors: &Arc<Doors>) -> Option<Rc<dyn Transport>>;
+    fn transport(&self, wiring: &Arc<NodeWiring>) -> Option<Rc<dyn Transport>>;
 }
 
 /// The queue of the task that sends one-way messages. Most nodes never need that task.
@@ -118,7 +118,7 @@ pub(crate) trait Threads: Send + Sync {
 pub(crate) struct PostQueue(OnceLock<(mpsc::UnboundedSender<Posted>, Mutex<Delivery<()>>)>);
 
 /// What all threads have of a node: its settings, the addresses of its actors, and what the owners of its state publish.
-pub(crate) struct Doors {
+pub(crate) struct NodeWiring {
     pub me: NodeAddr,
     pub nid: Nid,
     pub clock: Clock,
@@ -129,10 +129,10 @@ pub(crate) struct Doors {
     /// The largest group whose members the node calls itself.
     pub most_direct: usize,
     pub tree_width: usize,
-    pub routes: Arc<dyn RoutesDoor>,
+    pub routes: Arc<dyn RoutesAddress>,
     /// Set once the actor of the route table has started.
     pub pipeline: OnceLock<ThreadBound<dyn Ingress>>,
-    pub comm: Arc<dyn CommDoor>,
+    pub comm: Arc<dyn CommAddress>,
     /// Finds the actor of `comm` on the thread that asks, if calls on other nodes do not go through the node's thread.
     pub comm_here: Option<Box<dyn Threads>>,
     /// The transport, for the node's own thread.
@@ -140,15 +140,15 @@ pub(crate) struct Doors {
     /// The one-way messages and typed rumors that have yet to leave.
     pub outboxes: Outboxes,
     pub uptime: Uptime,
-    pub groups: Arc<dyn GroupsDoor>,
+    pub groups: Arc<dyn GroupsAddress>,
     /// The members of the groups, so that a message gets its member on its sender's thread.
     pub views: Arc<PublishedToAll<Groups>>,
-    pub gossip: Arc<dyn GossipDoor>,
+    pub gossip: Arc<dyn GossipAddress>,
     /// Set while the actor of gossip runs.
     pub gossip_here: Mutex<Option<ThreadBound<dyn AnswersPeers>>>,
     /// `None` on a node that does not take part in membership.
-    pub membership: Option<Arc<dyn MembershipDoor>>,
-    pub lifecycle: Arc<dyn LifecycleDoor>,
+    pub membership: Option<Arc<dyn MembershipAddress>>,
+    pub lifecycle: Arc<dyn LifecycleAddress>,
     /// What the members say of themselves.
     pub facts: Arc<Facts>,
     /// What the node knows of the way to each peer.
@@ -174,7 +174,7 @@ pub(crate) struct Doors {
     pub stage: Arc<Stage>,
 }
 
-impl Doors {
+impl NodeWiring {
     /// Returns the time since the node's start.
     pub(crate) fn now(&self) -> Duration {
         self.uptime.read()
@@ -302,11 +302,11 @@ impl Doors {
     }
 
     /// Changes what this node tells the monitors of its actors, from any thread.
-    pub(crate) fn tell_monitors(self: &Arc<Doors>, change: impl FnOnce(&mut Endings)) {
+    pub(crate) fn tell_monitors(self: &Arc<NodeWiring>, change: impl FnOnce(&mut Endings)) {
         self.facts.change_endings(self.me.key(), change);
-        let doors = self.clone();
+        let wiring = self.clone();
         // an error means that the node has ended, which its monitors hear from their membership
-        let _ = self.post(Box::pin(async move { doors.spread_facts().await }));
+        let _ = self.post(Box::pin(async move { wiring.spread_facts().await }));
     }
 
     /// Makes the membership notice that a fact of this node has changed.
@@ -324,7 +324,7 @@ impl Doors {
     pub(crate) async fn ask_membership<M>(&self, message: M) -> Result<M::Result, CallError>
     where
         M: Message,
-        dyn MembershipDoor: Deliver<M>,
+        dyn MembershipAddress: Deliver<M>,
     {
         let off = || CallError::new(ErrorKind::Unsupported, "this node takes no part in membership");
         self.membership.as_ref().ok_or_else(off)?.deliver(message).await
