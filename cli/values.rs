@@ -21,7 +21,7 @@ use clap::{
 use crate::ending::note;
 
 /// From 2^53 on, a whole number in a tag stays text, as earlier releases state it.
-const MOST_EXACT: f64 = 9_007_199_254_740_994.0;
+const MAX_EXACT: f64 = 9_007_199_254_740_994.0;
 
 /// The values in one argument. The alias keeps clap from taking the vector for repetitions of the argument.
 pub(crate) type List<T> = Vec<T>;
@@ -194,7 +194,7 @@ pub(crate) fn tag(text: &str) -> (String, Value) {
     let typed = typed.trim();
     let is_kept = |value: &Value| {
         typed.parse::<f64>().is_err()
-            || value.as_f64().is_some_and(|number| number.abs() < MOST_EXACT)
+            || value.as_f64().is_some_and(|number| number.abs() < MAX_EXACT)
                 && serde_json::to_string(value).is_ok_and(|shown| shown == typed)
     };
     let json = wire::decode_plain(typed.as_bytes(), &Limits::default()).ok().filter(is_kept);

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use crate::{
     answer,
     entity::{Entity, Handle, Message},
-    query::{ListKeys, MOST_LISTED, Page},
+    query::{ListKeys, MAX_LISTED, Page},
     sender::Sender,
     trace::Trace,
     watch::{Watch, Watcher},
@@ -149,7 +149,7 @@ pub struct KindRef<E>(EntityRef<E>);
 impl<E: Entity> KindRef<E> {
     /// Lists the keys that begin with `prefix` and have a state, ordered by their bytes. The empty prefix lists all.
     pub fn keys(&self, prefix: impl Into<String>) -> Keys<E> {
-        Keys { hosts: self.0.clone(), prefix: prefix.into(), after: None, size: MOST_LISTED, has_ended: false }
+        Keys { hosts: self.0.clone(), prefix: prefix.into(), after: None, size: MAX_LISTED, has_ended: false }
     }
 }
 
@@ -190,7 +190,7 @@ impl<E: Entity> Keys<E> {
         let mut keys = Vec::new();
         let mut has_ended = self.has_ended;
         let mut query =
-            ListKeys { prefix: self.prefix.clone(), after: self.after.clone(), most: Some(self.size.min(MOST_LISTED)) };
+            ListKeys { prefix: self.prefix.clone(), after: self.after.clone(), most: Some(self.size.min(MAX_LISTED)) };
         while !has_ended && keys.len() < self.size {
             let page: Page = self.hosts.call(Envelope::new(KEYS, KEYS, &query)).await?;
             keys.extend(page.keys);

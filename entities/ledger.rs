@@ -23,11 +23,11 @@ pub(crate) const ID_TIME: i64 = 24 * 3_600_000;
 const LASTING_IDS: usize = 1_024;
 
 /// The most ids whose calls are within their deadlines. These are never dropped, so a further one is refused.
-const MOST_IDS: usize = 8_192;
+const MAX_IDS: usize = 8_192;
 
 /// How long a sender is kept after its last call, which is longer than any deadline, and how many are kept.
 const SENDER_TIME: i64 = 15 * 60_000;
-const MOST_SENDERS: usize = 256;
+const MAX_SENDERS: usize = 256;
 
 /// The most bytes that the row has for the senders which have no part in a write. It is about two of them.
 const QUIET_BYTES: usize = 260;
@@ -153,12 +153,12 @@ impl Ledger {
         }
         let with_id = call.id.as_ref().and_then(|id| self.ids.iter().rfind(|known| known.id == *id));
         let forgotten = self.horizon.max(of_sender.map_or(0, |known| known.floor.saturating_sub(1)));
-        let is_full = || self.ids.iter().filter(|known| known.deadline > now).count() >= MOST_IDS;
+        let is_full = || self.ids.iter().filter(|known| known.deadline > now).count() >= MAX_IDS;
         match with_id {
             Some(known) if known.method != call.method => Known::IdTaken(&known.method),
             Some(known) => Known::Answered(known.answer.as_deref()),
             None if number <= forgotten => Known::Forgotten(forgotten),
-            None if call.id.is_some() && self.ids.len() >= MOST_IDS && is_full() => Known::Full,
+            None if call.id.is_some() && self.ids.len() >= MAX_IDS && is_full() => Known::Full,
             None => Known::New,
         }
     }
@@ -199,7 +199,7 @@ impl Ledger {
     /// Forgets what is old, or exceeds a bound.
     pub(crate) fn trim(&mut self, now: i64) {
         let old = self.senders.iter().take_while(|known| known.at + SENDER_TIME < now).count();
-        for known in self.senders.drain(..old.max(self.senders.len().saturating_sub(MOST_SENDERS))) {
+        for known in self.senders.drain(..old.max(self.senders.len().saturating_sub(MAX_SENDERS))) {
             self.horizon = self.horizon.max(known.answers.back().map_or(known.floor, |(last, _)| *last));
             self.stale.extend(known.kept.place);
         }
@@ -314,7 +314,7 @@ mod tests {
     #[test]
     fn ids_stay_until_their_deadlines_and_the_last_ones_for_a_day() {
         let mut ledger = Ledger::default();
-        for id in 1..=MOST_IDS {
+        for id in 1..=MAX_IDS {
             ledger.add(&with_id(id as u64, id), "a", 0);
         }
         let is_known = |ledger: &Ledger, id| ledger.find(&with_id(u64::MAX, id), 0) == Known::Answered(Some("a"));
@@ -322,9 +322,9 @@ mod tests {
         assert!(is_known(&ledger, 1));
         assert_eq!(ledger.find(&with_id(u64::MAX, 0), 4_999), Known::Full);
         ledger.trim(ID_TIME);
-        assert!(!is_known(&ledger, MOST_IDS - LASTING_IDS) && is_known(&ledger, MOST_IDS - LASTING_IDS + 1));
+        assert!(!is_known(&ledger, MAX_IDS - LASTING_IDS) && is_known(&ledger, MAX_IDS - LASTING_IDS + 1));
         ledger.trim(ID_TIME + 1);
-        assert!(!is_known(&ledger, MOST_IDS));
+        assert!(!is_known(&ledger, MAX_IDS));
     }
 
     #[test]

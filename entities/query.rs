@@ -13,10 +13,10 @@ use chinwag::{CallError, NodeAddr};
 use serde::{Deserialize, Serialize};
 
 /// The most rows that a host reads for one page.
-pub(crate) const MOST_LISTED: usize = 1_000;
+pub(crate) const MAX_LISTED: usize = 1_000;
 
 /// The most keys of a [`Renew`]. Their JSON fits into a message even if each byte is escaped.
-pub(crate) const MOST_RENEWED: usize = 256;
+pub(crate) const MAX_RENEWED: usize = 256;
 
 /// How often a node renews its watches. A sender needs 2 s to leave a silent host, so a watcher is at most 3 s behind.
 pub(crate) const RENEW_PERIOD: Duration = Duration::from_millis(750);

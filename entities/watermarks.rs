@@ -16,7 +16,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::{ledger::ID_TIME, wire::Number};
 
 /// The most senders with watermarks.
-const MOST_SENDERS: usize = 8_192;
+const MAX_SENDERS: usize = 8_192;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -94,7 +94,7 @@ impl Watermarks {
                 self.horizon = horizon;
                 Arrival::TooOld(horizon)
             }
-            None if self.senders.len() >= MOST_SENDERS && !self.senders.contains_key(without_group(from)) => {
+            None if self.senders.len() >= MAX_SENDERS && !self.senders.contains_key(without_group(from)) => {
                 Arrival::Full
             }
             None => Arrival::New,

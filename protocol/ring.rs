@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// The most neighbours on each side to which a node keeps links, however large the fan-out is. A guess.
-const MOST_NEAREST: usize = 12;
+const MAX_NEAREST: usize = 12;
 
 /// The links that a node keeps on each side, each time that the distance doubles. With three, each fifth of the ring has one.
 const PER_DOUBLING: usize = 3;
@@ -242,7 +242,7 @@ impl<P: PeerId> Ring<P> {
     fn links_around(&self, me: P, fanout: usize, linked: &Ring<P>, chance: &mut Chance) -> Vec<P> {
         let Some(own) = self.place_of(me.bits()) else { return Vec::new() };
         let own = own + self.len();
-        let nearest = fanout.clamp(1, MOST_NEAREST);
+        let nearest = fanout.clamp(1, MAX_NEAREST);
         let after = self.len() / 2;
         let before = (self.len() - 1) / 2;
         let mut links = Vec::new();

@@ -31,7 +31,7 @@ use tokio::time::{Instant, Sleep, sleep};
 use crate::request::Response;
 
 /// The most calls of a link that are under way. The node's limiters refuse most calls earlier. A guess.
-const MOST_UNDER_WAY: usize = 8_192;
+const MAX_UNDER_WAY: usize = 8_192;
 
 /// How long a link begins calls until it is the turn of the thread's other work, and how many calls and bytes at the most. The caller
 /// reads the answers of one turn while this node computes the next. All three are guesses.
@@ -107,7 +107,7 @@ impl Answers {
         let leave = has_ended || self.frames.unsent() > 0;
         let due = self
             .receipts
-            .take_if(|(ids, timer)| leave || ids.len() >= MOST_UNDER_WAY || timer.poll_unpin(task).is_ready());
+            .take_if(|(ids, timer)| leave || ids.len() >= MAX_UNDER_WAY || timer.poll_unpin(task).is_ready());
         for id in due.into_iter().flat_map(|(ids, _)| ids) {
             write_answer(&mut self.frames, id, Ok(Packed::RECEIPT.into()));
         }
@@ -308,8 +308,8 @@ impl Serving {
                 let late = "the sender has given this message up, and has sent later ones over another link";
                 (id, Response::Now(Err(CallError::new(ErrorKind::Stale, late))))
             }
-            Request::Call(id, _) if self.under_way() >= MOST_UNDER_WAY => {
-                let full = format!("this link has {MOST_UNDER_WAY} calls under way");
+            Request::Call(id, _) if self.under_way() >= MAX_UNDER_WAY => {
+                let full = format!("this link has {MAX_UNDER_WAY} calls under way");
                 (id, Response::Now(Err(CallError::new(ErrorKind::Busy, full))))
             }
             Request::Call(id, Ok(parcel)) => (id, host.perform(parcel)),

@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// The memory that the answers of a part may take, in bytes. More would not fit into an answer, and the caller asks for smaller parts.
-const MOST_BYTES: usize = 16 << 20;
+const MAX_BYTES: usize = 16 << 20;
 
 /// What the members of a part have answered, or will.
 type Kept = Shared<LocalBoxFuture<'static, Result<Gathered, CallError>>>;
@@ -105,7 +105,7 @@ impl Relay {
         let mut bytes = 0;
         while let Some(part) = parts.next().await.transpose()? {
             bytes += part.memory_bytes();
-            if bytes > MOST_BYTES {
+            if bytes > MAX_BYTES {
                 return Err(CallError::limit_exceeded("the answers of a part of the group are too large"));
             }
             all.extend(part);

@@ -30,7 +30,7 @@ use crate::{
 };
 
 /// The largest message that travels down a tree, in bytes. As Base64, it fits into a request beside a list of members.
-const MOST_RELAYED: usize = 4 << 20;
+const MAX_RELAYED: usize = 4 << 20;
 
 /// All members that offer an actor. Returned by [`GroupActor::all`].
 ///
@@ -87,7 +87,7 @@ impl<M: RemoteMessage> AllMembers<M> {
         offering.check_for_all(self.0.0.caller.wiring(), &message)?;
         let message = pack(&message)?;
         let is_large = offering.members.len() > self.0.0.caller.wiring().most_direct && offering.unknown.is_empty();
-        if is_large && message.bytes().len() <= MOST_RELAYED {
+        if is_large && message.bytes().len() <= MAX_RELAYED {
             self.send_down_a_tree(&offering, message).await
         } else {
             Ok(Self::ask_each(&offering, &message)?.all().await)

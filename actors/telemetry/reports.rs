@@ -19,7 +19,7 @@ use super::metrics::MessageFailures;
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The most methods that have warnings of their own within that time. Senders can make up names.
-const MOST_METHODS: usize = 16;
+const MAX_METHODS: usize = 16;
 
 /// How long a handler can block the node's thread without a warning. Members suspect a node that is silent for about this long.
 const BLOCKING: Duration = Duration::from_secs(1);
@@ -174,7 +174,7 @@ impl Reports {
         warned.retain(|_, last| last.elapsed() < WARNING_INTERVAL);
         let alike = warned.keys().filter(|(other, _)| *other == warning).count();
         let key = (warning, method.clone());
-        (alike < MOST_METHODS && !warned.contains_key(&key)).then(|| {
+        (alike < MAX_METHODS && !warned.contains_key(&key)).then(|| {
             warned.insert(key, Instant::now());
             method
         })

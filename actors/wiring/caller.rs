@@ -159,7 +159,7 @@ impl Caller {
 
     /// Calls a subscribed function with each event, one at a time, until it has failed often in a row: its subscriber may be gone.
     pub(crate) async fn run_with_each(&self, function: Function, events: impl Stream<Item = Value>) {
-        const MOST_FAILURES: u32 = 16;
+        const MAX_FAILURES: u32 = 16;
         let mut events = pin!(events);
         let mut failures = 0;
         while let Some(event) = events.next().await {
@@ -169,7 +169,7 @@ impl Caller {
             };
             failures += 1;
             log::warn!(target: "chinwag::messages", cause:% = why; "a subscribed function failed: {why}");
-            if failures == MOST_FAILURES {
+            if failures == MAX_FAILURES {
                 return log::warn!(target: "chinwag::messages", "the function failed {failures} times in a row and is dropped");
             }
         }

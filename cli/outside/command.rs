@@ -8,7 +8,7 @@ use tokio::{
 };
 
 use super::{
-    exchange::{Failed, MOST_OUTPUT, Stated, json, quote},
+    exchange::{Failed, MAX_OUTPUT, Stated, json, quote},
     guardian::{Guardian, kill_group},
 };
 
@@ -50,8 +50,8 @@ pub(super) async fn run(
     let mut errors = Errors::new(program, request);
     let mut take = |bytes: &[u8]| {
         output.extend_from_slice(bytes);
-        let too_long = || format!("has written more than {MOST_OUTPUT} bytes, and was ended");
-        if output.len() > MOST_OUTPUT { Err(too_long()) } else { Ok(()) }
+        let too_long = || format!("has written more than {MAX_OUTPUT} bytes, and was ended");
+        if output.len() > MAX_OUTPUT { Err(too_long()) } else { Ok(()) }
     };
     let writing = async move {
         // a command need not read its message
@@ -123,7 +123,7 @@ async fn read_left(
     let mut piece = vec![0; 64 << 10];
     let mut read = 0;
     // the pipe does not block, and the runtime may not have noticed yet that it holds something
-    while read <= MOST_OUTPUT
+    while read <= MAX_OUTPUT
         && let Ok(length @ 1..) = nix::unistd::read(&*pipe, &mut piece)
     {
         take(&piece[..length])?;

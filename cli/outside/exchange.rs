@@ -5,7 +5,7 @@ use chinwag::Value;
 use crate::typed::strict_json;
 
 /// The longest result, and how much of the end of standard error an error quotes.
-pub(super) const MOST_OUTPUT: usize = 4 << 20;
+pub(super) const MAX_OUTPUT: usize = 4 << 20;
 const QUOTED: usize = 1 << 10;
 
 /// What a program learns of a call beside its message: the names of headers, and their values.

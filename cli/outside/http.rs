@@ -14,7 +14,7 @@ use hyper::{
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 
-use super::exchange::{Failed, MOST_OUTPUT, Stated, json, quote};
+use super::exchange::{Failed, MAX_OUTPUT, Stated, json, quote};
 
 /// Returns the body of the response. Each message has a connection of its own, which cannot have been closed meanwhile. A redirect is not
 /// followed, because it could lead to another machine.
@@ -39,9 +39,9 @@ pub(super) async fn post(url: &Uri, stated: Stated, message: String) -> Result<V
     let (mut sender, connection) = http1::handshake(TokioIo::new(socket)).await.map_err(silent)?;
     let exchange = async {
         let (head, body) = sender.send_request(request).await.map_err(silent)?.into_parts();
-        let body = Limited::new(body, MOST_OUTPUT).collect().await.map_err(|why| {
+        let body = Limited::new(body, MAX_OUTPUT).collect().await.map_err(|why| {
             if why.is::<LengthLimitError>() {
-                format!("has answered with more than {MOST_OUTPUT} bytes")
+                format!("has answered with more than {MAX_OUTPUT} bytes")
             } else {
                 format!("has broken off its answer: {}", explained(&*why))
             }

@@ -15,7 +15,7 @@ use super::{
 };
 
 /// The largest number of runs that are drawn. More would be a black area.
-const MOST_RUNS: usize = 50;
+const MAX_RUNS: usize = 50;
 
 /// The longest time in latencies for which the time axis is linear. Up to this length, single waves are visible.
 const LINEAR: f64 = 60.0;
@@ -27,10 +27,10 @@ pub(super) fn of_runs(spread: &Spread, runs: &[Run], report: &Report) -> Plot {
     let fanout = spread.fanout.count(spread.nodes);
     let mut theory: Line =
         (0..).map(f64::from).zip(theory::epidemic(spread.nodes, fanout as f64, spread.loss)).collect();
-    let mut lines: Vec<Line> = runs.iter().take(MOST_RUNS).map(|run| steps(run, spread)).collect();
+    let mut lines: Vec<Line> = runs.iter().take(MAX_RUNS).map(|run| steps(run, spread)).collect();
     let last = |line: &Line| line.last().map_or(0.0, |(at, _)| *at);
     let mut longest = lines.iter().chain([&theory]).map(last).fold(1.0, f64::max) * 1.05;
-    if runs.iter().take(MOST_RUNS).any(|run| run.convergence.is_none()) {
+    if runs.iter().take(MAX_RUNS).any(|run| run.convergence.is_none()) {
         // until the run was given up
         longest = longest.max(TICKS * TICK);
     }
@@ -62,8 +62,8 @@ pub(super) fn of_runs(spread: &Spread, runs: &[Run], report: &Report) -> Plot {
     let thick = BLACK.stroke_width(2);
     let dashed = Stroke::Dashed(8, 5, thick);
     let dotted = Stroke::Dashed(2, 4, thick);
-    let measured = if runs.len() > MOST_RUNS {
-        format!("measured, the first {MOST_RUNS} runs")
+    let measured = if runs.len() > MAX_RUNS {
+        format!("measured, the first {MAX_RUNS} runs")
     } else {
         "measured, each run".to_owned()
     };

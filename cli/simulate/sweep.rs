@@ -13,7 +13,7 @@ use clap::ValueEnum;
 use crate::values;
 
 /// The most values of a sweep.
-const MOST_VALUES: usize = 1_000;
+const MAX_VALUES: usize = 1_000;
 
 /// A protocol that the simulator runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -146,8 +146,8 @@ pub(super) fn parse(text: &str) -> Result<Sweep, String> {
         }
         while value < last {
             all.push(value);
-            if all.len() > MOST_VALUES {
-                return Err(format!("a sweep has at most {MOST_VALUES} values; give a larger step, as in 10..100:10"));
+            if all.len() > MAX_VALUES {
+                return Err(format!("a sweep has at most {MAX_VALUES} values; give a larger step, as in 10..100:10"));
             }
             // sums of decimal fractions are not exact
             value = (step.map_or_else(|| setting.after(value), |step| value + step) * 1e9).round() / 1e9;

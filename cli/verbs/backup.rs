@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// The longest file. The values of a group take up to eight times their 64 MiB as JSON.
-const MOST_BYTES: u64 = 1 << 30;
+const MAX_BYTES: u64 = 1 << 30;
 
 /// The text of the records in one call, unless a single one is longer. A guess.
 const BATCH_BYTES: usize = 128 << 10;
@@ -113,9 +113,9 @@ fn print_lines(records: &[Value]) -> Result<(), Failure> {
 
 pub(super) async fn import(ImportArgs { gid, file, sealed, write, connect }: ImportArgs) -> Result<(), Failure> {
     let (name, text) = if file.as_os_str() == "-" {
-        ("standard input".to_owned(), chinwag::tools::read_text(io::stdin().lock(), MOST_BYTES))
+        ("standard input".to_owned(), chinwag::tools::read_text(io::stdin().lock(), MAX_BYTES))
     } else {
-        (file.display().to_string(), File::open(&file).and_then(|file| chinwag::tools::read_text(file, MOST_BYTES)))
+        (file.display().to_string(), File::open(&file).and_then(|file| chinwag::tools::read_text(file, MAX_BYTES)))
     };
     let text = text.map_err(|why| format!("cannot read {name}: {why}"))?;
     let refused = |(line, why)| format!("line {line} of {name}: {why}; nothing is imported");

@@ -12,7 +12,7 @@ use tokio::sync::OnceCell;
 use crate::wire::Envelope;
 
 /// The bytes at which the cache is emptied, and those of an entry beside its texts.
-const MOST_BYTES: usize = 32 << 20;
+const MAX_BYTES: usize = 32 << 20;
 const OVERHEAD: usize = 320;
 
 type Answer = Result<String, CallError>;
@@ -65,7 +65,7 @@ impl Answers {
         let bytes = OVERHEAD + key.len() + name.iter().chain(answer).map(String::len).sum::<usize>();
         of_key.bytes += bytes;
         self.bytes.update(|all| all + bytes);
-        if self.bytes.get() > MOST_BYTES {
+        if self.bytes.get() > MAX_BYTES {
             keys.clear();
             self.bytes.set(0);
         }

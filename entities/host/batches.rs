@@ -11,10 +11,10 @@ use crate::store::StoreError;
 
 /// The most requests in a batch, and the bytes from which on it takes no more.
 const MOST: usize = 512;
-const MOST_BYTES: usize = 4 << 20;
+const MAX_BYTES: usize = 4 << 20;
 
 /// The bytes from which on a store adds no more rows to the answer of a load.
-pub(super) const LOAD_BYTES: usize = MOST_BYTES;
+pub(super) const LOAD_BYTES: usize = MAX_BYTES;
 
 /// Why a request has no result.
 pub(super) struct Failure {
@@ -78,7 +78,7 @@ impl<R, T> Batches<R, T> {
 
     /// Waits until the requests that have not begun fill at most a few batches with their bytes.
     pub(super) async fn until_short(&self) {
-        while self.queue.borrow().iter().map(|(_, bytes, _)| bytes).sum::<usize>() > 4 * MOST_BYTES {
+        while self.queue.borrow().iter().map(|(_, bytes, _)| bytes).sum::<usize>() > 4 * MAX_BYTES {
             self.taken.notified().await;
         }
     }
@@ -87,7 +87,7 @@ impl<R, T> Batches<R, T> {
         let mut queue = self.queue.borrow_mut();
         let mut total = 0;
         let fits = |(_, bytes, _): &&(R, usize, Waiting<T>)| {
-            let has_room = total < MOST_BYTES;
+            let has_room = total < MAX_BYTES;
             total += bytes;
             has_room
         };

@@ -17,8 +17,8 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use crate::outbox::{Letter, Outbox};
 
 /// The most lanes, and the bytes from which on no further one opens. The rows of the others are due, so the sweep finds them.
-const MOST_LANES: usize = 65_536;
-const MOST_BYTES: usize = 256 << 20;
+const MAX_LANES: usize = 65_536;
+const MAX_BYTES: usize = 256 << 20;
 
 /// The bytes from which on a lane takes no more messages from its row.
 const LANE_BYTES: usize = 512 << 10;
@@ -118,7 +118,7 @@ impl Lanes {
         // the lanes that wait for their turn leave half of the room to other receivers
         let would_wait = self.receivers.borrow().get(&route.1).is_some_and(|turns| turns.available_permits() == 0);
         let parts = if would_wait { 2 } else { 1 };
-        if open.len() >= MOST_LANES / parts || self.bytes.get() >= MOST_BYTES / parts {
+        if open.len() >= MAX_LANES / parts || self.bytes.get() >= MAX_BYTES / parts {
             return None;
         }
         let (is_jammed, waiting, last, is_taken) = Default::default();

@@ -22,7 +22,7 @@ const PATIENCE: Duration = Duration::from_millis(500);
 const ANSWER_TIME: Duration = Duration::from_secs(3);
 
 /// The most senders whose messages wait in the queue of one key.
-const MOST_SENDERS: usize = 1_024;
+const MAX_SENDERS: usize = 1_024;
 
 /// The messages in the queues of a host, by the keys of their receivers.
 #[derive(Default)]
@@ -85,7 +85,7 @@ impl Posts {
         let others = post.more.iter().map(|next| (next.id.clone(), next.post.as_ref().and_then(|post| post.number)));
         let names: Vec<Name> = std::iter::once((first.id.clone(), post.number)).chain(others).collect();
         // messages for a few busy keys must leave some room of the host to calls and to other keys
-        let most_senders = if host.setup.status.is_below(3) { MOST_SENDERS } else { 1 };
+        let most_senders = if host.setup.status.is_below(3) { MAX_SENDERS } else { 1 };
         let (at_once, is_busy) = self.change(&key, |of_key| {
             let at_once = match of_key.senders.get(&from) {
                 Some(Some(_)) => of_key.senders.remove(&from).flatten().and_then(|missed| missed.reply_to(&names)),

@@ -13,8 +13,8 @@ use super::{
 };
 
 /// From how many publications in the queue of a topic on, or from how many bytes, the calls that publish on it are refused.
-const MOST_QUEUED: usize = 2_048;
-const MOST_QUEUED_BYTES: usize = 8 << 20;
+const MAX_QUEUED: usize = 2_048;
+const MAX_QUEUED_BYTES: usize = 8 << 20;
 
 /// A publication that counts among the calls of its host, so that a drain waits for it.
 pub(super) struct Reserved(Publication, Room);
@@ -44,7 +44,7 @@ impl Publishing {
     }
 
     pub(super) fn reserve(&self, publication: Publication) -> Result<Reserved, CallError> {
-        let is_full = |queue: &OfTopic| queue.waiting.len() >= MOST_QUEUED || queue.bytes >= MOST_QUEUED_BYTES;
+        let is_full = |queue: &OfTopic| queue.waiting.len() >= MAX_QUEUED || queue.bytes >= MAX_QUEUED_BYTES;
         let topic = publication.topic().to_owned();
         let has_room = self.topics.look(&topic, is_full) != Some(true);
         let room = has_room.then(|| self.status.admit(topic.len() + publication.bytes())).flatten();

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     outbox::{Failing, Letter, Outbox},
-    query::{ListKeys, MOST_LISTED, MOST_RENEWED, Observe, Observed, Page, Renew},
+    query::{ListKeys, MAX_LISTED, MAX_RENEWED, Observe, Observed, Page, Renew},
     record::State,
     store::{StoreError, one_for_each},
     wire::{
@@ -78,12 +78,12 @@ async fn list_keys(host: &Host, call: &Envelope) -> Result<Page, Fault> {
     let kind = &host.setup.sender.kind;
     let ListKeys { prefix, after, most } = call.message()?;
     let after = after.unwrap_or_default();
-    let most = most.unwrap_or(MOST_LISTED);
+    let most = most.unwrap_or(MAX_LISTED);
     for (what, text) in [("prefix", &prefix), ("key", &after)].into_iter().filter(|(_, text)| !text.is_empty()) {
         check_name(what, text)?;
     }
-    if !(1..=MOST_LISTED).contains(&most) {
-        return Err(bad_argument(format!("a page has 1 to {MOST_LISTED} keys, not {most}")).into());
+    if !(1..=MAX_LISTED).contains(&most) {
+        return Err(bad_argument(format!("a page has 1 to {MAX_LISTED} keys, not {most}")).into());
     }
     // no key has a NUL, so none is between these two
     let from = (after + "\u{1}").max(prefix.clone());
@@ -200,8 +200,8 @@ async fn renew(host: &Host, call: &Envelope) -> Result<Vec<Option<i64>>, Fault> 
     let setup = &host.setup;
     let Renew { watcher, keys } = call.message()?;
     keys.iter().try_for_each(|key| check_name("key", key))?;
-    if keys.len() > MOST_RENEWED || !keys.is_sorted_by(|one, next| one < next) {
-        return Err(bad_argument(format!("a renewal has up to {MOST_RENEWED} keys, in ascending order")).into());
+    if keys.len() > MAX_RENEWED || !keys.is_sorted_by(|one, next| one < next) {
+        return Err(bad_argument(format!("a renewal has up to {MAX_RENEWED} keys, in ascending order")).into());
     }
     host.watchers.add(&watcher, keys.iter().map(String::as_str));
     let keys = Vec::from_iter(keys.into_iter().map(Arc::from));

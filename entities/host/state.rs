@@ -34,7 +34,7 @@ use crate::{
 };
 
 /// The most keys that are known to be hindered. One that is forgotten costs one more slow batch.
-const MOST_HINDERED: usize = 16_384;
+const MAX_HINDERED: usize = 16_384;
 
 /// How many listings and renewals use the store at a time, so that they leave its connections to calls.
 const SCANS: usize = 2;
@@ -118,7 +118,7 @@ impl Host {
 
     pub(super) fn hinder(&self, key: &Arc<str>) {
         let mut hindered = self.hindered.borrow_mut();
-        if hindered.len() >= MOST_HINDERED {
+        if hindered.len() >= MAX_HINDERED {
             hindered.clear();
         }
         hindered.insert(key.clone());

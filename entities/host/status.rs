@@ -13,11 +13,11 @@ use std::{
 use chinwag::{PartReport, actors::meters::Times};
 use tokio::{sync::Notify, time::Instant};
 
-use super::{stuck::Stuck, watchers::MOST_LEASES};
+use super::{stuck::Stuck, watchers::MAX_LEASES};
 
 /// The most calls that a host holds, and the most bytes of their messages.
-const MOST_CALLS: usize = 16_384;
-const MOST_CALL_BYTES: usize = 64 << 20;
+const MAX_CALLS: usize = 16_384;
+const MAX_CALL_BYTES: usize = 64 << 20;
 
 /// For how long a trouble is reported after it has last happened.
 const TROUBLE_TIME: Duration = Duration::from_secs(60);
@@ -87,7 +87,7 @@ impl Status {
     }
 
     pub(super) fn admit(self: &Arc<Status>, bytes: usize) -> Option<Room> {
-        if self.calls.load(Relaxed) >= MOST_CALLS || self.call_bytes.load(Relaxed) + bytes > MOST_CALL_BYTES {
+        if self.calls.load(Relaxed) >= MAX_CALLS || self.call_bytes.load(Relaxed) + bytes > MAX_CALL_BYTES {
             return None;
         }
         self.calls.fetch_add(1, Relaxed);
@@ -97,8 +97,8 @@ impl Status {
 
     /// Whether less than so many quarters of the room are taken.
     pub(super) fn is_below(&self, quarters: usize) -> bool {
-        self.calls.load(Relaxed) < MOST_CALLS / 4 * quarters
-            && self.call_bytes.load(Relaxed) < MOST_CALL_BYTES / 4 * quarters
+        self.calls.load(Relaxed) < MAX_CALLS / 4 * quarters
+            && self.call_bytes.load(Relaxed) < MAX_CALL_BYTES / 4 * quarters
     }
 
     pub(crate) async fn until_no_calls(&self) {
@@ -155,11 +155,11 @@ impl Status {
     }
 
     pub(crate) fn report(&self, report: &mut PartReport) {
-        report.holds("calls", self.calls.load(Relaxed), MOST_CALLS);
-        report.holds("callBytes", self.call_bytes.load(Relaxed), MOST_CALL_BYTES);
+        report.holds("calls", self.calls.load(Relaxed), MAX_CALLS);
+        report.holds("callBytes", self.call_bytes.load(Relaxed), MAX_CALL_BYTES);
         report.caches("cached", self.cached.load(Relaxed), usize::MAX >> 11);
         report.caches("cachedBytes", self.cached_bytes.load(Relaxed), self.memory);
-        report.holds("watches", self.watches.load(Relaxed), MOST_LEASES);
+        report.holds("watches", self.watches.load(Relaxed), MAX_LEASES);
         report.calls(self.times().clone());
         let counts = &self.counts;
         for (name, count) in [

@@ -13,9 +13,9 @@ pub(super) const STUCK_TIME: Duration = Duration::from_secs(60);
 const MOVED_TIME: Duration = Duration::from_secs(75);
 
 /// The most keys that are counted, how many of them keep their description, and how many a report names.
-const MOST_KEYS: usize = 131_072;
-const MOST_DESCRIBED: usize = 1_024;
-const MOST_NAMED: usize = 3;
+const MAX_KEYS: usize = 131_072;
+const MAX_DESCRIBED: usize = 1_024;
+const MAX_NAMED: usize = 3;
 
 /// The message of each key that has failed for the longest time.
 #[derive(Default)]
@@ -45,12 +45,12 @@ impl Stuck {
             "the message {} with the id {id} from the {kind} {key:?} to the {} {:?}",
             letter.method, letter.kind, letter.key
         );
-        let has_room = self.keys.len() < MOST_KEYS;
+        let has_room = self.keys.len() < MAX_KEYS;
         if earlier.is_none() && (has_room || letter.failures == 1) {
             log::warn!("{message} has failed, and will be retried: {error}");
         }
         if has_room {
-            let description = (self.described < MOST_DESCRIBED).then_some([message, error]);
+            let description = (self.described < MAX_DESCRIBED).then_some([message, error]);
             self.described += usize::from(description.is_some());
             let age = Duration::from_millis(now.saturating_sub(failing.since).try_into().unwrap_or(0));
             self.keys.insert(key.clone(), Failure { description, age, noted: Instant::now() });
@@ -71,9 +71,9 @@ impl Stuck {
             let [message, error] = failure.description.as_ref()?;
             Some(format!("{message} has failed for {} s: {error}", age.as_secs()))
         };
-        let mut troubles: Vec<String> = stuck.clone().filter_map(describe).take(MOST_NAMED).collect();
+        let mut troubles: Vec<String> = stuck.clone().filter_map(describe).take(MAX_NAMED).collect();
         if let more @ 1.. = stuck.count() - troubles.len() {
-            let least = if self.keys.len() < MOST_KEYS { "" } else { "at least " };
+            let least = if self.keys.len() < MAX_KEYS { "" } else { "at least " };
             troubles.push(format!("further entities with stuck messages: {least}{more}"));
         }
         troubles
@@ -92,6 +92,6 @@ mod tests {
         for key in 0..2_003 {
             stuck.note("k", &key.to_string().into(), &outbox, 60_000);
         }
-        assert_eq!(stuck.troubles()[MOST_NAMED..], ["further entities with stuck messages: 2000"]);
+        assert_eq!(stuck.troubles()[MAX_NAMED..], ["further entities with stuck messages: 2000"]);
     }
 }

@@ -37,14 +37,14 @@ const OVERDUE: i64 = 10_000;
 
 /// The deadline of the handler of an alarm, and how many are under way at the most.
 const WAKE_TIME: Duration = Duration::from_secs(30);
-const MOST_WAKES: usize = 1_024;
+const MAX_WAKES: usize = 1_024;
 
 /// The most idle entities that are dropped in a period, so that a million of them do not block the thread.
-const MOST_EVICTED: usize = 16_384;
+const MAX_EVICTED: usize = 16_384;
 
 /// How often the rows of deleted entities are purged, and how many at a time.
 const PURGE_PERIOD: Duration = Duration::from_secs(60);
-const MOST_PURGED: usize = 1_024;
+const MAX_PURGED: usize = 1_024;
 
 /// For how long after the last row that could not be served there are two passes. A guess.
 const UNSERVED_TIME: Duration = Duration::from_secs(10);
@@ -75,7 +75,7 @@ struct Waking {
 
 impl Waking {
     fn has_room(&self, advance: f64) -> bool {
-        self.allowed.get() >= advance && self.under_way.borrow().len() < MOST_WAKES
+        self.allowed.get() >= advance && self.under_way.borrow().len() < MAX_WAKES
     }
 
     fn has_unserved(&self) -> bool {
@@ -156,7 +156,7 @@ pub(super) async fn run(host: Rc<Host>) {
     loop {
         sleep_until(end).await;
         end = Instant::now() + PERIOD;
-        host.keys.borrow_mut().evict(setup.idle, MOST_EVICTED);
+        host.keys.borrow_mut().evict(setup.idle, MAX_EVICTED);
         let share = setup.wakes_per_second as f64 * PERIOD.as_secs_f64() / sender.hosts().len().max(1) as f64;
         // only a debt or a fraction of a wake-up is carried over
         waking.allowed.update(|allowed| allowed.min(0.999) + share);
@@ -165,9 +165,9 @@ pub(super) async fn run(host: Rc<Host>) {
             rest = waking.sweep(&host, Pass::Rest, rest, end).await;
         }
         if Instant::now() >= next_purge {
-            let purged = setup.ask(PURGES, setup.store.backend().purge(&sender.kind, MOST_PURGED)).await;
+            let purged = setup.ask(PURGES, setup.store.backend().purge(&sender.kind, MAX_PURGED)).await;
             next_purge =
-                Instant::now() + if purged.is_ok_and(|count| count >= MOST_PURGED) { PERIOD } else { PURGE_PERIOD };
+                Instant::now() + if purged.is_ok_and(|count| count >= MAX_PURGED) { PERIOD } else { PURGE_PERIOD };
         }
     }
 }

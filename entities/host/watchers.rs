@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::tasks::{Queue, Queues, Tasks};
 use crate::{
-    query::{CHANGED, MOST_RENEWED, RENEW_PERIOD, watcher_name},
+    query::{CHANGED, MAX_RENEWED, RENEW_PERIOD, watcher_name},
     sender::Sender,
 };
 
@@ -22,7 +22,7 @@ use crate::{
 pub(super) const LEASE: Duration = RENEW_PERIOD.saturating_mul(4);
 
 /// The most pairs of a key and a node. Further ones get no notifications.
-pub(super) const MOST_LEASES: usize = 65_536;
+pub(super) const MAX_LEASES: usize = 65_536;
 
 pub(super) struct Watchers {
     /// When the lease of each node ends, by key.
@@ -57,7 +57,7 @@ impl Watchers {
         for key in keys {
             if let Some(lease) = leases.get_mut(key).into_iter().flatten().find(|(of, _)| of.is_same_node(&watcher)) {
                 lease.1 = end;
-            } else if self.count.get() < MOST_LEASES {
+            } else if self.count.get() < MAX_LEASES {
                 leases.entry(key.to_owned()).or_default().push((watcher.clone(), end));
                 self.count.update(|count| count + 1);
             }
@@ -94,7 +94,7 @@ impl Watchers {
 async fn notify(own: &Sender, watcher: &NodeAddr, keys: BTreeSet<Arc<str>>) {
     let node = own.node.despite_drain().with_deadline(RENEW_PERIOD);
     let service = format!("{}@{}", watcher_name(&own.kind), own.gid);
-    for keys in Vec::from_iter(keys).chunks(MOST_RENEWED) {
+    for keys in Vec::from_iter(keys).chunks(MAX_RENEWED) {
         let keys: Vec<Value> = keys.iter().map(|key| Value::from(&**key)).collect();
         if node.call_on(watcher, Call::new(Gid::local(), &*service, CHANGED, vec![keys.into()])).await.is_err() {
             return;

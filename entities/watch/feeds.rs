@@ -15,18 +15,18 @@ use tokio::{sync::Semaphore, time::sleep};
 use super::feed::{Feed, Latest};
 use crate::{
     answer,
-    query::{CHANGED, MOST_RENEWED, Observe, RENEW_PERIOD, Renew, watcher_name},
+    query::{CHANGED, MAX_RENEWED, Observe, RENEW_PERIOD, Renew, watcher_name},
     sender::Sender,
     turns::in_turn,
     wire::{Envelope, OBSERVE, RENEW, check_name_of_type},
 };
 
 /// The most feeds, and the most bytes of the message of each.
-const MOST_FEEDS: usize = 16_384;
-const MOST_MESSAGE_BYTES: usize = 4 << 10;
+const MAX_FEEDS: usize = 16_384;
+const MAX_MESSAGE_BYTES: usize = 4 << 10;
 
 /// The most bytes of the latest answers of all feeds, unless the node has little memory.
-const MOST_ANSWER_BYTES: usize = 128 << 20;
+const MAX_ANSWER_BYTES: usize = 128 << 20;
 
 /// How many observations begin at a time: a quarter of the calls that a node has under way to a peer by default.
 const AT_ONCE: usize = 64;
@@ -59,7 +59,7 @@ impl Feeds {
     pub(super) fn of(sender: &Arc<Sender>) -> Arc<Feeds> {
         let all = sender.node.extension(|_| Mutex::<BTreeMap<(Gid, String), Arc<Feeds>>>::default());
         let start = || {
-            let bytes = sender.node.memory().map_or(MOST_ANSWER_BYTES, |bytes| MOST_ANSWER_BYTES.min(bytes / 32));
+            let bytes = sender.node.memory().map_or(MAX_ANSWER_BYTES, |bytes| MAX_ANSWER_BYTES.min(bytes / 32));
             let turns = Semaphore::new(AT_ONCE);
             let memory = Arc::new(Semaphore::new(bytes));
             let feeds = Arc::new(Feeds { sender: sender.clone(), open: Mutex::default(), turns, memory });
@@ -78,9 +78,9 @@ impl Feeds {
     /// Returns the feed of a call, which stays open while the receiver exists.
     pub(super) fn join(self: Arc<Feeds>, call: Envelope) -> Result<(Arc<Feed>, watch::Receiver<Latest>), CallError> {
         call.check().and(check_name_of_type(&call.method))?;
-        if call.body.len() > MOST_MESSAGE_BYTES {
+        if call.body.len() > MAX_MESSAGE_BYTES {
             let why = format!(
-                "a watched message may have {MOST_MESSAGE_BYTES} bytes as JSON, and this one has {}",
+                "a watched message may have {MAX_MESSAGE_BYTES} bytes as JSON, and this one has {}",
                 call.body.len()
             );
             return Err(CallError::new(ErrorKind::BadArgument, why));
@@ -90,8 +90,8 @@ impl Feeds {
         if let Some(feed) = open.get(&name) {
             return Ok((feed.clone(), feed.latest.subscribe()));
         }
-        if open.len() >= MOST_FEEDS {
-            let why = format!("this node has {MOST_FEEDS} different watches of {} already", self.sender.kind);
+        if open.len() >= MAX_FEEDS {
+            let why = format!("this node has {MAX_FEEDS} different watches of {} already", self.sender.kind);
             return Err(CallError::new(ErrorKind::Busy, why));
         }
         let feed = Arc::<Feed>::default();
@@ -171,7 +171,7 @@ impl Feeds {
 
     /// Renews the keys of one host.
     async fn renew(&self, keys: Vec<String>) {
-        for part in keys.chunks(MOST_RENEWED) {
+        for part in keys.chunks(MAX_RENEWED) {
             let query = Renew { watcher: self.sender.node.addr().bare(), keys: part.to_vec() };
             match self.ask::<Vec<Option<i64>>>(&part[0], RENEW, &query).await {
                 Ok(tokens) => {

@@ -17,7 +17,7 @@ pub const SAMPLE: usize = 2 * MAX_CANDIDATES;
 const LIFE: Duration = Duration::from_secs(60);
 
 /// The most rows that are shown, the gravest first.
-const MOST_SHOWN: usize = 64;
+const MAX_SHOWN: usize = 64;
 
 /// What a seed has last answered, from the harmless to the grave.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -189,7 +189,7 @@ impl Table {
     pub(super) fn shown(&self, now: Duration) -> Vec<SeedRow> {
         let mut rows = Vec::from_iter(self.0.values().filter(|row| now < row.at + LIFE));
         rows.sort_by_key(|row| Reverse(row.state));
-        rows.into_iter().take(MOST_SHOWN).map(Row::shown).collect()
+        rows.into_iter().take(MAX_SHOWN).map(Row::shown).collect()
     }
 
     /// Returns the gravest row of a round. A network may drop IPv6 or IPv4: nothing comes back in that family, and nodes answer in the

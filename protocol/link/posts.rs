@@ -43,7 +43,7 @@ pub const WINDOWED: u64 = 1;
 const WITH_CAUSES: u8 = 2;
 
 /// The most streams that a node remembers. A guess: several for each member of a large cluster. Each takes about 100 bytes.
-const MOST_STREAMS: usize = 16_384;
+const MAX_STREAMS: usize = 16_384;
 
 /// A typed message for a method of an actor.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -347,13 +347,13 @@ pub struct Streams {
 impl Streams {
     /// Opens a stream with an id that `draw` returns. The streams that have been unused for longest make room.
     pub fn open(&mut self, mut draw: impl FnMut() -> u32) -> u32 {
-        if self.open.len() >= MOST_STREAMS {
+        if self.open.len() >= MAX_STREAMS {
             // a sender would repeat the letters that wait here, and the inbox bounds how many streams have such
             let is_idle = |window: &ReceiveWindow| window.passed() >= window.taken();
             let mut uses =
                 Vec::from_iter(self.open.values().filter(|(window, _)| is_idle(window)).map(|(_, used)| *used));
             uses.sort_unstable();
-            let oldest = uses.get(MOST_STREAMS / 8).copied().unwrap_or(u64::MAX);
+            let oldest = uses.get(MAX_STREAMS / 8).copied().unwrap_or(u64::MAX);
             self.open.retain(|_, (window, used)| *used > oldest || !is_idle(window));
         }
         let id = std::iter::repeat_with(&mut draw).find(|id| !self.open.contains_key(id)).unwrap_or_default();

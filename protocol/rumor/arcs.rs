@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// The most members that an arc leaves out. Further ones get a duplicate.
-const MOST_SKIPPED: usize = 16;
+const MAX_SKIPPED: usize = 16;
 
 /// What a node needs to spread rumors by arcs.
 #[derive(Clone, Copy, Debug)]
@@ -70,7 +70,7 @@ impl Handover {
     pub(crate) fn read(text: &str) -> Option<Handover> {
         let mut numbers = text.split('/').map(|number| u64::from_str_radix(number, 16).ok());
         let [first, last, view, repeats] = [(); 4].map(|()| numbers.next().flatten());
-        let skipped = numbers.take(MOST_SKIPPED).collect::<Option<_>>()?;
+        let skipped = numbers.take(MAX_SKIPPED).collect::<Option<_>>()?;
         let repeats = repeats?.try_into().ok()?;
         Some(Handover { first: first?, last: last?, skipped, view: view?, repeats })
     }
@@ -103,13 +103,13 @@ impl Handover {
 
     /// Returns whether the arc leaves out no more members than a node ever does.
     pub(crate) const fn is_bounded(&self) -> bool {
-        self.skipped.len() <= MOST_SKIPPED
+        self.skipped.len() <= MAX_SKIPPED
     }
 
     /// Leaves out the member at a position.
     pub(super) fn skip(&mut self, position: u64) {
         if self.serves(position) {
-            if self.skipped.len() >= MOST_SKIPPED {
+            if self.skipped.len() >= MAX_SKIPPED {
                 self.skipped.remove(0);
             }
             self.skipped.push(position);

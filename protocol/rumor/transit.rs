@@ -7,7 +7,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 /// The most lives whose clocks are remembered. A guess.
-const MOST_LIVES: usize = 1_024;
+const MAX_LIVES: usize = 1_024;
 
 /// A request with no more delay than this becomes the one that later requests are compared with. A guess.
 const TIMELY: Duration = Duration::from_millis(50);
@@ -47,7 +47,7 @@ impl<P: Copy + Ord> Transits<P> {
         let clock = Duration::from_millis(clock);
         let new = Reading { clock, arrived: now, delayed: None };
         let Some(last) = self.0.get_mut(&(peer, life)) else {
-            if self.0.len() >= MOST_LIVES {
+            if self.0.len() >= MAX_LIVES {
                 let oldest = self.0.iter().min_by_key(|(_, reading)| reading.arrived).map(|(key, _)| *key);
                 oldest.and_then(|key| self.0.remove(&key));
             }

@@ -40,7 +40,7 @@ pub const MOST_MESSAGE_BYTES: usize = 4 << 20;
 pub const MOST_STATE_BYTES: usize = 64 << 10;
 
 /// The most full topics that an answer names. Publishers do not wait on the others, whose subscribers get gaps once memory runs out.
-const MOST_NAMED: usize = 4_096;
+const MAX_NAMED: usize = 4_096;
 
 /// The number of bits in which a node remembers the topics that it has published on. Two topics with one bit can cause a needless gap.
 const PUBLISHED_BITS: usize = 1 << 18;
@@ -581,7 +581,7 @@ impl Topics {
     /// [`cut_off`](Topics::cut_off).
     pub fn undelivered(&self, now: Duration, member: &Nid) -> Vec<Text> {
         let feed = self.peers.get(member).map(|peer| &peer.feed).filter(|feed| feed.is_silent(now, PATIENCE));
-        feed.into_iter().flat_map(Feed::topics).take(MOST_NAMED).cloned().collect()
+        feed.into_iter().flat_map(Feed::topics).take(MAX_NAMED).cloned().collect()
     }
 
     /// Gives the subscribers of these topics a gap, because a member says that its messages do not get through.

@@ -20,7 +20,7 @@ const PAGE_BYTES: usize = 1 << 20;
 const MAX_PAGES: usize = crate::window::MAX_CREDIT / PAGE_BYTES;
 
 /// The number of dots from which on a question takes no further bucket, and the most ranges in an answer. Each takes about 12 bytes.
-const MOST_DOTS: usize = 1 << 16;
+const MAX_DOTS: usize = 1 << 16;
 
 /// A request of a comparison.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -102,9 +102,7 @@ impl Replica {
     pub fn answer(&self, Question(asked): Question) -> Answer {
         let told = match asked {
             Asked::Summary(hash, seen) if hash == self.hash() && seen == self.seen.hashes() => Told::Same,
-            Asked::Summary(_, seen) => {
-                Told::Summary(self.seen.differing_from(&seen, MOST_DOTS), self.hashes_of_parts())
-            }
+            Asked::Summary(_, seen) => Told::Summary(self.seen.differing_from(&seen, MAX_DOTS), self.hashes_of_parts()),
             Asked::Parts(parts) => Told::Parts(self.hashes_of_buckets(&parts).map(|(_, hash)| hash).collect()),
             Asked::Buckets(buckets) => self.page(buckets),
         };
@@ -257,7 +255,7 @@ impl Comparison {
             let held: Vec<Dot> = replica.entries_of(*bucket).map(|(_, entry)| entry.dot).chain(brought).collect();
             dots += held.len() + 1;
             asked.push((*bucket, held));
-            if dots >= MOST_DOTS / 8 {
+            if dots >= MAX_DOTS / 8 {
                 break;
             }
         }

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::{group::Group, identity::Nid};
 
 /// How many members a brief search asks at most. A guess.
-const MOST_ASKED: usize = 16;
+const MAX_ASKED: usize = 16;
 
 /// How a comparison has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,7 +96,7 @@ impl Search {
     pub(super) fn is_over(&self, peers: usize) -> bool {
         let is_unknown = |outcome: &Outcome| *outcome == Outcome::Silent || outcome.is_failure() && !self.has_witness;
         if self.is_brief {
-            self.outcomes.len() >= peers.min(MOST_ASKED)
+            self.outcomes.len() >= peers.min(MAX_ASKED)
         } else {
             self.outcomes.len() >= peers
                 && (self.has_witness || !self.has_lost)

@@ -58,7 +58,7 @@ const LEAST_START: u32 = 10;
 const PATIENCE: u32 = 120;
 
 /// How many nodes are asked at the start whether they have heard from all others. Each answer lists all nodes.
-const MOST_ASKED: usize = 100;
+const MAX_ASKED: usize = 100;
 
 /// The length of a subscriber's queue: as many events as one message of news can cause. The subscriber takes each event
 /// at once. Every node reserves this memory.
@@ -309,7 +309,7 @@ impl Experiment {
     async fn start(&self, net: &Net) {
         net.advance(self.period * LEAST_START).await;
         let last = net.now() + self.period * PATIENCE;
-        let step = self.nodes.div_ceil(MOST_ASKED);
+        let step = self.nodes.div_ceil(MAX_ASKED);
         for node in (0..self.nodes).step_by(step) {
             self.until_acquainted(net, node, last).await;
         }

@@ -32,11 +32,11 @@ use crate::{
 const PERIOD: u64 = 200;
 
 /// The most times that each action of the application happens outside of a test.
-const MOST_ACTIONS: usize = 12;
+const MAX_ACTIONS: usize = 12;
 
 /// The most nodes by default. Shrinking a failure of an application takes many runs.
-const MOST_NODES: usize = 8;
-const MOST_REALISTIC: usize = 5;
+const MAX_NODES: usize = 8;
+const MAX_REALISTIC: usize = 5;
 
 /// An application on networks that are drawn from seeds, with failures, and with the application's own actions and checks.
 ///
@@ -138,7 +138,7 @@ impl Swarm {
                 })
                 .collect(),
             excluded: BTreeSet::new(),
-            nodes: MOST_NODES,
+            nodes: MAX_NODES,
             min_nodes: 1,
             is_realistic: false,
             adjust: Rc::new(|_| {}),
@@ -151,7 +151,7 @@ impl Swarm {
     /// Half of the days are [storms](Kind::Storms).
     pub fn realistic() -> Swarm {
         let kinds = Kind::ALL.iter().copied().filter(|kind| kind.episode().is_some()).collect();
-        Swarm { kinds, nodes: MOST_REALISTIC, is_realistic: true, ..Swarm::new() }
+        Swarm { kinds, nodes: MAX_REALISTIC, is_realistic: true, ..Swarm::new() }
     }
 
     /// Sets the largest number of nodes. Two days in three still have three to five, because small clusters show most bugs sooner.
@@ -343,7 +343,7 @@ impl Swarm {
             traffic::draw(&mut scenario, application, self.kinds.contains(&Kind::Lags), rng);
         } else {
             for name in application.actions.keys() {
-                for _ in 0..rng.random_range(1..=MOST_ACTIONS) {
+                for _ in 0..rng.random_range(1..=MAX_ACTIONS) {
                     let what = Action::Act { name: name.clone(), node: rng.random_range(0..scenario.nodes) };
                     scenario.events.push(ScenarioEvent { at: rng.random_range(0..last + WITHIN), what });
                 }

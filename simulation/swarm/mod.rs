@@ -31,22 +31,22 @@ use super::{
 };
 
 /// The largest number of nodes: enough for every code path, and few enough for thousands of seeds in minutes.
-const MOST_NODES: usize = 40;
+const MAX_NODES: usize = 40;
 
 /// The largest number of nodes with membership, whose cost grows with the square of the number.
-const MOST_WATCHED: usize = 24;
+const MAX_WATCHED: usize = 24;
 
 /// The largest number of nodes of a day.
-const MOST_OF_DAY: usize = 30;
+const MAX_OF_DAY: usize = 30;
 
 /// The largest number of events.
-const MOST_EVENTS: usize = 24;
+const MAX_EVENTS: usize = 24;
 
 /// The longest message in bytes: several times the size up to which messages are pushed to nodes that may have them.
 const LONGEST: usize = 8_192;
 
 /// The largest number of failures that are shrunk, because each takes many runs.
-const MOST_SHOWN: usize = 3;
+const MAX_SHOWN: usize = 3;
 
 impl Scenario {
     /// The scenario of a seed, with the [`usual`] kinds.
@@ -56,7 +56,7 @@ impl Scenario {
 
     /// The scenario of a seed, with these kinds. Its nodes are [realistic](Scenario::realistic).
     pub fn drawn_with(seed: u64, kinds: &BTreeSet<Kind>) -> Scenario {
-        Scenario::drawn_among(seed, kinds, 1..=MOST_OF_DAY)
+        Scenario::drawn_among(seed, kinds, 1..=MAX_OF_DAY)
     }
 
     /// The same, for days with so many nodes.
@@ -100,7 +100,7 @@ impl Scenario {
     fn plain(seed: u64) -> Scenario {
         let mut rng = generator(seed, SCENARIO, 1);
         let latency = Latency::drawn(&mut rng);
-        let any = rng.random_range(2..=MOST_NODES);
+        let any = rng.random_range(2..=MAX_NODES);
         let (nodes, overlay) = match rng.random_range(0..9) {
             0 if any >= 3 => (any, Overlay::Ring),
             1 if any >= 6 => (any, Overlay::RandomRegular(4)),
@@ -112,7 +112,7 @@ impl Scenario {
             _ => (any, Overlay::Clique),
         };
         // most smaller networks have membership, with a period that the network can follow
-        let watched = nodes <= MOST_WATCHED && rng.random_range(0..3) > 0;
+        let watched = nodes <= MAX_WATCHED && rng.random_range(0..3) > 0;
         let watch = watched.then_some(((20.0 * latency.mean()) as u64).clamp(200, 1_000));
         // in a third of the networks, one to three clocks are wrong
         let wrong = if rng.random_range(0..3) == 0 { rng.random_range(1..=nodes.min(3)) } else { 0 };
@@ -126,7 +126,7 @@ impl Scenario {
         // in a quarter of the networks, some links differ from the others
         let odd = if rng.random_range(0..4) == 0 { rng.random_range(1..=4) } else { 0 };
         let links = (0..odd).map(|_| Link::drawn(nodes, &mut rng)).collect();
-        let count = rng.random_range(1..=MOST_EVENTS);
+        let count = rng.random_range(1..=MAX_EVENTS);
         let mut events: Vec<ScenarioEvent> = (0..count)
             .map(|_| ScenarioEvent { at: rng.random_range(0..WITHIN), what: Action::drawn(nodes, &mut rng) })
             .collect();
@@ -266,7 +266,7 @@ impl Report {
         }
         let failed: Vec<_> = tried.into_iter().filter(|(_, outcome)| !outcome.violations.is_empty()).collect();
         let failures: Vec<u64> = failed.iter().map(|(scenario, _)| scenario.seed).collect();
-        let shown = failed.into_iter().take(MOST_SHOWN).map(|(scenario, outcome)| shrink(scenario, outcome.violations));
+        let shown = failed.into_iter().take(MAX_SHOWN).map(|(scenario, outcome)| shrink(scenario, outcome.violations));
         Ok(Report {
             seeds,
             seed,

@@ -10,10 +10,10 @@ use crate::{
 };
 
 /// The largest number of runs to shrink one failure.
-const MOST_RUNS: u32 = 400;
+const MAX_RUNS: u32 = 400;
 
 /// How many of the last nodes are removed one by one.
-const MOST_SINGLE: usize = 5;
+const MAX_SINGLE: usize = 5;
 
 /// Removes what a failure does not need. Returns the smaller scenario, and the number of runs.
 ///
@@ -58,7 +58,7 @@ impl<F: Fn(&Scenario) -> Result<bool, SimulationError>> Shrinking<F> {
     fn attempt(&mut self, change: impl FnOnce(&mut Scenario)) -> Result<bool, SimulationError> {
         let mut smaller = self.smallest.clone();
         change(&mut smaller);
-        if self.runs >= MOST_RUNS || smaller == self.smallest || !is_fair(&smaller) && is_fair(&self.smallest) {
+        if self.runs >= MAX_RUNS || smaller == self.smallest || !is_fair(&smaller) && is_fair(&self.smallest) {
             return Ok(false);
         }
         self.runs += 1;
@@ -119,7 +119,7 @@ fn fewer_nodes(scenario: &Scenario) -> Vec<Change> {
     let mut changes: Vec<Change> = Vec::new();
     let first_beside = scenario.nodes;
     let half = scenario.nodes / 2;
-    let single = (0..scenario.nodes).rev().take(MOST_SINGLE).map(|node| node..node + 1);
+    let single = (0..scenario.nodes).rev().take(MAX_SINGLE).map(|node| node..node + 1);
     for removed in [half..first_beside, 0..half].into_iter().filter(|half| half.len() > 1).chain(single) {
         changes.push(Box::new(move |smaller| keep(smaller, |node| !removed.contains(&node))));
     }
@@ -365,7 +365,7 @@ mod tests {
         assert_eq!(shrunk.events.len(), 1, "{shrunk:?}");
         assert!(needed(&shrunk.events[0].what) && shrunk.total() == shrunk.events[0].what.nodes()[0] + 1, "{shrunk:?}");
         assert_eq!((shrunk.loss, shrunk.latency, shrunk.overlay), (0.0, Latency::Constant(1), Overlay::Clique));
-        assert!(runs < MOST_RUNS);
+        assert!(runs < MAX_RUNS);
     }
 
     #[test]

@@ -44,7 +44,7 @@ use crate::tls::{TlsError, TlsFiles};
 
 /// Within what time the second call of a tool opens a link, and how many peers are remembered for that. Both are guesses.
 const SOON_AGAIN: Duration = Duration::from_secs(20);
-const MOST_MET: usize = MOST_LINKS;
+const MAX_MET: usize = MOST_LINKS;
 
 /// How long a push waits for one connection: a little less than TCP takes to try again, by when the peer may be another process.
 const CONNECTING: Duration = Duration::from_millis(900);
@@ -288,7 +288,7 @@ impl HttpTransport {
         } else if is_chinwag && may_open {
             let mut met = self.met.borrow_mut();
             met.put(peer, Instant::now());
-            if met.len() > MOST_MET {
+            if met.len() > MAX_MET {
                 met.pop_lru();
             }
         } else if !is_chinwag && reply.is_ok() {

@@ -49,7 +49,7 @@ use super::{identity::Identity, kept::Connection, request::Head, response::refus
 use crate::{clock::milliseconds, keys::Keys};
 
 /// The most sessions of a node. A guess: several for each thread of a thousand nodes. Each takes 200 bytes.
-const MOST_SESSIONS: usize = 16_384;
+const MAX_SESSIONS: usize = 16_384;
 
 /// The largest whole number that every reader of JSON reads exactly.
 const MOST: u64 = (1 << 53) - 1;
@@ -126,7 +126,7 @@ pub(super) struct Unauthorized {
 impl Gate {
     /// The gate of a node that tells others the address `me`, and has bound this port.
     pub(crate) fn new(entry: Entry, me: &NodeAddr, bound: u16) -> Gate {
-        let sessions = Mutex::new(Sessions::new(rand::random(), MOST_SESSIONS));
+        let sessions = Mutex::new(Sessions::new(rand::random(), MAX_SESSIONS));
         Gate {
             entry,
             me: me.bare(),
@@ -166,7 +166,7 @@ impl Gate {
         let sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner).len() as u64;
         [
             ("unauthorizedRequests", Fill { held: self.refused.load(Ordering::Relaxed), most: MOST }),
-            ("sessions", Fill { held: sessions, most: MOST_SESSIONS as u64 }),
+            ("sessions", Fill { held: sessions, most: MAX_SESSIONS as u64 }),
         ]
     }
 

@@ -27,7 +27,7 @@ use crate::{clock::milliseconds, keys::Keys};
 
 /// The number of peers whose sessions are kept. The next request to any other opens a new one. A guess: as many as a large cluster
 /// has members.
-const MOST_SESSIONS: usize = 1_024;
+const MAX_SESSIONS: usize = 1_024;
 
 /// How often a request is signed. The second time answers the challenge that opens a session. The third is for a session that the
 /// node has dropped at that moment.
@@ -105,7 +105,7 @@ impl Signer {
     fn session(&self, to: &NodeAddr) -> Rc<Session> {
         let mut sessions = self.sessions.borrow_mut();
         let peer = (to.ip().into(), to.port());
-        if sessions.len() >= MOST_SESSIONS && !sessions.contains(&peer) {
+        if sessions.len() >= MAX_SESSIONS && !sessions.contains(&peer) {
             sessions.pop_lru();
         }
         sessions.get_or_insert(peer, Rc::default).clone()

@@ -44,7 +44,7 @@ const REMINDER: Duration = Duration::from_secs(3_600);
 const NAMED: Duration = Duration::from_secs(30);
 
 /// The number of hosts of names that are remembered. A guess: a name has fewer.
-const MOST_NAMED: usize = 256;
+const MAX_NAMED: usize = 256;
 
 /// The certificate, the key and the authorities of a program. Clones share what was read.
 #[derive(Clone)]
@@ -95,7 +95,7 @@ impl Tls {
         named.retain(|(_, _, since)| now.saturating_duration_since(*since) < NAMED);
         for host in hosts {
             named.retain(|(other, _, _)| *other != host);
-            if named.len() < MOST_NAMED {
+            if named.len() < MAX_NAMED {
                 named.push((host, name.to_owned(), now));
             }
         }

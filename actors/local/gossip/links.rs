@@ -10,7 +10,7 @@ const AT_ONCE: usize = 8;
 /// members beyond [`KEPT_LINKS`] make a node wait for one look for so many of them, and it waits for at most so many looks. All are guesses.
 const ONE_AT_ONCE: usize = 800;
 const MEMBERS_PER_LOOK: usize = 16;
-const MOST_LOOKS: usize = 120;
+const MAX_LOOKS: usize = 120;
 
 impl Gossip {
     /// Opens some of the links that are missing, unless the machine `is_busy`. Returns whether there is more to do.
@@ -28,7 +28,7 @@ impl Gossip {
             let fanout = group.fanout(members.len());
             let plan = &mut group.links;
             if plan.view != ring.digest() {
-                let looks = 1 + (members.len().saturating_sub(KEPT_LINKS) / MEMBERS_PER_LOOK).min(MOST_LOOKS);
+                let looks = 1 + (members.len().saturating_sub(KEPT_LINKS) / MEMBERS_PER_LOOK).min(MAX_LOOKS);
                 *plan = LinkPlan { view: ring.digest(), looks, rest: None };
             }
             if plan.looks > 0 {

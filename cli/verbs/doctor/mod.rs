@@ -41,12 +41,12 @@ const INDENT: usize = 4;
 const CALLERS: usize = 3;
 
 /// How many members that count as gone are called, and how long they may take. Guesses: one that runs refuses at once.
-const MOST_GONE: usize = 64;
+const MAX_GONE: usize = 64;
 const GONE: Duration = Duration::from_secs(1);
 
 /// Up to how many members each is asked to call every other one. In a larger cluster, they call those that have answered their probes only
 /// through others, up to as many calls. A guess: one or two rounds of calls.
-const MOST_PAIRED: usize = 12;
+const MAX_PAIRED: usize = 12;
 
 /// How long such a call may take, including the way to its caller. A guess: more than a probe has.
 const LINK: Duration = Duration::from_secs(2);
@@ -224,7 +224,7 @@ async fn links(client: &Client, me: &NodeAddr, members: &[Member], findings: &mu
         members.iter().filter(|member| ["alive", SILENT].contains(&member.status.as_str())).collect();
     let mut quick = client.of(client.node.clone());
     quick.timeout = quick.timeout.min(LINK);
-    let is_small = alive.len() <= MOST_PAIRED;
+    let is_small = alive.len() <= MAX_PAIRED;
     let pairs: Vec<(&Member, &Member)> = match alive.len() {
         // without a third member, a cut link looks like a member that hangs
         0..=2 => return,
@@ -292,7 +292,7 @@ async fn indirect_pairs<'a>(client: &Client, alive: &[&'a Member]) -> Vec<(&'a M
         pairs.extend(indirect.filter_map(pair));
     }
     pairs.sort_by_key(|(from, to)| (&from.sid, &to.sid));
-    pairs.truncate(MOST_PAIRED * MOST_PAIRED);
+    pairs.truncate(MAX_PAIRED * MAX_PAIRED);
     pairs
 }
 
@@ -390,7 +390,7 @@ async fn shut_out(client: &Client, members: &[Member], findings: &mut Findings) 
     quick.timeout = quick.timeout.min(GONE);
     let remote = Remote::new("status", "get");
     let arguments = ["sid".into()];
-    let targets = gone.take(MOST_GONE).map(Member::target).collect();
+    let targets = gone.take(MAX_GONE).map(Member::target).collect();
     for (target, why) in Outcome::of(cluster::ask_each(&quick, targets, &remote, &arguments)).await.failed {
         if let Some(remedy) = remedy_for_access(&why) {
             findings.wrong(format!("{} runs, and is shut out: {}", target.sids.join(", "), named(&why)), remedy);

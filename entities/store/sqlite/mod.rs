@@ -61,7 +61,7 @@ const PURGE: &str = "
 const LOG_BYTES: u64 = 8 << 20;
 
 /// The most operations that wait for a connection, each on a thread. A kind has up to five, unless the disk hangs.
-const MOST_WAITING: usize = 200;
+const MAX_WAITING: usize = 200;
 
 /// How long a host waits for other processes, to empty the log.
 const CLOSE_TIME: Duration = Duration::from_millis(500);
@@ -216,7 +216,7 @@ impl Sqlite {
         let connection = connection.clone();
         let file = self.file.clone();
         Box::pin(async move {
-            if Arc::strong_count(&connection) > MOST_WAITING {
+            if Arc::strong_count(&connection) > MAX_WAITING {
                 return Err(StoreError::new("too many operations wait for its file"));
             }
             let caller = Arc::new(());

@@ -20,11 +20,11 @@ use crate::{
 };
 
 /// The most bytes of arguments that take this form. A receiver decodes longer ones on another thread, which it does for calls with values.
-const MOST_ARGUMENTS: usize = 4 << 10;
-const MOST_MEMORY: usize = 16 * MOST_ARGUMENTS;
+const MAX_ARGUMENTS: usize = 4 << 10;
+const MAX_MEMORY: usize = 16 * MAX_ARGUMENTS;
 
 /// The most rumors or stretches of an answer in this form: a batch or a page by default.
-const MOST_LISTED: usize = 512;
+const MAX_LISTED: usize = 512;
 
 #[derive(Serialize, Deserialize)]
 struct Form<'a> {
@@ -117,11 +117,11 @@ impl<'a> RumorForm<'a> {
                 }
             },
             None if message.letters.is_some() => return None,
-            None if size.wire > MOST_ARGUMENTS => return None,
+            None if size.wire > MAX_ARGUMENTS => return None,
             None => {
-                *text = wire::encode_within(&message.arguments, MOST_ARGUMENTS).ok()?.into();
+                *text = wire::encode_within(&message.arguments, MAX_ARGUMENTS).ok()?.into();
                 // references can make many values of a short text
-                (size.memory <= MOST_MEMORY).then_some(Content::Call([gid.as_str(), service, method], text))?
+                (size.memory <= MAX_MEMORY).then_some(Content::Call([gid.as_str(), service, method], text))?
             }
         };
         Some(RumorForm {
@@ -146,7 +146,7 @@ impl<'a> RumorForm<'a> {
                 Message::of_letters(actor, method, count, Bytes::copy_from_slice(letters))
             }
             Content::Call([gid, service, method], arguments) => {
-                let limits = Limits { bytes: MOST_ARGUMENTS, values: 16 * MOST_ARGUMENTS, ..Limits::default() };
+                let limits = Limits { bytes: MAX_ARGUMENTS, values: 16 * MAX_ARGUMENTS, ..Limits::default() };
                 let arguments = wire::decode(arguments.as_bytes(), &limits).map_err(bad)?;
                 let arguments = Some(arguments).filter(|all: &Value| all.as_array().is_some());
                 Message::new(
@@ -210,21 +210,21 @@ pub(super) fn read_request(bytes: &[u8], last: &mut Option<Member>) -> Result<(R
 }
 
 /// Rumors with their pauses, and whether there are more.
-type RumorsForm<'a> = (List<(RumorForm<'a>, u32), MOST_LISTED>, bool);
+type RumorsForm<'a> = (List<(RumorForm<'a>, u32), MAX_LISTED>, bool);
 
 /// The ids at which a page begins and ends, the first id and the last sequence of each stretch, and the hashes.
-type PageForm<'a> = ([Option<IdForm<'a>>; 2], List<(IdForm<'a>, u64), MOST_LISTED>, List<u64, { 3 * MOST_LISTED }>);
+type PageForm<'a> = ([Option<IdForm<'a>>; 2], List<(IdForm<'a>, u64), MAX_LISTED>, List<u64, { 3 * MAX_LISTED }>);
 
 pub(super) fn write_answer(answer: &Answer<Nid, Shared>) -> Option<Packed> {
     match answer {
-        Answer::Rumors { rumors, more } if rumors.len() <= MOST_LISTED => {
+        Answer::Rumors { rumors, more } if rumors.len() <= MAX_LISTED => {
             let mut texts = vec![Text::default(); rumors.len()];
             let forms = rumors.iter().zip(&mut texts);
             let forms = forms.map(|(rumor, text)| Some((RumorForm::of(rumor, VERSION, text)?, rumor.message.pause)));
             let form: RumorsForm<'_> = (List(forms.collect::<Option<_>>()?), *more);
             Some(pack(&form))
         }
-        Answer::Differs(Page { after, held, hashes, next }) if held.len() <= MOST_LISTED => {
+        Answer::Differs(Page { after, held, hashes, next }) if held.len() <= MAX_LISTED => {
             let held = held.iter().map(|stretch| match stretch {
                 Stretch::Numbered { origin, incarnation, first, last } => {
                     (IdForm::Numbered(origin.as_bytes(), *incarnation, *first), *last)
@@ -242,7 +242,7 @@ pub(super) fn write_answer(answer: &Answer<Nid, Shared>) -> Option<Packed> {
 pub(super) fn read_rumors(bytes: &[u8]) -> Result<Answer<Nid, Shared>, CallError> {
     let (forms, more): RumorsForm<'_> = postcard::from_bytes(bytes).map_err(bad)?;
     // references and holes can make many values of a short text
-    let mut room = bytes.len() + 2 * MOST_LISTED * MOST_MEMORY;
+    let mut room = bytes.len() + 2 * MAX_LISTED * MAX_MEMORY;
     let rumors = forms.read(|(form, pause)| {
         let rumor = form.read(pause)?;
         room = room.checked_sub(rumor.size.memory).ok_or_else(|| bad("its rumors take too much memory"))?;

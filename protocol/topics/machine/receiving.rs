@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use super::{MOST_NAMED, Peer, Topics};
+use super::{MAX_NAMED, Peer, Topics};
 use crate::{
     identity::Nid,
     routing::mix,
@@ -24,8 +24,7 @@ impl Topics {
         let takes_gaps = |name: &&Text| {
             self.directory.topics.get(*name).is_some_and(|topic| self.queues.take_gaps(&topic.subscribers))
         };
-        let taking_gaps =
-            BTreeSet::from_iter(topics.filter(takes_gaps)).into_iter().take(MOST_NAMED).cloned().collect();
+        let taking_gaps = BTreeSet::from_iter(topics.filter(takes_gaps)).into_iter().take(MAX_NAMED).cloned().collect();
         let outcome = self.take_batch(now, from, request.batch).unwrap_or(Outcome::Refused);
         let (holds, window) = self.peers.get(&from).and_then(|peer| peer.incoming).unzip();
         // if all members fill their windows at once, subscribers still have room
@@ -70,7 +69,7 @@ impl Topics {
         let full = &mut self.peers.get_mut(&from)?.full;
         let topics = &self.directory.topics;
         full.retain(|name| topics.get(name).is_some_and(|topic| self.queues.hold_up(now, &topic.subscribers)));
-        Some(Outcome::Taken(full.iter().take(MOST_NAMED).cloned().collect()))
+        Some(Outcome::Taken(full.iter().take(MAX_NAMED).cloned().collect()))
     }
 
     fn take_item(&mut self, now: Duration, from: Nid, item: Item) -> Option<()> {

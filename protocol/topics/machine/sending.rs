@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{MOST_NAMED, Peer, Sending, Topics};
+use super::{MAX_NAMED, Peer, Sending, Topics};
 use crate::{
     identity::Nid,
     topics::{
@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// The most changes that are kept for a feed. One that is further behind begins again. This is twice the most statements.
-const MOST_CHANGES: u64 = 2 * (MOST_STATED_BYTES / ITEM_BYTES) as u64;
+const MAX_CHANGES: u64 = 2 * (MOST_STATED_BYTES / ITEM_BYTES) as u64;
 
 /// How often a node with statements contacts the next member, in case that was restarted unnoticed or cannot reach this node. A guess.
 const ROUND: Duration = Duration::from_secs(5);
@@ -43,7 +43,7 @@ impl Topics {
         let mut on_credit = 0;
         self.busy.0.retain(|member| {
             let Some(peer) = self.peers.get_mut(member) else { return false };
-            if peer.feed.sent().is_some_and(|sent| version - sent > MOST_CHANGES) {
+            if peer.feed.sent().is_some_and(|sent| version - sent > MAX_CHANGES) {
                 peer.feed.reopen();
             }
             let mut due = peer.feed.due(now, stated, may_widen);
@@ -120,10 +120,10 @@ impl Topics {
                         _ => {}
                     }
                 }
-                if feed.taking_gaps.len() >= MOST_NAMED {
+                if feed.taking_gaps.len() >= MAX_NAMED {
                     feed.taking_gaps.clear();
                 }
-                feed.taking_gaps.extend(taking_gaps.into_iter().take(MOST_NAMED));
+                feed.taking_gaps.extend(taking_gaps.into_iter().take(MAX_NAMED));
             }
         }
     }

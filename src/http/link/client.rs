@@ -53,7 +53,7 @@ const MAX_UNSENT: u32 = chinwag_protocol::link::BATCH as u32;
 
 /// The longest response to the opening request, in bytes and in headers. A guess: room for what proxies add.
 const LONGEST_HEAD: usize = 16 << 10;
-const MOST_HEADERS: usize = 64;
+const MAX_HEADERS: usize = 64;
 
 type Opened = Dialled<WebSocket, Option<Identity>>;
 
@@ -176,7 +176,7 @@ async fn upgrade(requests: Requests, to: NodeAddr, url: &Uri, wire: Box<dyn Wire
 /// Returns the length of the response that opens a link, with the link's version and nonce, or `None` if more has to arrive. The error is
 /// the status of any other response, or 0 for bytes that are none.
 fn read_response(bytes: &[u8], key: &str) -> Result<Option<(usize, u32, u128)>, u16> {
-    let mut headers = [httparse::EMPTY_HEADER; MOST_HEADERS];
+    let mut headers = [httparse::EMPTY_HEADER; MAX_HEADERS];
     let mut response = httparse::Response::new(&mut headers);
     let httparse::Status::Complete(length) = response.parse(bytes).map_err(|_| 0_u16)? else { return Ok(None) };
     let header = |name: &str| {

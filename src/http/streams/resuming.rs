@@ -31,7 +31,7 @@ const LINGER: Duration = Duration::from_secs(30);
 const KEPT_BYTES: usize = 64 << 10;
 
 /// With more subscriptions than this, one ends with its connection. A guess: twice the connections of a node.
-const MOST_LINGERING: usize = 16_384;
+const MAX_LINGERING: usize = 16_384;
 
 struct Subscription {
     topic: (Gid, String),
@@ -194,7 +194,7 @@ impl Drop for Following {
             subscription.messages.set_away(true);
         }
         drop(subscription);
-        match Handle::try_current().ok().filter(|_| lock(&all.0).len() <= MOST_LINGERING) {
+        match Handle::try_current().ok().filter(|_| lock(&all.0).len() <= MAX_LINGERING) {
             None => all.end(&name, connection),
             Some(runtime) => drop(runtime.spawn(async move {
                 tokio::time::sleep(LINGER).await;
