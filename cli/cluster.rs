@@ -182,15 +182,15 @@ pub(crate) fn ask_each_through<'a>(
 
 /// What members have answered to the same call.
 #[derive(Debug, Default)]
-pub(crate) struct Outcome {
+pub(crate) struct MemberAnswers {
     pub(crate) done: Vec<(Target, Value)>,
     pub(crate) failed: Vec<(Target, CallError)>,
 }
 
-impl Outcome {
+impl MemberAnswers {
     /// Waits for all answers.
-    pub(crate) async fn of(answers: impl Stream<Item = (Target, Result<Value, CallError>)>) -> Outcome {
-        let mut outcome = Outcome::default();
+    pub(crate) async fn of(answers: impl Stream<Item = (Target, Result<Value, CallError>)>) -> MemberAnswers {
+        let mut outcome = MemberAnswers::default();
         let mut answers = std::pin::pin!(answers);
         while let Some((target, answer)) = answers.next().await {
             match answer {

@@ -139,7 +139,7 @@ impl Letter {
 }
 
 /// What has become of the first messages of a lane.
-pub(crate) enum Outcome {
+pub(crate) enum LaneProgress {
     Arrived(Vec<Rc<Letter>>),
     Failed(Rc<Letter>, String),
     /// The receiver takes no count of its epoch up to `horizon`. `epoch` is a new one.
@@ -276,9 +276,9 @@ impl Outbox {
     }
 
     /// Returns whether the outbox has changed. It has not if another host or an operator was first.
-    pub(crate) fn apply(&mut self, outcome: &Outcome, now: i64) -> bool {
+    pub(crate) fn apply(&mut self, outcome: &LaneProgress, now: i64) -> bool {
         match outcome {
-            Outcome::Arrived(arrived) => {
+            LaneProgress::Arrived(arrived) => {
                 let before = self.queued.len();
                 self.queued.retain(|letter| !arrived.iter().any(|other| letter.is(other)));
                 let is_next = |letter: &&mut Rc<Letter>| {
@@ -291,7 +291,7 @@ impl Outbox {
                 }
                 has_changed
             }
-            Outcome::Failed(failed, why) => {
+            LaneProgress::Failed(failed, why) => {
                 let Some(letter) = self.queued.iter_mut().find(|letter| letter.is(failed)) else { return false };
                 let letter = Rc::make_mut(letter);
                 letter.due = now + pause_after(letter.failures);
@@ -302,7 +302,7 @@ impl Outbox {
                 letter.renewals = 0;
                 true
             }
-            Outcome::TooOld { letter: first, horizon, epoch } => {
+            LaneProgress::TooOld { letter: first, horizon, epoch } => {
                 let Some([old, _]) = first.number.filter(|_| self.queued.iter().any(|letter| letter.is(first))) else {
                     return false;
                 };

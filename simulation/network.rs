@@ -82,7 +82,7 @@ use super::{
     shuffle::Shuffle,
     slot::{NodeSlot, NodeState},
     targets::Targets,
-    trace::{Direction, Outcome, Trace, Tracing},
+    trace::{Direction, MessageFate, Trace, Tracing},
     zones::{Places, Zones},
 };
 
@@ -312,7 +312,7 @@ impl Network {
     }
 
     /// Draws the latency of a message that leaves now, or the reason why it is lost.
-    pub(super) fn depart(&self, from: usize, to: usize) -> Result<Duration, Outcome> {
+    pub(super) fn depart(&self, from: usize, to: usize) -> Result<Duration, MessageFate> {
         let conditions = self.conditions.get();
         let link = self.link(from, to);
         let loss = link.loss.unwrap_or(conditions.loss);
@@ -320,7 +320,11 @@ impl Network {
         let lost = loss > 0.0 && rng.random::<f64>() < loss;
         let latency = self.latency(from, to).draw(&mut rng) + link.lag;
         drop(rng);
-        if self.connected(from, to) { if lost { Err(Outcome::Lost) } else { Ok(latency) } } else { Err(Outcome::Cut) }
+        if self.connected(from, to) {
+            if lost { Err(MessageFate::Lost) } else { Ok(latency) }
+        } else {
+            Err(MessageFate::Cut)
+        }
     }
 
     fn is_duplicated(&self) -> bool {
@@ -328,7 +332,7 @@ impl Network {
         duplication > 0.0 && self.rng.borrow_mut().random::<f64>() < duplication
     }
 
-    fn note(&self, key: Key, direction: Direction, outcome: Outcome) {
+    fn note(&self, key: Key, direction: Direction, outcome: MessageFate) {
         if self.trace.wanted()
             && let Some(CallInfo { from, to, .. }) = self.calls.info(key)
         {
@@ -524,7 +528,7 @@ impl Network {
     }
 
     /// Loses a message. The caller learns nothing of it before its deadline.
-    fn lose(&self, key: Key, direction: Direction, outcome: Outcome) {
+    fn lose(&self, key: Key, direction: Direction, outcome: MessageFate) {
         self.recorder.count(|counts| counts.lost += 1);
         self.note(key, direction, outcome);
         self.calls.end(key);
@@ -558,7 +562,7 @@ impl Network {
                     self.calls.settle(key, Box::new(Err(self.late(to))));
                 }
             }
-            _ if !self.connected(from, to) => self.lose(key, direction, Outcome::Cut),
+            _ if !self.connected(from, to) => self.lose(key, direction, MessageFate::Cut),
             // a paused node reads the answer when it resumes
             EventKind::Returns => self.deliver(key, info),
             EventKind::Arrives => self.arrive(key, info),
@@ -593,12 +597,12 @@ impl Network {
     fn enter(self: Rc<Self>, key: Key, info: CallInfo) {
         let Some(outbound) = self.calls.enter(key) else { return };
         if self.state(info.to) == NodeState::Vanished {
-            return self.lose(key, Direction::Request, Outcome::Unheard);
+            return self.lose(key, Direction::Request, MessageFate::Unheard);
         }
         if let Outbound::Call(call) = &outbound
             && self.lost_calls.borrow().iter().any(|(to, method)| *to == info.to && call.method == method.as_str())
         {
-            return self.lose(key, Direction::Request, Outcome::Lost);
+            return self.lose(key, Direction::Request, MessageFate::Lost);
         }
         let there = match self.slots.borrow().get(info.to) {
             Some(NodeSlot { node, state: NodeState::Up, life, process, server, .. }) => {
@@ -608,11 +612,11 @@ impl Network {
             _ => None,
         };
         let Some((node, life, server)) = there else {
-            self.note(key, Direction::Request, Outcome::Refused);
+            self.note(key, Direction::Request, MessageFate::Refused);
             let nobody = format!("nobody listens at {}", self.shown(info.to));
             return self.reply(key, Err(CallError::refused(nobody)));
         };
-        self.note(key, Direction::Request, Outcome::Arrived);
+        self.note(key, Direction::Request, MessageFate::Arrived);
         // a realistic node makes a plain request over a connection of its own
         self.work(info.to, if server.is_some() { OPENING } else { 1 });
         if !self.keys.accepts(info.to, info.secret) {
@@ -634,7 +638,7 @@ impl Network {
             }
         };
         if self.is_duplicated() {
-            self.note(key, Direction::Request, Outcome::Again);
+            self.note(key, Direction::Request, MessageFate::Again);
             // nobody waits for the second answer
             tokio::task::spawn_local(perform.clone()(outbound.clone()));
         }
@@ -678,9 +682,9 @@ impl Network {
         }
         self.work(info.from, 1);
         let outcome = if self.calls.awaited(key) {
-            Outcome::Answered((*reply).as_ref().err().map(|error| error.kind.clone()))
+            MessageFate::Answered((*reply).as_ref().err().map(|error| error.kind.clone()))
         } else {
-            Outcome::TimedOut
+            MessageFate::TimedOut
         };
         self.note(key, Direction::Answer, outcome);
         self.calls.settle(key, reply);
@@ -692,9 +696,9 @@ impl Network {
     /// Ends a call whose node has ended.
     fn break_off(&self, key: Key, to: usize) {
         if self.state(to) == NodeState::Vanished {
-            return self.lose(key, Direction::Request, Outcome::Unheard);
+            return self.lose(key, Direction::Request, MessageFate::Unheard);
         }
-        self.note(key, Direction::Request, Outcome::Died);
+        self.note(key, Direction::Request, MessageFate::Died);
         let why = format!("{} broke off", self.shown(to));
         self.reply(key, Err(CallError::new(ErrorKind::Interrupted, why)));
     }

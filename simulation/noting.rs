@@ -19,7 +19,7 @@ use super::{
     contents::{self, Contents},
     network::{Network, NodeTransport},
     outbound::Outbound,
-    trace::{Direction, Outcome},
+    trace::{Direction, MessageFate},
 };
 
 /// A call on a link, whose answer is still to be written down. One that is dropped was given up by its caller.
@@ -33,7 +33,7 @@ pub(super) struct Noted {
 
 impl Drop for Noted {
     fn drop(&mut self) {
-        self.settle(&Outcome::GivenUp, |_| String::new());
+        self.settle(&MessageFate::GivenUp, |_| String::new());
     }
 }
 
@@ -49,12 +49,12 @@ impl Noted {
     }
 
     fn end(mut self, error: Option<&CallError>, answer: impl FnOnce(&Gid) -> String) {
-        let outcome = Outcome::Answered(error.map(|error| error.kind.clone()));
+        let outcome = MessageFate::Answered(error.map(|error| error.kind.clone()));
         self.network.trace.message(self.network.now(), self.ends, Direction::Answer, &self.name, &outcome);
         self.settle(&outcome, answer);
     }
 
-    fn settle(&mut self, outcome: &Outcome, answer: impl FnOnce(&Gid) -> String) {
+    fn settle(&mut self, outcome: &MessageFate, answer: impl FnOnce(&Gid) -> String) {
         if let (Some(recording), Some(number)) = (&self.network.recording, self.number.take()) {
             let mut recording = recording.borrow_mut();
             recording.outcome(self.network.now(), number, Direction::Answer, outcome);
@@ -105,7 +105,7 @@ impl NodeTransport {
         let ends = (self.index, index(to).unwrap_or(usize::MAX));
         let name = name();
         let now = network.now();
-        network.trace.message(now, ends, Direction::Request, &name, &Outcome::OnLink);
+        network.trace.message(now, ends, Direction::Request, &name, &MessageFate::OnLink);
         let number = network
             .recording
             .as_ref()

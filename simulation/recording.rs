@@ -19,7 +19,7 @@ use serde::Serialize;
 
 use super::{
     contents::Contents,
-    trace::{Direction, Outcome},
+    trace::{Direction, MessageFate},
     witness::Findings,
 };
 
@@ -126,7 +126,7 @@ impl Recording {
             equal.pop_front();
         }
         if let Some(number) = equal.pop_front() {
-            self.outcome(at, number, Direction::Request, &Outcome::Arrived);
+            self.outcome(at, number, Direction::Request, &MessageFate::Arrived);
         }
     }
 
@@ -139,11 +139,11 @@ impl Recording {
     }
 
     /// Notes what became of a request or an answer.
-    pub(super) fn outcome(&mut self, at: Duration, number: usize, direction: Direction, outcome: &Outcome) {
+    pub(super) fn outcome(&mut self, at: Duration, number: usize, direction: Direction, outcome: &MessageFate) {
         let Request { messages, is_one_way, .. } = &self.requests[number];
-        let is_lost = matches!(outcome, Outcome::Lost | Outcome::Cut | Outcome::Unheard);
+        let is_lost = matches!(outcome, MessageFate::Lost | MessageFate::Cut | MessageFate::Unheard);
         let arrived = (!is_lost).then(|| milliseconds(at));
-        let name = if *is_one_way && *outcome == Outcome::Answered(None) { "acknowledged" } else { outcome.name() };
+        let name = if *is_one_way && *outcome == MessageFate::Answered(None) { "acknowledged" } else { outcome.name() };
         for message in &mut self.messages[messages.clone()] {
             match direction {
                 Direction::Request => {

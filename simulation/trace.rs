@@ -33,7 +33,7 @@ impl From<bool> for Tracing {
 
 /// The outcome of one message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Outcome {
+pub(super) enum MessageFate {
     /// A call or an answer was lost.
     Lost,
     /// The sender and the receiver are not connected.
@@ -58,21 +58,21 @@ pub(super) enum Outcome {
     GivenUp,
 }
 
-impl Outcome {
+impl MessageFate {
     pub(super) fn name(&self) -> &str {
         match self {
-            Outcome::Lost => "lost",
-            Outcome::Cut => "cut",
-            Outcome::OnLink => "on a link",
-            Outcome::Arrived => "arrived",
-            Outcome::Again => "arrived again",
-            Outcome::Refused => "refused",
-            Outcome::Unheard => "unheard",
-            Outcome::Died => "died",
-            Outcome::Answered(None) => "answered",
-            Outcome::Answered(Some(error)) => error.name(),
-            Outcome::TimedOut => "timed out",
-            Outcome::GivenUp => "given up",
+            MessageFate::Lost => "lost",
+            MessageFate::Cut => "cut",
+            MessageFate::OnLink => "on a link",
+            MessageFate::Arrived => "arrived",
+            MessageFate::Again => "arrived again",
+            MessageFate::Refused => "refused",
+            MessageFate::Unheard => "unheard",
+            MessageFate::Died => "died",
+            MessageFate::Answered(None) => "answered",
+            MessageFate::Answered(Some(error)) => error.name(),
+            MessageFate::TimedOut => "timed out",
+            MessageFate::GivenUp => "given up",
         }
     }
 }
@@ -104,7 +104,7 @@ impl Trace {
         endpoints: (usize, usize),
         direction: Direction,
         call: &str,
-        outcome: &Outcome,
+        outcome: &MessageFate,
     ) {
         let Some(lines) = &self.0 else { return };
         let (from, to) = endpoints;

@@ -18,7 +18,7 @@ use futures_util::stream;
 use super::{names, plural::counted};
 use crate::{
     client::{Client, ConnectArgs, Failure, print},
-    cluster::{self, Outcome, Target},
+    cluster::{self, MemberAnswers, Target},
     ending::note,
     escape::plain,
     listing::{Listing, Tone, print_json},
@@ -246,7 +246,7 @@ async fn put(
         }
     });
     let putting = stream::FuturesUnordered::from_iter(putting);
-    Outcome::of(putting).await.report(&what, json)
+    MemberAnswers::of(putting).await.report(&what, json)
 }
 
 fn knows(neighbours: &Neighbours, number: u32, other: u32) -> bool {
@@ -273,8 +273,9 @@ async fn add(gid: &Gid, node: &str, connect: ConnectArgs) -> Result<(), Failure>
     let put = Remote::new("groups", "put");
     let add = Remote::new("groups", "add");
     // the newcomer learns the whole group
-    let mut outcome = Outcome::of(cluster::ask_each(&client, newcomer, &put, &[gid.as_str().into(), set])).await;
-    let added = Outcome::of(cluster::ask_each(&client, members, &add, &[gid.as_str().into(), node.to_value()])).await;
+    let mut outcome = MemberAnswers::of(cluster::ask_each(&client, newcomer, &put, &[gid.as_str().into(), set])).await;
+    let added =
+        MemberAnswers::of(cluster::ask_each(&client, members, &add, &[gid.as_str().into(), node.to_value()])).await;
     outcome.done.extend(added.done);
     outcome.failed.extend(added.failed);
     outcome.report(&what, json)
@@ -386,5 +387,5 @@ async fn change(
         client.ask("groups", method, arguments.clone()).await?;
     }
     let remote = Remote::new("groups", method);
-    Outcome::of(cluster::ask_each(client, targets, &remote, &arguments)).await.report(what, json)
+    MemberAnswers::of(cluster::ask_each(client, targets, &remote, &arguments)).await.report(what, json)
 }

@@ -8,7 +8,7 @@ use futures_util::{StreamExt as _, stream};
 
 use crate::{
     client::{Client, ConnectArgs, Failure, named, print},
-    cluster::{self, CALLS, Member, Outcome},
+    cluster::{self, CALLS, Member, MemberAnswers},
     ending::fail,
     listing::print_json,
     values,
@@ -67,7 +67,7 @@ pub(super) async fn run(args: LeaveArgs) -> Result<(), Failure> {
             remove(&client, &target.node, find(&target.node).is_some_and(takes_part), &node, is_told, &groups).await;
         (target, answer.map(|()| Value::Null))
     });
-    Outcome::of(removing.buffer_unordered(CALLS)).await.report(&format!("have removed {member}"), json)
+    MemberAnswers::of(removing.buffer_unordered(CALLS)).await.report(&format!("have removed {member}"), json)
 }
 
 /// Makes all members forget those that the node lists as failed. Passive members have removed them at their verdicts.
@@ -89,7 +89,7 @@ async fn forget_failed(client: &Client, age: Option<Duration>, json: bool) -> Re
         }
         (target, answer)
     });
-    let outcome = Outcome::of(removing.buffer_unordered(CALLS)).await;
+    let outcome = MemberAnswers::of(removing.buffer_unordered(CALLS)).await;
     if json {
         print_json(&serde_json::json!({"forgotten": failed.len()}))?;
     }

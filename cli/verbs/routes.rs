@@ -10,7 +10,7 @@ use clap::{Args, Subcommand};
 use crate::{
     call::print_value,
     client::{Client, ConnectArgs, Failure, print},
-    cluster::{self, Outcome},
+    cluster::{self, MemberAnswers},
     escape::plain,
     listing::{Listing, Tone, print_json},
 };
@@ -154,7 +154,7 @@ async fn change(
     };
     let targets = cluster::targets(&client, &gid).await?;
     let remote = Remote::new("routes", method);
-    Outcome::of(cluster::ask_each(&client, targets, &remote, &arguments)).await.report(what, json)
+    MemberAnswers::of(cluster::ask_each(&client, targets, &remote, &arguments)).await.report(what, json)
 }
 
 async fn list(connect: ConnectArgs) -> Result<(), Failure> {

@@ -7,7 +7,7 @@ use clap::Args;
 
 use crate::{
     client::{Client, ConnectArgs, Failure, print},
-    cluster::{self, Outcome},
+    cluster::{self, MemberAnswers},
     ending::fail,
     escape::plain,
     listing::{Listing, Tone, age, millis, print_json},
@@ -64,7 +64,7 @@ async fn trace(client: &Client, mid: &str, json: bool) -> Result<(), Failure> {
     let targets = cluster::targets(client, &Gid::all()).await?;
     let remote = Remote::new("status", "get");
     let arguments = ["rumors".into(), mid.into()];
-    let outcome = Outcome::of(cluster::ask_each(client, targets, &remote, &arguments)).await;
+    let outcome = MemberAnswers::of(cluster::ask_each(client, targets, &remote, &arguments)).await;
     let mut heard: BTreeMap<(u64, u64, String), Value> = BTreeMap::new();
     for (target, rumors) in &outcome.done {
         let sid = target.sids.first().cloned().unwrap_or_default();

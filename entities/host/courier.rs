@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 use super::{job::Job, lanes::Lane, state::Host, stuck::STUCK_TIME};
 use crate::{
     answer::is_refusal,
-    outbox::{Letter, Outcome},
+    outbox::{LaneProgress, Letter},
     quota::Priority,
     sender::Sender,
     turns::in_turn,
@@ -24,7 +24,7 @@ pub(super) async fn carry(host: &Host, lane: Rc<Lane>, report: impl Fn(Job)) {
         let _turn = lane.turn().await;
         // the box keeps the task of a lane small while it waits
         let Some(outcome) = Box::pin(deliver(host, &lane)).await else { return };
-        let goes_on = matches!(outcome, Outcome::Arrived(_));
+        let goes_on = matches!(outcome, LaneProgress::Arrived(_));
         report(Job::Sent(outcome, lane.clone()));
         if !goes_on {
             return;
@@ -33,7 +33,7 @@ pub(super) async fn carry(host: &Host, lane: Rc<Lane>, report: impl Fn(Job)) {
 }
 
 /// Sends the first messages of a lane, for as long as their receiver is busy. Returns `None` if there are none, or the node stops.
-async fn deliver(host: &Host, lane: &Lane) -> Option<Outcome> {
+async fn deliver(host: &Host, lane: &Lane) -> Option<LaneProgress> {
     let own = &host.setup.sender;
     let (from, (kind, key)) = &lane.route;
     let began = Instant::now();
@@ -56,7 +56,7 @@ async fn deliver(host: &Host, lane: &Lane) -> Option<Outcome> {
                 continue;
             }
             Ok(Reply::Posted(Posted::TooOld(horizon))) => {
-                return Some(Outcome::TooOld { letter: first, horizon, epoch: host.token() as u64 });
+                return Some(LaneProgress::TooOld { letter: first, horizon, epoch: host.token() as u64 });
             }
             // the receiver has taken the first message by its id
             Ok(reply) => {
@@ -70,11 +70,11 @@ async fn deliver(host: &Host, lane: &Lane) -> Option<Outcome> {
             // it has run, and only its answer is gone
             Err(why) if why.kind == ErrorKind::BadAnswer => 1,
             Err(_) if own.node.is_stopping() => return None,
-            Err(why) => return Some(Outcome::Failed(first, brief(why))),
+            Err(why) => return Some(LaneProgress::Failed(first, brief(why))),
         };
         batch.truncate(count.max(1));
         lane.note_arrived(&batch);
-        return Some(Outcome::Arrived(batch));
+        return Some(LaneProgress::Arrived(batch));
     }
 }
 

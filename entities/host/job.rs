@@ -7,14 +7,14 @@ use tokio::{sync::oneshot, time::Instant};
 
 use super::{lanes::Lane, status::Room};
 use crate::{
-    outbox::Outcome,
+    outbox::LaneProgress,
     wire::{Envelope, Number, Reply},
 };
 
 pub(super) enum Job {
     Call(Call),
     /// What has become of one-way messages. Their lane is open until the job ends.
-    Sent(Outcome, #[expect(dead_code, reason = "it is only held")] Rc<Lane>),
+    Sent(LaneProgress, #[expect(dead_code, reason = "it is only held")] Rc<Lane>),
     /// The watermarks that their senders have confirmed.
     Confirmed(Vec<(String, Number)>),
 }

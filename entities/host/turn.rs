@@ -44,7 +44,7 @@ use super::{
 };
 use crate::{
     effects::Wanted,
-    outbox::{Outcome, contents},
+    outbox::{LaneProgress, contents},
     record::Record,
     store::{Change, Write, Written},
     wire::{Reply, brief, unreadable},
@@ -264,7 +264,7 @@ impl Activation {
         self.settle().await;
     }
 
-    fn note_sent(&mut self, outcome: &Outcome) {
+    fn note_sent(&mut self, outcome: &LaneProgress) {
         let now = self.now();
         self.is_changed |= self.record.outbox.apply(outcome, now);
         self.should_deliver = true;

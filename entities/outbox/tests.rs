@@ -13,7 +13,7 @@ fn letter(key: &str, body: u64, number: Number) -> Letter {
 }
 
 /// Delivers a lane as a host does, and may fail at any message.
-fn deliver(lane: &[Rc<Letter>], marks: &mut Watermarks, ran: &mut Vec<u64>, now: i64, draw: u64) -> Outcome {
+fn deliver(lane: &[Rc<Letter>], marks: &mut Watermarks, ran: &mut Vec<u64>, now: i64, draw: u64) -> LaneProgress {
     let (mut arrived, most) = (Vec::new(), (draw % 4) as usize);
     let from = FROM[(draw >> 2) as usize % 2];
     for letter in lane.iter().take(most) {
@@ -25,13 +25,17 @@ fn deliver(lane: &[Rc<Letter>], marks: &mut Watermarks, ran: &mut Vec<u64>, now:
             }
             Arrival::Done => {}
             Arrival::TooOld(horizon) if arrived.is_empty() => {
-                return Outcome::TooOld { letter: letter.clone(), horizon, epoch: mix(draw) };
+                return LaneProgress::TooOld { letter: letter.clone(), horizon, epoch: mix(draw) };
             }
             Arrival::TooOld(_) | Arrival::Full => break,
         }
         arrived.push(letter.clone());
     }
-    if arrived.is_empty() { Outcome::Failed(lane[0].clone(), String::new()) } else { Outcome::Arrived(arrived) }
+    if arrived.is_empty() {
+        LaneProgress::Failed(lane[0].clone(), String::new())
+    } else {
+        LaneProgress::Arrived(arrived)
+    }
 }
 
 #[test]
@@ -57,7 +61,8 @@ fn messages_run_once_and_in_order_whichever_version_of_the_row_is_sent_and_whene
                 }
                 4 if !outcomes.is_empty() => {
                     let outcome = &outcomes[pick(outcomes.len())];
-                    renumbered += usize::from(outbox.apply(outcome, now) && matches!(outcome, Outcome::TooOld { .. }));
+                    renumbered +=
+                        usize::from(outbox.apply(outcome, now) && matches!(outcome, LaneProgress::TooOld { .. }));
                     outbox = Outbox::read(outbox.write().as_deref()).unwrap();
                 }
                 5 => {
@@ -87,11 +92,12 @@ fn a_lane_that_fails_pauses_ever_longer_and_holds_up_no_other() {
     let mut outbox = Outbox::default();
     ["bob", "bob", "cleo"].into_iter().zip(1..).for_each(|(key, count)| outbox.add(letter(key, count, [1, count]), 0));
     let [failing, other] = [0, 2].map(|index| outbox.queued[index].clone());
-    outbox.apply(&Outcome::Failed(failing.clone(), String::new()), 0);
+    outbox.apply(&LaneProgress::Failed(failing.clone(), String::new()), 0);
     assert_eq!(Vec::from_iter(outbox.lanes().map(|lane| lane[0].key.as_str())), ["cleo"]);
-    outbox.apply(&Outcome::Arrived(vec![other]), 0);
-    let pauses = [0; 7]
-        .map(|now| outbox.apply(&Outcome::Failed(failing.clone(), String::new()), now).then(|| outbox.due().unwrap()));
+    outbox.apply(&LaneProgress::Arrived(vec![other]), 0);
+    let pauses = [0; 7].map(|now| {
+        outbox.apply(&LaneProgress::Failed(failing.clone(), String::new()), now).then(|| outbox.due().unwrap())
+    });
     assert_eq!(pauses.map(Option::unwrap), [1_000, 2_000, 4_000, 8_000, 16_000, 30_000, 30_000]);
     assert!(!outbox.wake(29_999) && outbox.wake(30_000) && outbox.lanes().count() == 1);
 }

@@ -179,7 +179,7 @@ impl Item {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Answer {
     pub(super) sender: Sender,
-    pub(super) outcome: Outcome,
+    pub(super) outcome: FeedReply,
     /// How far the feed has got. It is not serialized with the rest, but follows it on the wire, where earlier releases ignore it. Without
     /// it, the feed has one batch under way.
     #[serde(skip)]
@@ -191,7 +191,7 @@ pub struct Answer {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) enum Outcome {
+pub(super) enum FeedReply {
     /// The id of the feed. Its first batch replaces the earlier feed, so a late copy of the request does no harm.
     Opened(u64),
     /// The batch has been taken. A subscriber of each of these topics is too far behind.

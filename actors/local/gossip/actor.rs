@@ -52,7 +52,7 @@ pub(crate) struct Gossip {
     pub(super) liveness: LivenessObserver,
     pub(super) inbox: Rc<Inbox>,
     /// The clone that answers links, for as long as this actor lives.
-    door: Option<Rc<Gossip>>,
+    for_links: Option<Rc<Gossip>>,
     search_interval: Duration,
     next_search: Duration,
 }
@@ -71,7 +71,7 @@ impl Gossip {
             shared,
             liveness,
             inbox,
-            door: None,
+            for_links: None,
             search_interval: MIN_SEARCH_INTERVAL,
             next_search: Duration::ZERO,
         }
@@ -253,10 +253,10 @@ impl Actor for Gossip {
             }
         }
         self.take_over();
-        let door = Rc::new(self.clone());
+        let for_links = Rc::new(self.clone());
         *self.caller.wiring().gossip_here.lock().unwrap_or_else(PoisonError::into_inner) =
-            Some(ThreadBound::new(door.clone()));
-        self.door = Some(door);
+            Some(ThreadBound::new(for_links.clone()));
+        self.for_links = Some(for_links);
         self.search_groups(context);
         self.start_polling(context);
     }

@@ -45,7 +45,7 @@ pub(super) fn not_finished() -> CallError {
 /// The kept outcomes of one node.
 pub(crate) struct Outcomes {
     /// Each entry has a number, which distinguishes it from a later entry with the same key.
-    by_id: BTreeMap<(Gid, Arc<str>), (u64, oneshot::Receiver<Outcome>)>,
+    by_id: BTreeMap<(Gid, Arc<str>), (u64, oneshot::Receiver<KeptOutcome>)>,
     by_age: VecDeque<(Duration, u64, (Gid, Arc<str>))>,
     number: u64,
     bytes: Limiter,
@@ -58,12 +58,12 @@ impl Default for Outcomes {
 }
 
 /// A kept outcome.
-pub(super) struct Outcome {
+pub(super) struct KeptOutcome {
     reply: Reply,
     _memory: Permit,
 }
 
-impl Outcome {
+impl KeptOutcome {
     pub(super) fn reply(&self) -> Reply {
         self.reply.clone()
     }
@@ -82,7 +82,7 @@ impl Outcomes {
             let Ok(reply) = outcome.await else { return };
             let Ok(memory) = held.take(Client::NODE, memory_bytes(&reply)) else { return };
             // If the entry has been removed meanwhile, the outcome is dropped here and frees its bytes.
-            let _ = sender.send(Outcome { reply, _memory: memory });
+            let _ = sender.send(KeptOutcome { reply, _memory: memory });
         });
         self.number += 1;
         let key = (gid.clone(), id.clone());
@@ -91,7 +91,7 @@ impl Outcomes {
     }
 
     /// Takes the outcome of a message. Only the first caller gets it.
-    pub(super) fn take(&mut self, gid: &Gid, id: &Arc<str>, now: Duration) -> Option<oneshot::Receiver<Outcome>> {
+    pub(super) fn take(&mut self, gid: &Gid, id: &Arc<str>, now: Duration) -> Option<oneshot::Receiver<KeptOutcome>> {
         self.expire(now);
         Some(self.by_id.remove(&(gid.clone(), id.clone()))?.1)
     }

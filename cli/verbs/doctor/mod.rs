@@ -22,7 +22,7 @@ use futures_util::{StreamExt as _, future::join, stream};
 use self::findings::{Finding, Findings, NAMED, SILENT, remedy_for_access, some_of};
 use crate::{
     client::{Client, ConnectArgs, Failure, named, print, print_styled},
-    cluster::{self, Member, Outcome, Target},
+    cluster::{self, Member, MemberAnswers, Target},
     escape::plain,
     listing::{age, is_coloured, print_json, width, wrapped},
     waiting::waiting,
@@ -114,7 +114,7 @@ async fn of_each(client: &Client, members: &[Member], key: &str) -> Vec<(String,
     let targets = members.iter().filter(|member| member.status == "alive").map(Member::target).collect();
     let remote = Remote::new("status", "get");
     let arguments = [key.into()];
-    let answers = Outcome::of(cluster::ask_each(client, targets, &remote, &arguments)).await.done;
+    let answers = MemberAnswers::of(cluster::ask_each(client, targets, &remote, &arguments)).await.done;
     let mut answers: Vec<_> = answers.into_iter().map(|(target, answer)| (target.sids.join(", "), answer)).collect();
     // a node that has left is no member
     if answers.is_empty() {
@@ -131,7 +131,7 @@ async fn about(client: &Client, members: &[Member], findings: &mut Findings) -> 
     let remote = Remote::new("status", "get");
     let arguments = ["about".into()];
     let asked = cluster::now();
-    let outcome = Outcome::of(cluster::ask_each(client, targets, &remote, &arguments)).await;
+    let outcome = MemberAnswers::of(cluster::ask_each(client, targets, &remote, &arguments)).await;
     // a node has read its clock at some time in between
     let answered = cluster::now();
     if let Some((_, why)) = outcome.failed.iter().find(|(_, why)| why.kind == ErrorKind::Forbidden) {
@@ -202,7 +202,7 @@ async fn reachable(client: &Client, me: &NodeAddr, members: &[Member], findings:
     let send = Remote::new("comm", "send");
     let back = Remote::new("status", "get").on(me.clone()).to_value();
     let arguments = [Value::from(vec![Value::from("sid")]), back];
-    let outcome = Outcome::of(cluster::ask_each(client, callers, &send, &arguments)).await;
+    let outcome = MemberAnswers::of(cluster::ask_each(client, callers, &send, &arguments)).await;
     for (target, why) in &outcome.failed {
         findings.wrong(
             format!(
@@ -304,8 +304,8 @@ async fn lifecycles(client: &Client, mut members: Vec<Member>, findings: &mut Fi
     let targets = members.iter().filter(|member| member.status == "alive").map(Member::target).collect();
     let remote = Remote::new("status", "get");
     let arguments = ["lifecycle".into()];
-    let Outcome { done: mut answers, failed, .. } =
-        Outcome::of(cluster::ask_each(&quick, targets, &remote, &arguments)).await;
+    let MemberAnswers { done: mut answers, failed, .. } =
+        MemberAnswers::of(cluster::ask_each(&quick, targets, &remote, &arguments)).await;
     for (target, _) in failed.iter().filter(|(_, why)| why.kind == ErrorKind::Stopping) {
         findings.well(format!("{} at {} drains, and is about to end", target.sids.join(", "), target.node));
         members.retain(|member| !target.sids.contains(&member.sid));
@@ -391,7 +391,7 @@ async fn shut_out(client: &Client, members: &[Member], findings: &mut Findings) 
     let remote = Remote::new("status", "get");
     let arguments = ["sid".into()];
     let targets = gone.take(MAX_GONE).map(Member::target).collect();
-    for (target, why) in Outcome::of(cluster::ask_each(&quick, targets, &remote, &arguments)).await.failed {
+    for (target, why) in MemberAnswers::of(cluster::ask_each(&quick, targets, &remote, &arguments)).await.failed {
         if let Some(remedy) = remedy_for_access(&why) {
             findings.wrong(format!("{} runs, and is shut out: {}", target.sids.join(", "), named(&why)), remedy);
             others.retain(|member| !target.sids.contains(&member.sid));

@@ -10,7 +10,7 @@ use chinwag::{
 use super::findings::{Findings, SILENT, remedy_for_access, some_of};
 use crate::{
     client::{Client, Failure},
-    cluster::{self, Member, Outcome, Target},
+    cluster::{self, Member, MemberAnswers, Target},
 };
 
 /// Asks all members for all groups, because a member that the node lacks in a group may count itself in.
@@ -23,7 +23,8 @@ pub(super) async fn examine(
     let remote = Remote::new("status", "get");
     let arguments = ["groups".into()];
     let others = members.iter().filter(|member| member.status == "alive" && !member.node.is_same_node(me));
-    let known = Outcome::of(cluster::ask_each(client, others.map(Member::target).collect(), &remote, &arguments)).await;
+    let known =
+        MemberAnswers::of(cluster::ask_each(client, others.map(Member::target).collect(), &remote, &arguments)).await;
     let own = client.ask("status", "get", arguments.to_vec()).await?;
     let names =
         |groups: &Value| Vec::from_iter(groups.as_object().into_iter().flat_map(Object::keys).flat_map(Gid::new));
@@ -44,7 +45,8 @@ pub(super) async fn examine(
         asked.retain(|nid, _| *nid != me.key() && !silent.contains(nid));
         let remote = Remote::new("groups", "get");
         let arguments = [gid.as_str().into()];
-        let views = Outcome::of(cluster::ask_each(client, asked.into_values().collect(), &remote, &arguments)).await;
+        let views =
+            MemberAnswers::of(cluster::ask_each(client, asked.into_values().collect(), &remote, &arguments)).await;
         let before = findings.0.len();
         compare(&gid, listed, views, findings);
         agreeing.extend((findings.0.len() == before).then(|| gid.to_string()));
@@ -56,7 +58,12 @@ pub(super) async fn examine(
 }
 
 /// Compares the views of a group with that of the node, or with the first one if the node does not know the group.
-fn compare(gid: &Gid, own: Option<Vec<Target>>, Outcome { done, failed }: Outcome, findings: &mut Findings) {
+fn compare(
+    gid: &Gid,
+    own: Option<Vec<Target>>,
+    MemberAnswers { done, failed }: MemberAnswers,
+    findings: &mut Findings,
+) {
     let nids = |view: &Value| Group::from_peer(view).map(|group| group.iter().map(|(_, member)| member.nid).collect());
     let mut views: Vec<(Target, BTreeSet<Nid>)> =
         done.into_iter().map(|(target, view)| (target, nids(&view).unwrap_or_default())).collect();

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::{
     client::{Client, Failure},
-    cluster::{self, Member, Outcome},
+    cluster::{self, Member, MemberAnswers},
     listing::{is_limit, millis},
 };
 
@@ -39,7 +39,7 @@ impl Counts {
         let remote = Remote::new("status", "get");
         let alive = members.iter().filter(|member| member.status == "alive");
         let targets = alive.map(Member::target).collect();
-        let outcome = Outcome::of(cluster::ask_each(client, targets, &remote, &["counts".into()])).await;
+        let outcome = MemberAnswers::of(cluster::ask_each(client, targets, &remote, &["counts".into()])).await;
         let calls =
             outcome.done.iter().filter_map(|(target, calls)| Some((target.sids.first()?.clone(), calls.as_f64()?)));
         let chosen = of.and_then(|sid| members.iter().find(|member| member.sid == sid));

@@ -9,7 +9,7 @@ use crate::{
     topics::{
         directory::{Introduction, Presence, Topic},
         queue::Gap,
-        wire::{Answer, Batch, Item, Outcome, Request, Run, Sender},
+        wire::{Answer, Batch, FeedReply, Item, Request, Run, Sender},
     },
     value::Text,
     window::ReceiveWindow,
@@ -25,7 +25,7 @@ impl Topics {
             self.directory.topics.get(*name).is_some_and(|topic| self.queues.take_gaps(&topic.subscribers))
         };
         let taking_gaps = BTreeSet::from_iter(topics.filter(takes_gaps)).into_iter().take(MAX_NAMED).cloned().collect();
-        let outcome = self.take_batch(now, from, request.batch).unwrap_or(Outcome::Refused);
+        let outcome = self.take_batch(now, from, request.batch).unwrap_or(FeedReply::Refused);
         let (holds, window) = self.peers.get(&from).and_then(|peer| peer.incoming).unzip();
         // if all members fill their windows at once, subscribers still have room
         let free = self.queues.of_node.most().saturating_sub(self.queues.of_node.held());
@@ -38,11 +38,11 @@ impl Topics {
         }
     }
 
-    fn take_batch(&mut self, now: Duration, from: Nid, batch: Option<Batch>) -> Option<Outcome> {
+    fn take_batch(&mut self, now: Duration, from: Nid, batch: Option<Batch>) -> Option<FeedReply> {
         let id = mix(self.process.wrapping_add(self.next_id()));
         let peer = self.peers.get_mut(&from)?;
         let Some(Batch { feed, number, items }) = batch else {
-            return Some(Outcome::Opened(*peer.offered.get_or_insert(id)));
+            return Some(FeedReply::Opened(*peer.offered.get_or_insert(id)));
         };
         if peer.offered.take_if(|offered| *offered == feed).is_some() {
             self.forget(now, from, true);
@@ -50,7 +50,7 @@ impl Topics {
         }
         let peer = self.peers.get_mut(&from)?;
         let Some((_, window)) = peer.incoming.as_mut().filter(|(known, _)| *known == feed) else {
-            return Some(Outcome::Unknown);
+            return Some(FeedReply::Unknown);
         };
         if number > window.taken() {
             return None;
@@ -69,7 +69,7 @@ impl Topics {
         let full = &mut self.peers.get_mut(&from)?.full;
         let topics = &self.directory.topics;
         full.retain(|name| topics.get(name).is_some_and(|topic| self.queues.hold_up(now, &topic.subscribers)));
-        Some(Outcome::Taken(full.iter().take(MAX_NAMED).cloned().collect()))
+        Some(FeedReply::Taken(full.iter().take(MAX_NAMED).cloned().collect()))
     }
 
     fn take_item(&mut self, now: Duration, from: Nid, item: Item) -> Option<()> {

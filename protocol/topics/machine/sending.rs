@@ -8,7 +8,7 @@ use crate::{
     topics::{
         directory::{Introduction, MOST_STATED_BYTES},
         feed::Failure,
-        wire::{Answer, ITEM_BYTES, Item, Outcome, Request, Sender},
+        wire::{Answer, FeedReply, ITEM_BYTES, Item, Request, Sender},
     },
 };
 
@@ -83,7 +83,7 @@ impl Topics {
         let is_current = |topics: &Topics| topics.peers.get(&member).is_some_and(|peer| peer.feed.awaits(token));
         match answer.as_ref().ok().filter(|_| is_current(self)) {
             // a member that has restarted with another view may refuse this node permanently
-            Some(Answer { sender, outcome: Outcome::Refused, .. }) => self.note_process(now, member, sender.process),
+            Some(Answer { sender, outcome: FeedReply::Refused, .. }) => self.note_process(now, member, sender.process),
             Some(answer) => self.meet(now, member, answer.sender, false),
             None => {}
         }
@@ -93,11 +93,11 @@ impl Topics {
         let update = answer.as_ref().ok().and_then(|answer| answer.update);
         let taking_gaps = answer.as_mut().map(|answer| std::mem::take(&mut answer.taking_gaps)).unwrap_or_default();
         match answer.map(|answer| answer.outcome) {
-            Ok(Outcome::Opened(id)) => feed.opened(id, self.directory.version),
-            Ok(Outcome::Unknown) => feed.reopen(),
-            Ok(Outcome::Refused) => feed.failed(now, token, Failure::Silent),
+            Ok(FeedReply::Opened(id)) => feed.opened(id, self.directory.version),
+            Ok(FeedReply::Unknown) => feed.reopen(),
+            Ok(FeedReply::Refused) => feed.failed(now, token, Failure::Silent),
             Err(failure) => feed.failed(now, token, failure),
-            Ok(Outcome::Taken(full)) => {
+            Ok(FeedReply::Taken(full)) => {
                 let batches = feed.taken(now, token, full, update);
                 let mut last = None;
                 for item in batches.iter().flat_map(|batch| batch.items.iter()) {
