@@ -48,8 +48,7 @@ pub(crate) struct Effects {
 /// What is committed with the state.
 #[derive(Default)]
 pub(crate) struct Wanted {
-    /// `Some(None)` cancels the alarm.
-    pub alarm: Option<Option<Duration>>,
+    pub alarm: Option<AlarmChange>,
     pub deletes: bool,
     pub letters: Vec<Letter>,
     pub publications: Vec<Publication>,
@@ -65,6 +64,13 @@ pub(crate) struct Wanted {
     pub is_cut_off: bool,
     /// How often the handler has made each call.
     calls: BTreeMap<String, u32>,
+}
+
+/// What a handler wants of its entity's alarm.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum AlarmChange {
+    WakeAfter(Duration),
+    Cancel,
 }
 
 impl Wanted {

@@ -18,7 +18,7 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
     answer,
-    effects::Effects,
+    effects::{AlarmChange, Effects},
     migration::{MigrationError, OldState},
     sorted::sorted_json,
     wire::{Envelope, bad_argument, brief},
@@ -136,12 +136,12 @@ impl<E: Entity> Context<E> {
 
     /// Sets the one alarm of this entity, which calls [`Entity::wake`]. It follows the clock of the store.
     pub fn wake_after(&mut self, time: Duration) {
-        self.0.wanted.borrow_mut().alarm = Some(Some(time));
+        self.0.wanted.borrow_mut().alarm = Some(AlarmChange::WakeAfter(time));
     }
 
     /// Removes the alarm.
     pub fn cancel_alarm(&mut self) {
-        self.0.wanted.borrow_mut().alarm = Some(None);
+        self.0.wanted.borrow_mut().alarm = Some(AlarmChange::Cancel);
     }
 
     /// Cancels the delayed message to which this entity has given this [name](Other::tell_after_named). Returns whether there was one that

@@ -28,6 +28,15 @@ use super::{
 #[derive(Clone)]
 pub(super) struct RealisticTransport(Rc<Links<NodeTransport>>);
 
+/// What has become of a message that should take a link.
+enum OverLink {
+    Replied(peer::Reply),
+    /// It has left as a notice.
+    Sent,
+    /// It has to be a plain request.
+    NoLink,
+}
+
 impl RealisticTransport {
     pub(super) fn new(plain: NodeTransport) -> RealisticTransport {
         RealisticTransport(Rc::new(plain.into_links()))
@@ -37,13 +46,8 @@ impl RealisticTransport {
         self.0.network()
     }
 
-    /// Carries a message over a link. Returns `None` if it has to be a plain request, and no reply for a notice.
-    async fn over_link(
-        &self,
-        to: &NodeAddr,
-        outbound: &Outbound,
-        how: (Instant, Manner),
-    ) -> Option<Option<peer::Reply>> {
+    /// Carries a message over a link.
+    async fn over_link(&self, to: &NodeAddr, outbound: &Outbound, how: (Instant, Manner)) -> OverLink {
         let mut noted = None;
         let mut is_packed = false;
         let began = Instant::now();
@@ -67,15 +71,18 @@ impl RealisticTransport {
                 noted = self.plain().note_parcel(to, outbound, parcel);
             })
         };
+        if !self.plain().lives() {
+            return OverLink::NoLink;
+        }
         // the task of a new link belongs to the node, whoever makes the call
-        let carrying = self.plain().lives().then(|| self.plain().within_process(|| self.0.carry(to, how, write)))?;
+        let carrying = self.plain().within_process(|| self.0.carry(to, how, write));
         let answer: Result<Bytes, CallError> = match carrying.await {
-            Ok(Carried::NoLink) => return None,
+            Ok(Carried::NoLink) => return OverLink::NoLink,
             Ok(Carried::Sent) => {
                 if let Some(noted) = noted {
                     noted.left();
                 }
-                return Some(None);
+                return OverLink::Sent;
             }
             Ok(Carried::Answered(answer, _)) => Ok(answer),
             Err(why) => Err(why),
@@ -98,7 +105,7 @@ impl RealisticTransport {
         for noted in noted {
             noted.answered(&reply);
         }
-        Some(Some(reply))
+        OverLink::Replied(reply)
     }
 
     /// Returns the reply to a message, or `None` if it has left as a notice.
@@ -108,8 +115,10 @@ impl RealisticTransport {
         let began = Instant::now();
         Box::pin(async move {
             let time_left = outbound.time_left();
-            if let Some(reply) = transport.over_link(&to, &outbound, (began + time_left, manner)).await {
-                return reply;
+            match transport.over_link(&to, &outbound, (began + time_left, manner)).await {
+                OverLink::Replied(reply) => return Some(reply),
+                OverLink::Sent => return None,
+                OverLink::NoLink => {}
             }
             Some(transport.plain().request(&to, outbound.after(began.elapsed())).await)
         })

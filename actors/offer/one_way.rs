@@ -172,8 +172,8 @@ impl Endpoint {
     fn post(&self, caller: &Caller, message: Vec<u8>, pacing: Pacing) -> Result<Pause, CallError> {
         let wiring = caller.wiring();
         let draft = Draft { method: &self.to.method, message, context: caller.one_way_context()?, options: None };
-        if let Some(room) = self.to.target.outbox(&wiring.outboxes)?.append(&draft, pacing) {
-            return Ok(room.map_or(Pause::None, Pause::Room));
+        if let Some(appended) = self.to.target.outbox(&wiring.outboxes)?.append(&draft, pacing) {
+            return Ok(appended.room.map_or(Pause::None, Pause::Room));
         }
         let bytes = draft.message.len();
         let (letter, context, options) = draft.into_parts();

@@ -81,8 +81,8 @@ pub(crate) async fn spread(
     options: Option<Value>,
 ) -> Result<Option<oneshot::Receiver<()>>, CallError> {
     let draft = Draft { method, message, context: context_of(caller), options };
-    if let Some(room) = outbox.append(&draft, Pacing::UntilRoom) {
-        return Ok(room);
+    if let Some(appended) = outbox.append(&draft, Pacing::UntilRoom) {
+        return Ok(appended.room);
     }
     let (letter, _, options) = draft.into_parts();
     Box::pin(accept(caller, to, letter, options, None)).await

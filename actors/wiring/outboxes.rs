@@ -446,6 +446,12 @@ pub(crate) struct Outbox {
     pub closing: Closing,
 }
 
+/// A message has been added to those that wait.
+pub(crate) struct Appended {
+    /// If many wait, this ends once there is room again.
+    pub room: Option<oneshot::Receiver<()>>,
+}
+
 impl Outbox {
     fn lock(&self) -> MutexGuard<'_, Vec<Queue>> {
         self.queues.lock().unwrap_or_else(PoisonError::into_inner)
@@ -456,12 +462,11 @@ impl Outbox {
         work(&mut self.lock()[index])
     }
 
-    /// Adds a message to those that wait, unless that needs a new item, or a choice between queues. If it has, and many wait, the result
-    /// ends once there is room again.
-    pub(crate) fn append(&self, draft: &Draft<'_>, pacing: Pacing) -> Option<Option<oneshot::Receiver<()>>> {
+    /// Adds a message to those that wait, unless that needs a new item, or a choice between queues.
+    pub(crate) fn append(&self, draft: &Draft<'_>, pacing: Pacing) -> Option<Appended> {
         let mut queues = self.lock();
         let (queue, others) = queues.split_first_mut()?;
-        (others.iter().all(Queue::is_idle) && queue.append(draft)).then(|| queue.room(pacing))
+        (others.iter().all(Queue::is_idle) && queue.append(draft)).then(|| Appended { room: queue.room(pacing) })
     }
 
     /// Works on the queue that takes the next message of a thread, and on its index. `carrier` is the thread's own transport.

@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     answer::is_refusal,
-    effects::Wanted,
+    effects::{AlarmChange, Wanted},
     ledger::Known,
     outbox::{Letter, contents},
     quota::Growth,
@@ -220,9 +220,11 @@ impl Activation {
             self.has_new_state = true;
         }
         if has_changed {
-            if let Some(after) = wanted.alarm {
-                let alarm = after.map(|after| host.setup.store.clock().after(after));
-                record.alarm = alarm;
+            if let Some(change) = wanted.alarm {
+                record.alarm = match change {
+                    AlarmChange::WakeAfter(time) => Some(host.setup.store.clock().after(time)),
+                    AlarmChange::Cancel => None,
+                };
                 record.wake_again = None;
             }
             if wanted.deletes {

@@ -88,8 +88,7 @@ pub(super) struct Activation {
     pub should_deliver: bool,
     /// Whether the senders are then asked to confirm the watermarks.
     should_confirm: bool,
-    /// The token that the store has just refused.
-    refused: Option<Option<i64>>,
+    refused: Option<RefusedToken>,
     /// Whether the last commit or check has failed for another reason than a conflict.
     has_failed: bool,
     /// How many of the first jobs get a commit of their own, to find the one whose row the store does not take.
@@ -97,6 +96,10 @@ pub(super) struct Activation {
     /// When the first of the one-way messages began that have come together.
     pub post_began: Instant,
 }
+
+/// The token of a commit that the store has just refused. An entity without a row has none.
+#[derive(PartialEq, Eq)]
+struct RefusedToken(Option<i64>);
 
 impl Activation {
     fn new(host: Rc<Host>, key: Arc<str>) -> Activation {
@@ -195,7 +198,7 @@ impl Activation {
         if !is_cached && self.jobs.iter().any(|job| matches!(job, Job::Call(_))) {
             self.deliver();
         }
-        if self.refused.take() != Some(self.record.token) {
+        if self.refused.take() != Some(RefusedToken(self.record.token)) {
             return true;
         }
         host.hinder(&self.key);
@@ -358,7 +361,7 @@ impl Activation {
             }
             Ok(_) => {
                 count(&self.host.setup.status.counts.conflicts);
-                self.refused = Some(self.record.token);
+                self.refused = Some(RefusedToken(self.record.token));
             }
             Err(Failure { why, was_sent }) => {
                 // if the commit has succeeded after all, the retries of its calls do not run

@@ -147,14 +147,14 @@ impl Entry {
         Ok(Change::Set(key, value))
     }
 
-    /// Reads an entry. Returns `None` if the value is invalid, and `Some(None)` for an entry of a later version.
-    pub(super) fn read(key: &str, value: &str) -> Option<Option<Entry>> {
+    /// Reads an entry. Returns `None` if the value is invalid.
+    pub(super) fn read(key: &str, value: &str) -> Option<ReadEntry> {
         let message = Limits::default();
         // a value takes at least a byte, except for the holes of arrays: as many as one message may have
         let limits = Limits { bytes: MAX_VALUE, values: message.values + value.len(), ..message };
         let decoded = || wire::decode(value.as_bytes(), &limits).ok();
         let (kind, rest) = key.split_at(key.find('/').map_or(key.len(), |slash| slash + 1));
-        Some(Some(match kind {
+        Some(ReadEntry::Known(match kind {
             "node" => Entry::Node(value.parse().ok()?),
             "life" => Entry::Life(value.parse().ok()?),
             "cluster" => Entry::Cluster(numbers(value)?.into_iter().map(ClusterId::new).collect::<Option<_>>()?),
@@ -189,9 +189,15 @@ impl Entry {
                 let born = Some(value.parse().ok()?);
                 Entry::Seen(Gid::new(gid).ok()?, SeenChange::Opaque { id: id.into(), born })
             }
-            _ => return Some(None),
+            _ => return Some(ReadEntry::OfLaterVersion),
         }))
     }
+}
+
+/// A valid entry of the state.
+pub(super) enum ReadEntry {
+    Known(Entry),
+    OfLaterVersion,
 }
 
 /// A time, of which the earliest means *never*.

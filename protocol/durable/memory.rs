@@ -103,7 +103,7 @@ impl Memory {
         let mut memory = Memory::default();
         let invalid = |key: &str| FileError::Invalid { key: key.chars().take(128).collect() };
         for (key, value) in entries {
-            if let Some(entry) = Entry::read(key, value).ok_or_else(|| invalid(key))? {
+            if let entry::ReadEntry::Known(entry) = Entry::read(key, value).ok_or_else(|| invalid(key))? {
                 memory.take(entry);
             }
         }

@@ -137,13 +137,16 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         for (number, sent) in traffic.sent.iter_mut().filter(|(_, sent)| !sent.is_late) {
             let Some(from) = sent.waits_from else { continue };
             let patience = paths.patience(Some(sent.to));
-            let stalled_for = ring.linked.map(|_| turn.view.stalled_for(sent.to));
+            let link = match ring.linked {
+                Some(_) => turn.view.stalled_for(sent.to).map_or(LinkProgress::NotLinked, LinkProgress::StalledFor),
+                None => LinkProgress::NetworkWithoutLinks,
+            };
             // the other peers have answered while the node waited for the push before an offer
             let is_offer = matches!(sent.what, Sending::Offer { .. });
             let began = sent.at.saturating_sub(patience.hedge() * is_offer.into());
             // a second hedge past one peer is free, because no new request goes to it
             let may_hedge = || behind.contains(&sent.to) || paths.take_hedge(began);
-            let mut wait = wait_for(sent, from.max(patience.resumed), now, patience, sending, stalled_for, may_hedge);
+            let mut wait = wait_for(sent, from.max(patience.resumed), now, patience, sending, link, may_hedge);
             // one offer shows whether a link moves
             let awaits_result = sent.arc.is_some() && !sent.awaits_receipt();
             if wait == Wait::Stalled && awaits_result && ring.linked.is_some() && !behind.contains(&sent.to) {
@@ -197,22 +200,33 @@ enum Wait {
     Outpaced,
 }
 
-/// Decides on a request whose time counts `from` then. `stalled_for` is `None` on a network without links.
+/// What the link to a peer shows of a request's progress.
+#[derive(Clone, Copy)]
+enum LinkProgress {
+    NetworkWithoutLinks,
+    NotLinked,
+    StalledFor(Duration),
+}
+
+/// Decides on a request whose time counts `from` then.
 fn wait_for<P>(
     sent: &Sent<P>,
     from: Duration,
     now: Duration,
     patience: Patience,
     sending: Duration,
-    stalled_for: Option<Option<Duration>>,
+    link: LinkProgress,
     may_hedge: impl FnOnce() -> bool,
 ) -> Wait {
-    let moved = stalled_for.flatten().map_or(Duration::ZERO, |stalled| now.saturating_sub(stalled));
-    let stalls = match (&sent.what, stalled_for) {
-        (_, Some(Some(_))) if sent.bytes >= LONG_PUSH => {
+    let moved = match link {
+        LinkProgress::StalledFor(time) => now.saturating_sub(time),
+        LinkProgress::NetworkWithoutLinks | LinkProgress::NotLinked => Duration::ZERO,
+    };
+    let stalls = match (&sent.what, link) {
+        (_, LinkProgress::StalledFor(_)) if sent.bytes >= LONG_PUSH => {
             (from + patience.stall()).max(moved + patience.long_timeout() / 2)
         }
-        (Sending::Push { first: true, .. }, _) | (_, None) => from + patience.hedge(),
+        (Sending::Push { first: true, .. }, _) | (_, LinkProgress::NetworkWithoutLinks) => from + patience.hedge(),
         (Sending::Pull(_), _) => from.max(moved) + patience.hedge(),
         _ => from.max(moved) + patience.stall(),
     };

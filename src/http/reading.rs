@@ -249,8 +249,11 @@ async fn whole(
     let Some(first) = taken(first, hasher)? else { return Ok((Bytes::new(), None)) };
     within(first.len(), most)?;
     // in most cases the body is complete
-    let second = body.next().now_or_never().map(|piece| taken(piece, hasher)).transpose()?;
-    if let Some(None) = second
+    let second = match body.next().now_or_never() {
+        Some(piece) => Poll::Ready(taken(piece, hasher)?),
+        None => Poll::Pending,
+    };
+    if let Poll::Ready(None) = second
         && first.len() <= LARGE
     {
         return Ok((first, None));
@@ -279,7 +282,7 @@ fn within(length: usize, most: usize) -> Result<(), Unread> {
 /// Reads the rest of a body. `second` is its second piece, if that has arrived.
 async fn gather(
     first: Bytes,
-    second: Option<Option<Bytes>>,
+    second: Poll<Option<Bytes>>,
     mut body: Payload,
     state: &ServerState,
     client: Client,
@@ -298,8 +301,8 @@ async fn gather(
         in_time(TimeLimit::After(BODY_TIMEOUT), piece).await.unwrap_or(Err(Unread::Late))
     };
     let mut piece = match second {
-        Some(piece) => piece,
-        None => next().await?,
+        Poll::Ready(piece) => piece,
+        Poll::Pending => next().await?,
     };
     if piece.is_none() {
         return Ok((first, Some(charge)));

@@ -166,7 +166,7 @@ impl Interval {
                 "rate": self.rate(member), "load": member.load, "rtt": member.rtt})
         };
         let method = |method: Method<'_>| {
-            let time = |share| method.longest(share).flatten().map(|micros| micros / 1_000.0);
+            let time = |share| method.longest(share).filter(|micros| micros.is_finite()).map(|micros| micros / 1_000.0);
             json!({"method": method.name, "rate": method.rate, "errors": method.errors, "median": time(0.5), "p99": time(0.99)})
         };
         let limit = |(name, held, most): &(String, f64, f64)| json!({"name": name, "held": held, "most": most});
@@ -179,22 +179,23 @@ impl Interval {
 }
 
 impl Method<'_> {
-    /// The time that this share of the calls took at most, in microseconds: `Some(None)` if it is longer than all bounds.
-    pub(super) fn longest(&self, share: f64) -> Option<Option<f64>> {
+    /// The time that this share of the calls took at most, in microseconds. It is infinite if it is longer than all bounds.
+    pub(super) fn longest(&self, share: f64) -> Option<f64> {
         let all: f64 = self.classes.iter().sum();
         let mut sum = 0.0;
         let class = self.classes.iter().position(|count| {
             sum += count;
             sum >= all * share
         })?;
-        Some(self.bounds.get(class).copied())
+        Some(self.bounds.get(class).copied().unwrap_or(f64::INFINITY))
     }
 
     /// The same for people.
     pub(super) fn at_most(&self, share: f64) -> String {
         match self.longest(share) {
             None => "-".to_owned(),
-            Some(micros) => micros.map_or_else(|| "longer".to_owned(), |micros| millis(micros / 1_000.0)),
+            Some(f64::INFINITY) => "longer".to_owned(),
+            Some(micros) => millis(micros / 1_000.0),
         }
     }
 }

@@ -290,7 +290,7 @@ fn methods(interval: &Interval, by: MethodsBy) -> Listing {
     let figure = |method: &Method<'_>| match by {
         MethodsBy::Calls => method.rate,
         MethodsBy::Errors => method.errors,
-        MethodsBy::Time => method.longest(0.99).map_or(0.0, |micros| micros.unwrap_or(f64::INFINITY)),
+        MethodsBy::Time => method.longest(0.99).unwrap_or(0.0),
     };
     called.sort_by(|one, other| figure(other).total_cmp(&figure(one)));
     let mut methods = Listing::new(&[("METHODS", 0), ("CALLS/S", 0), ("ERRORS/S", 1), ("50%", 2), ("99%", 0)]);
