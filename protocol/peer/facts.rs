@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! facts({STATED[, parts, first][, wanted: [nid, ...]][, news: [facts, ...]]})
-//!                           {STATED[, differing, held: [[nid, life, change], ...]][, next][, facts: [facts, ...]]}
+//!                           {STATED[, differing, held: [[nid, life, change], ...]][, next][, news: [facts, ...]]}
 //! changes(facts)            null; spread by gossip in the group `all`
 //!
 //! facts: {peer: {ip, port}, life, change, set: {key: value, ...}[, since, removed: [key, ...]]}
