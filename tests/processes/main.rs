@@ -39,6 +39,7 @@ mod stored;
 mod streams;
 #[path = "../support/mod.rs"]
 mod support;
+mod tables;
 mod up;
 mod upgrade;
 mod verbs;
