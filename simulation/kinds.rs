@@ -15,12 +15,14 @@ use rand::{
 
 use super::{
     Disk, Latency, SimulationError, Skew, Zones,
-    clients::Operation,
-    day::{Day, Episode, MEGABIT},
-    handlers::{Handler, Sending},
     scenario::{Action, Demand, Link, SETTLED, Scenario, ScenarioEvent},
     seeds::{SCENARIO, generator},
-    sharing::Share,
+    swarm::day::{Day, Episode, MEGABIT},
+    workloads::{
+        clients::Operation,
+        handlers::{Handler, Sending},
+        sharing::Share,
+    },
 };
 
 /// Events happen within this many milliseconds.

@@ -45,78 +45,34 @@
 
 #![forbid(unsafe_code)]
 
-mod action_tasks;
-mod activities;
-mod address;
-mod application;
-mod chains;
 pub mod checks;
-mod clients;
-mod connections;
-mod contents;
-mod day;
 pub mod disk;
 mod edits;
-mod encoding;
 mod error;
-mod exemptions;
 #[cfg(test)]
 #[path = "../tests/support/form.rs"]
 mod form;
-mod handlers;
-mod history;
-mod keys;
 pub mod kinds;
 pub mod latency;
-mod lies;
-mod links;
-mod logging;
+mod machine;
 pub mod membership;
-mod moment;
 mod net;
 mod network;
-mod noting;
-mod outbound;
 #[doc(hidden)]
 pub mod parallel;
-mod payloads;
-mod pending_calls;
 mod percentiles;
-mod pipe;
-mod process;
 pub mod protocols;
-mod recorder;
-mod recording;
-mod remains;
+mod records;
 pub mod run;
-mod runtime;
 pub mod scenario;
-mod schedule;
 mod seeds;
-mod server;
-mod sharing;
-mod shuffle;
-mod singletons;
 pub mod skew;
-mod slot;
 pub mod spread;
-mod standstill;
-mod storm;
-mod streams;
-mod strike;
 pub mod swarm;
-mod targets;
 mod testbed;
 mod testing;
 pub mod theory;
-mod timeline;
-mod trace;
-mod traffic;
-mod transport;
-mod trial;
-mod violation;
-mod witness;
-mod zones;
+mod workloads;
 
 use std::{cell::RefCell, collections::BTreeMap, fmt, future::Future, rc::Rc, sync::Arc, time::Duration};
 
@@ -132,29 +88,31 @@ use chinwag_protocol::{
 };
 use futures_util::future::LocalBoxFuture;
 
+pub use self::machine::moment::Moment;
+pub use self::network::zones::Zones;
+pub use self::records::recorder::{Counts, Delivery, Reach};
+pub use self::records::recording::page;
+pub use self::records::trace::Tracing;
 pub use chinwag_protocol::overlay::Overlay;
 pub use disk::Disk;
 pub use error::{MAX_NODES, SimulationError};
 pub use latency::{Latency, LatencyError};
-pub use moment::Moment;
 pub use net::Net;
-pub use recorder::{Counts, Delivery, Reach};
-pub use recording::page;
 pub use skew::Skew;
 pub use swarm::Swarm;
 pub use testbed::Testbed;
-pub use trace::Tracing;
-pub use zones::Zones;
 
-use address::address;
+use self::machine::remains;
+use self::{
+    checks::timeline::Timeline,
+    machine::{runtime::Runtime, shuffle::Shuffle},
+    network::address::address,
+    records::recorder::Recorder,
+};
 use error::check_share;
 use net::{Inner, Overrides, Setup, Views};
 use network::{Conditions, Network};
-use recorder::Recorder;
-use runtime::Runtime;
 use seeds::{NETWORK, OVERLAY, SHUFFLE, generator, seed_of};
-use shuffle::Shuffle;
-use timeline::Timeline;
 
 /// The default name of the group that every node of a simulation is in.
 pub const GROUP: &str = "town";

@@ -37,20 +37,22 @@ use futures_util::{FutureExt as _, future::LocalBoxFuture};
 use tokio::time::{sleep, timeout};
 
 use super::{
-    activities::Activities,
-    address::address,
+    checks::timeline::{Fault, Losses, Timeline},
     disk::Contents,
     edits::chronicle::{Chronicle, Occurrence},
-    network::{Network, NodeTransport, Watched},
-    process::Process,
-    recorder::{Counts, Delivery, Reach, Recorder},
-    recording::Recording,
-    remains::IDLE_TIME,
-    runtime,
+    machine::{
+        process::Process,
+        remains::IDLE_TIME,
+        runtime,
+        slot::{NodeSlot, NodeState},
+    },
+    network::{Network, NodeTransport, Watched, address::address, transport::RealisticTransport},
+    records::{
+        recorder::{Counts, Delivery, Reach, Recorder},
+        recording::Recording,
+    },
     skew::Skew,
-    slot::{NodeSlot, NodeState},
-    timeline::{Fault, Losses, Timeline},
-    transport::RealisticTransport,
+    testing::activities::Activities,
 };
 
 /// The longest pause between two questions whether a node is ready.

@@ -17,25 +17,30 @@ use tokio::task::JoinHandle;
 
 use super::{
     Net, Overlay, Simulation, SimulationError, Tracing,
-    activities::Activity,
-    application::Application,
-    chains,
-    checks::{self, CLIENTS, CheckResults, PADDING, Property, READY, SEEDED, SEEDED_WITHIN, TRUE_GAPS, Violation},
-    clients::{Client, Operation},
+    checks::{
+        self, CLIENTS, CheckResults, PADDING, Property, READY, SEEDED, SEEDED_WITHIN, TRUE_GAPS, Violation,
+        exemptions::Exemption,
+        history::{History, Sent, Told},
+        timeline::Fault,
+    },
     edits::{calls, chronicle::Occurrence},
-    exemptions::Exemption,
     gid,
-    handlers::{self, BURST, Handler, Sending, Work},
-    history::{History, Sent, Told},
-    lies::lie,
-    runtime,
-    scenario::{Action, Audience, Edit, GroupChange, Link, SETTLED, Scenario, TICK},
-    sharing, singletons,
-    streams::{self, Streams},
-    strike::strike,
-    timeline::Fault,
-    trial::Trial,
-    witness::{Verbosity, Witness},
+    machine::runtime,
+    scenario::{Action, Audience, Edit, GroupChange, Link, SETTLED, Scenario, TICK, strike::strike},
+    testing::{
+        activities::Activity,
+        application::Application,
+        trial::Trial,
+        witness::{Verbosity, Witness},
+    },
+    workloads::{
+        chains,
+        clients::{Client, Operation},
+        handlers::{self, BURST, Handler, Sending, Work},
+        lies::lie,
+        sharing, singletons,
+        streams::{self, Streams},
+    },
 };
 
 /// The number of ticks after healing within which every check must hold, and the further ticks for each node of a line

@@ -19,16 +19,16 @@ use futures_util::{FutureExt as _, future::LocalBoxFuture};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{
-    address::address,
     error::SimulationError,
+    machine::{
+        runtime::{self, Runtime},
+        slot::{NodeSlot, NodeState, Past},
+    },
     net::booting::SHIPPED,
-    network::{Conditions, Network, NodeTransport},
-    recorder::Recorder,
-    runtime::{self, Runtime},
+    network::{Conditions, Network, NodeTransport, address::address},
+    records::{recorder::Recorder, trace::Tracing},
     seeds::{NETWORK, generator, seed_of},
     skew::{Skew, WallClock},
-    slot::{NodeSlot, NodeState, Past},
-    trace::Tracing,
 };
 
 /// A simulated network that starts without nodes. Each message takes 1 ms. A clone is cheap and controls the same network.

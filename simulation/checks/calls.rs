@@ -7,10 +7,12 @@ use chinwag_protocol::call::{CallError, Performed};
 use super::future::CheckFuture;
 use crate::{
     Net,
-    clients::{Entry, Operation, Seen},
-    exemptions::Exemption,
-    history::History,
-    timeline::{Fault, Span},
+    checks::{
+        exemptions::Exemption,
+        history::History,
+        timeline::{Fault, Span},
+    },
+    workloads::clients::{Entry, Operation, Seen},
 };
 
 /// The longest pause of a caller that must cost no call. Members remove a node that pauses for longer.

@@ -7,10 +7,8 @@ use chinwag_protocol::call::ErrorKind;
 use super::future::CheckFuture;
 use crate::{
     Net,
-    chains::{Chains, Leg},
-    exemptions::Exemption,
-    history::History,
-    timeline::Process,
+    checks::{exemptions::Exemption, history::History, timeline::Process},
+    workloads::chains::{Chains, Leg},
 };
 
 /// What a process has said of its messages.

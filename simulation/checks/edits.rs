@@ -13,15 +13,15 @@ use chinwag_protocol::call::Remote;
 
 use super::future::CheckFuture;
 use crate::{
-    GROUP, Net, address,
+    GROUP, Net,
+    checks::{exemptions::Exemption, history::History},
     edits::{
         change::GroupChange,
         chronicle::Chronicle,
         intent::Listing,
         replay::{Founders, Replay},
     },
-    exemptions::Exemption,
-    history::History,
+    network::address,
 };
 
 /// How long right views must last, and rumors may travel. Anti-entropy needs some seconds to bring a rumor to a wrong node.

@@ -7,10 +7,12 @@ use chinwag_protocol::{identity::Nid, swim::Status};
 use super::future::CheckFuture;
 use crate::{
     Net,
-    exemptions::Exemption,
-    history::{History, Put},
-    lies::has_left_by_a_lie,
+    checks::{
+        exemptions::Exemption,
+        history::{History, Put},
+    },
     scenario::Demand,
+    workloads::lies::has_left_by_a_lie,
 };
 
 /// The status of every member in the lists of some running nodes.

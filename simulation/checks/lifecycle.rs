@@ -5,9 +5,11 @@ use std::{future::ready, time::Duration};
 use super::future::CheckFuture;
 use crate::{
     Net,
-    exemptions::Exemption,
-    history::History,
-    timeline::{Fault, MOMENT},
+    checks::{
+        exemptions::Exemption,
+        history::History,
+        timeline::{Fault, MOMENT},
+    },
 };
 
 /// The time within which a node is ready: the timeouts for a hanging seed and for a hanging member, with a margin.

@@ -3,7 +3,11 @@
 use chinwag_actors::load::Load;
 
 use super::future::CheckFuture;
-use crate::{Net, exemptions::Exemption, history::History, slot::NodeState};
+use crate::{
+    Net,
+    checks::{exemptions::Exemption, history::History},
+    machine::slot::NodeState,
+};
 
 /// The nodes that report their load. A node that stops reports nothing any more.
 fn reporting(net: &Net) -> impl Iterator<Item = usize> {

@@ -10,11 +10,15 @@ use chinwag_protocol::call::DEFAULT_DEADLINE;
 use super::{future::CheckFuture, reports::use_up};
 use crate::{
     Net,
-    exemptions::Exemption,
-    handlers::{Handler, Sending},
-    history::{History, Sent},
-    streams::Streams,
-    timeline::{Fault, Losses},
+    checks::{
+        exemptions::Exemption,
+        history::{History, Sent},
+        timeline::{Fault, Losses},
+    },
+    workloads::{
+        handlers::{Handler, Sending},
+        streams::Streams,
+    },
 };
 
 /// The character that pads messages to their length. No name in a call contains it.

@@ -3,8 +3,10 @@
 mod calls;
 mod chains;
 mod edits;
+pub(crate) mod exemptions;
 mod future;
 mod groups;
+pub(crate) mod history;
 mod lifecycle;
 mod load;
 mod messages;
@@ -16,7 +18,9 @@ mod streams;
 mod subscriptions;
 #[cfg(test)]
 mod tests;
+pub(crate) mod timeline;
 mod values;
+pub(crate) mod violation;
 
 use std::collections::BTreeSet;
 
@@ -24,10 +28,9 @@ use groups::{joins, mixed_clusters, puts, views};
 use load::{exceeded_limits, unfinished_changes, unfinished_work, unsent_requests};
 use messages::{duplicates, false_gaps, missing_messages, overtaken_messages, unperformed_own_messages};
 
+use self::{exemptions::Exemption, history::History};
 use super::{
     Net,
-    exemptions::Exemption,
-    history::History,
     scenario::{Action, Operation, Scenario},
 };
 
@@ -35,7 +38,7 @@ pub(super) use messages::PADDING;
 
 pub(super) use future::CheckFuture;
 
-pub use super::violation::Violation;
+pub use self::violation::Violation;
 
 /// A property that must hold.
 #[non_exhaustive]

@@ -1,6 +1,10 @@
 //! [`Reports`]: what a node has said of the rumors that it has not performed. Each missing rumor uses up one unit.
 
-use crate::{Net, clients::Entry, exemptions::Exemption, history::History, timeline::ReportedGap};
+use crate::{
+    Net,
+    checks::{exemptions::Exemption, history::History, timeline::ReportedGap},
+    workloads::clients::Entry,
+};
 
 /// The units that are left, of the lives that a node remembers.
 pub(super) struct Reports<'a> {

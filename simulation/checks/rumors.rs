@@ -9,10 +9,12 @@ use std::{
 use super::{future::CheckFuture, reports::Reports};
 use crate::{
     Net,
-    clients::Operation,
-    exemptions::Exemption,
-    history::History,
-    timeline::{Fault, MOMENT, SPREAD, Span},
+    checks::{
+        exemptions::Exemption,
+        history::History,
+        timeline::{Fault, MOMENT, SPREAD, Span},
+    },
+    workloads::clients::Operation,
 };
 
 /// The time that `gossip.send` takes at most while no member fails.

@@ -4,11 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::future::CheckFuture;
 use crate::{
-    exemptions::Exemption,
-    history::History,
+    checks::{exemptions::Exemption, history::History, timeline::Process},
     net::Net,
-    sharing::{Ledger, Subscriber},
-    timeline::Process,
+    workloads::sharing::{Ledger, Subscriber},
 };
 
 /// For each node that runs, the nodes in its view of the group.

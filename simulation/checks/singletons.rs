@@ -5,10 +5,12 @@ use std::{future::ready, time::Duration};
 use super::future::CheckFuture;
 use crate::{
     Net,
-    exemptions::Exemption,
-    history::History,
-    singletons::{Tenure, Tenures},
-    timeline::{Fault, SPREAD},
+    checks::{
+        exemptions::Exemption,
+        history::History,
+        timeline::{Fault, SPREAD},
+    },
+    workloads::singletons::{Tenure, Tenures},
 };
 
 /// Returns the instances. One that was killed has ended with its process.

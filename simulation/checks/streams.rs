@@ -5,11 +5,15 @@ use std::{future::ready, time::Duration};
 use super::{future::CheckFuture, reports::use_up, rumors::account_for_rumors};
 use crate::{
     Net,
-    clients::{Entry, Operation},
-    exemptions::Exemption,
-    history::History,
-    streams::{Streams, receiver_of},
-    timeline::{Fault, Losses},
+    checks::{
+        exemptions::Exemption,
+        history::History,
+        timeline::{Fault, Losses},
+    },
+    workloads::{
+        clients::{Entry, Operation},
+        streams::{Streams, receiver_of},
+    },
 };
 
 /// The time within which members have a flood that has to go around a cut: that of some timeouts, and so many latencies.

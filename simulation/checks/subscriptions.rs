@@ -5,11 +5,15 @@ use std::{future::ready, time::Duration};
 use super::future::CheckFuture;
 use crate::{
     Net,
-    clients::{Seen, TOPIC},
-    exemptions::Exemption,
-    history::History,
-    sharing::Subscriber,
-    timeline::{Fault, Process},
+    checks::{
+        exemptions::Exemption,
+        history::History,
+        timeline::{Fault, Process},
+    },
+    workloads::{
+        clients::{Seen, TOPIC},
+        sharing::Subscriber,
+    },
 };
 
 /// The time after the stall time within which a subscriber has its gap.

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     Latency, Simulation,
-    history::{History, Told},
+    checks::history::{History, Told},
     scenario::Demand,
 };
 

@@ -5,10 +5,12 @@ use std::{future::ready, time::Duration};
 use super::future::CheckFuture;
 use crate::{
     Net,
-    clients::{Entry, Operation, Seen, Values, has_replica, read, read_replaced},
-    exemptions::Exemption,
-    history::History,
-    timeline::{Fault, MOMENT, SPREAD, Span, Timeline},
+    checks::{
+        exemptions::Exemption,
+        history::History,
+        timeline::{Fault, MOMENT, SPREAD, Span, Timeline},
+    },
+    workloads::clients::{Entry, Operation, Seen, Values, has_replica, read, read_replaced},
 };
 
 /// Whether an acknowledged write has reached the other members before its writer ended.

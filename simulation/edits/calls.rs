@@ -11,7 +11,7 @@ use super::{
     change::{Audience, GroupChange},
     chronicle::{Chronicle, EditCall, Occurrence, Receipt},
 };
-use crate::{Net, address, runtime};
+use crate::{Net, machine::runtime, network::address};
 
 /// Calls `groups` through a node, if that is up.
 pub(crate) fn edit(net: &Net, node: usize, on: Audience, group: &str, change: GroupChange) {

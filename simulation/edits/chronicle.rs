@@ -5,7 +5,7 @@ use std::{cell::RefCell, collections::BTreeSet, time::Duration};
 use chinwag_protocol::identity::Gid;
 
 use super::change::{Audience, GroupChange};
-use crate::timeline::Fault;
+use crate::checks::timeline::Fault;
 
 /// The occurrences of a run, in the order of their times.
 #[derive(Debug, Default)]

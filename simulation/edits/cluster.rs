@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use super::chronicle::Occurrence;
-use crate::timeline::Fault;
+use crate::checks::timeline::Fault;
 
 /// After this time without a fault, a start or an end, running nodes have told each other what they know.
 pub(super) const CALM: Duration = Duration::from_secs(15);

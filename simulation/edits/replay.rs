@@ -9,7 +9,7 @@ use super::{
     cluster::{CALM, Cluster},
     intent::{Binds, Declaration, Extent, Intent, Listing, Order},
 };
-use crate::{GROUP, timeline::Fault};
+use crate::{GROUP, checks::timeline::Fault};
 
 /// The time after which a disk has what its node knows. It is a guess.
 const SAVING: Duration = Duration::from_secs(3);

@@ -22,7 +22,9 @@ use serde::Serialize;
 
 use super::incident::Incident;
 use crate::{
-    Latency, Net, Simulation, SimulationError, address, runtime,
+    Latency, Net, Simulation, SimulationError,
+    machine::runtime,
+    network::address,
     seeds::{SCENARIO, generator},
 };
 

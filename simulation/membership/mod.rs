@@ -38,8 +38,8 @@ pub use incident::Incident;
 
 use crate::{
     Latency, Net, Simulation, SimulationError, check_share,
+    machine::runtime,
     percentiles::Percentiles,
-    runtime,
     seeds::{SCENARIO, generator},
 };
 use observer::{Observations, Observer};

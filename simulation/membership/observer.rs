@@ -6,7 +6,7 @@ use chinwag_actors::local::membership::Event;
 use tokio::sync::Notify;
 
 use super::figures::Removal;
-use crate::{Net, address, runtime};
+use crate::{Net, machine::runtime, network::address};
 
 /// Records the events of all nodes.
 pub(super) struct Observer {

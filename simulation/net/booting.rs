@@ -18,18 +18,20 @@ use futures_util::{FutureExt as _, future::join_all};
 use rand::RngExt as _;
 
 use super::{Net, Views};
-use crate::seeds::{generator, seed_of};
 use crate::{
-    activities::Activity,
-    address::address,
+    checks::timeline::{Fault, ReportedGap},
     disk::Contents,
-    handlers,
     latency::Latency,
-    runtime,
-    server::Server,
+    machine::{
+        runtime,
+        server::Server,
+        slot::{NodeSlot, NodeState, Past},
+    },
+    network::address::address,
+    seeds::{generator, seed_of},
     skew::WallClock,
-    slot::{NodeSlot, NodeState, Past},
-    timeline::{Fault, ReportedGap},
+    testing::activities::Activity,
+    workloads::handlers,
 };
 
 /// From this number on, no network has nodes.

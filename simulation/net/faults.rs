@@ -6,13 +6,13 @@ use chinwag_protocol::identity::Gid;
 
 use super::Net;
 use crate::{
+    checks::timeline::Fault,
     edits::chronicle::Occurrence,
     error::{SimulationError, check_share},
     latency::Latency,
+    machine::slot::NodeState,
     network::Conditions,
     skew::Skew,
-    slot::NodeState,
-    timeline::Fault,
 };
 
 impl Net {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::Net;
-use crate::{edits::chronicle::Occurrence, error::SimulationError, timeline::Fault};
+use crate::{checks::timeline::Fault, edits::chronicle::Occurrence, error::SimulationError};
 
 /// How long an operator waits for a node to end before killing it, and for a node to be ready before going on with the next.
 const ENDING: Duration = Duration::from_secs(15);

@@ -12,7 +12,7 @@
 use std::time::Duration;
 
 use super::Net;
-use crate::keys::STEPS;
+use crate::machine::keys::STEPS;
 
 /// The time from one node to the next.
 const PAUSE: Duration = Duration::from_millis(1);

@@ -10,7 +10,7 @@ use chinwag_protocol::{
 };
 
 use super::{Inner, Net};
-use crate::address;
+use crate::network::address;
 
 struct Spawner(Weak<Inner>);
 

@@ -5,7 +5,10 @@ use std::{pin::pin, time::Duration};
 use tokio::time::timeout;
 
 use super::Net;
-use crate::{activities::Activity, moment::Seconds, remains::unless_idle, slot::NodeState};
+use crate::{
+    machine::{moment::Seconds, remains::unless_idle, slot::NodeState},
+    testing::activities::Activity,
+};
 
 /// The parts of a node's load that are empty while nothing waits, and what they count.
 const WAITING: [(&str, &str); 4] = [

@@ -7,10 +7,12 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::{
-    chains::Chains,
-    clients::{Entry, Seen},
-    singletons::{Tenure, Tenures},
-    timeline::ReportedGap,
+    checks::timeline::ReportedGap,
+    workloads::{
+        chains::Chains,
+        clients::{Entry, Seen},
+        singletons::{Tenure, Tenures},
+    },
 };
 
 const SECOND: Duration = Duration::from_secs(1);

@@ -16,16 +16,18 @@ use rand::RngExt as _;
 use super::{Failure, Report, selection};
 use crate::{
     Net, SimulationError, Tracing,
-    application::{Application, When},
     checks::Violation,
     kinds::{Kind, WITHIN, usual},
     run::Outcome,
     scenario::{Action, Scenario, ScenarioEvent},
     seeds::{SCENARIO, generator},
-    testing::{self, Case},
-    traffic,
-    trial::Trial,
-    witness::Verbosity,
+    swarm::traffic,
+    testing::{
+        self, Case,
+        application::{Application, When},
+        trial::Trial,
+        witness::Verbosity,
+    },
 };
 
 /// The protocol period of membership in milliseconds, if the seed draws none: members learn through it what others offer.

@@ -5,8 +5,11 @@
 //! still fails.
 
 mod application;
+pub(crate) mod day;
 mod selection;
 mod shrink;
+pub(crate) mod storm;
+pub(crate) mod traffic;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -23,7 +26,7 @@ pub use self::{application::Swarm, shrink::shrink};
 use super::{
     Latency, SimulationError, Skew, Tracing,
     checks::Violation,
-    day, edits,
+    edits,
     kinds::{Kind, WITHIN, usual},
     run::Outcome,
     scenario::{Action, Link, Scenario, ScenarioEvent},

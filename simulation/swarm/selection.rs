@@ -6,10 +6,10 @@ use rand::{RngExt as _, rngs::ChaCha8Rng};
 
 use crate::{
     Skew,
-    day::MORNING,
     kinds::Kind,
     scenario::{Action, Damage, Scenario, ScenarioEvent},
     seeds::pick,
+    swarm::day::MORNING,
 };
 
 /// The kinds of other scenarios that such a day can have, too.

@@ -6,24 +6,33 @@
 //! the test                   writes the page, and panics with the report
 //! ```
 
+pub(crate) mod activities;
+pub(crate) mod application;
 mod choice;
+pub(crate) mod logging;
 mod report;
 mod story;
+pub(crate) mod trial;
+pub(crate) mod witness;
 
 use std::{collections::BTreeSet, ops::Range, time::Duration};
 
 use futures_util::FutureExt as _;
 
-use self::{choice::Choice, report::Reporter, story::Difference};
+use self::{
+    activities::Activity,
+    choice::Choice,
+    report::Reporter,
+    story::Difference,
+    trial::{Trial, within},
+    witness::{Findings, Verbosity, expectation},
+};
 use super::{
     Net, Simulation, SimulationError, Tracing,
-    activities::Activity,
-    logging, parallel,
-    remains::{IDLE_TIME, IDLE_TIME_OF_TEST},
+    checks::violation::Violation,
+    machine::remains::{IDLE_TIME, IDLE_TIME_OF_TEST},
+    parallel,
     scenario::Scenario,
-    trial::{Trial, within},
-    violation::Violation,
-    witness::{Findings, Verbosity, expectation},
 };
 
 /// The virtual time within which the test of a simulation has to end by default.

@@ -11,7 +11,11 @@ use super::{
     story::{self, Difference, escaped},
 };
 use crate::{
-    application::LOOK, moment::Seconds, recording::page, scenario::Scenario, trial::Trial, violation::Violation,
+    checks::violation::Violation,
+    machine::moment::Seconds,
+    records::recording::page,
+    scenario::Scenario,
+    testing::{application::LOOK, trial::Trial},
 };
 
 /// How many of the last lines of a run a report shows at least.

@@ -3,10 +3,10 @@
 use std::{fmt, time::Duration};
 
 use crate::{
-    moment::Seconds,
-    recording::{Message, Recording},
-    trial::Trial,
-    violation::Violation,
+    checks::violation::Violation,
+    machine::moment::Seconds,
+    records::recording::{Message, Recording},
+    testing::trial::Trial,
 };
 
 /// The most characters of a line that a report shows.

@@ -3,6 +3,7 @@
 use super::*;
 use crate::{
     Simulation,
+    checks::timeline::Fault,
     edits::{
         allowance::Allowance,
         calls,
@@ -10,7 +11,6 @@ use crate::{
         chronicle::{EditCall, Occurrence, Receipt},
     },
     gid,
-    timeline::Fault,
 };
 
 const REMOVAL: GroupChange = GroupChange::Rem { member: 2, by_key: false };

@@ -1,0 +1,249 @@
+//! When the nodes of a cluster with seeds ran, and when something was wrong with it. The checks of clients excuse only what this explains.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use chinwag_actors::handle::NodeHandle;
+use chinwag_protocol::identity::Nid;
+
+/// A node, and its life.
+pub(crate) type Process = (usize, u32);
+
+/// How long a healthy cluster takes at most to spread a write, and to repair one that it has missed. Comparisons pause for up to 16 s.
+pub(crate) const SPREAD: Duration = Duration::from_secs(3);
+const REPAIR: Duration = Duration::from_secs(20);
+
+/// How long a cluster takes at most to recover from a fault of the network: members that were removed are tried again at intervals.
+const RECOVERY: Duration = Duration::from_secs(15);
+
+/// Two moments that are closer than this have no order for nodes, which do not know how long a message was under way.
+pub(crate) const MOMENT: Duration = Duration::from_millis(100);
+
+/// Something that is wrong with a cluster for a time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fault {
+    Partition,
+    /// Messages are lost at random: everywhere, or from one node to another.
+    Loss(Option<(usize, usize)>),
+    /// Links break.
+    Reset,
+    /// Two nodes cannot reach each other in at least one direction. The lower number comes first.
+    Cut(usize, usize),
+    /// Messages from one node to another are slow.
+    Lag(usize, usize),
+    Pause(usize),
+    /// A node was told to drain, and its next life is not ready yet.
+    Drain(usize),
+    /// A node is not ready for another reason.
+    Down(usize),
+    Left(usize),
+    /// The clock of a node is wrong.
+    Clock(usize),
+    /// No seed is ready, so that the nodes that start cannot know of any other members.
+    NoSeed,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Span {
+    pub fault: Fault,
+    pub from: Duration,
+    /// [`Duration::MAX`] while the fault lasts.
+    pub to: Duration,
+}
+
+impl Span {
+    /// When the cluster has recovered.
+    fn over(&self) -> Duration {
+        self.to.saturating_add(match self.fault {
+            Fault::Drain(_) | Fault::Down(_) => Duration::from_secs(1),
+            Fault::NoSeed => RECOVERY,
+            _ => (self.to - self.from).saturating_add(Duration::from_secs(2)).min(RECOVERY),
+        })
+    }
+}
+
+/// One life of a node. What has not happened is at [`Duration::MAX`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Life {
+    pub started: Duration,
+    pub ready: Duration,
+    /// When it was told to drain or to stop.
+    pub stopping: Duration,
+    pub ended: Duration,
+    /// Whether it has ended by itself after a drain.
+    pub has_drained: bool,
+    pub was_killed: bool,
+}
+
+/// Rumors of one origin that a process has reported as missed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ReportedGap {
+    pub process: Process,
+    pub origin: Nid,
+    pub at: Duration,
+    pub missed: u64,
+}
+
+/// What a process has counted as not performed, apart from gaps.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Losses {
+    pub rumors: u64,
+    pub messages: u64,
+    /// Whether its drain has said that it could not hand over its messages.
+    pub has_kept_some: bool,
+}
+
+impl Losses {
+    pub(crate) fn of(node: &NodeHandle) -> Losses {
+        let mut failures = node.message_failures();
+        failures.retain(|failures| !["gap", "failed"].contains(&failures.reason.as_str()));
+        let count = |kind: &str| failures.iter().filter(|of| of.kind == kind).map(|of| of.count).sum();
+        Losses {
+            rumors: count("rumor"),
+            messages: count("message"),
+            has_kept_some: node.not_handed_over().contains_key("gossip"),
+        }
+    }
+}
+
+/// It stays empty in a simulation without seeds.
+#[derive(Debug, Default)]
+pub(crate) struct Timeline {
+    pub seeds: Vec<usize>,
+    pub lives: BTreeMap<Process, Life>,
+    /// When the first nodes had become one cluster.
+    pub formed: Duration,
+    pub gaps: Vec<ReportedGap>,
+    /// Those of the processes that have ended.
+    pub losses: BTreeMap<Process, Losses>,
+    /// When the sides of the network have changed, and the side of each node since. Without a partition, there are none.
+    pub sides: Vec<(Duration, Vec<u32>)>,
+    spans: Vec<Span>,
+}
+
+impl Timeline {
+    pub(crate) fn new(seeds: Vec<usize>) -> Timeline {
+        Timeline { seeds, ..Timeline::default() }
+    }
+
+    /// Whether a fault lasts now.
+    pub(crate) fn has(&self, fault: Fault) -> bool {
+        self.spans.iter().any(|span| span.fault == fault && span.to == Duration::MAX)
+    }
+
+    /// Whether a node is ready, and was told neither to end nor to leave.
+    pub(crate) fn serves(&self, node: usize) -> bool {
+        ![Fault::Drain(node), Fault::Down(node), Fault::Left(node)].into_iter().any(|fault| self.has(fault))
+    }
+
+    /// Notes whether a fault lasts from now on.
+    pub(crate) fn set(&mut self, now: Duration, fault: Fault, lasts: bool) {
+        if self.seeds.is_empty() || self.has(fault) == lasts {
+            return;
+        }
+        if lasts {
+            self.spans.push(Span { fault, from: now, to: Duration::MAX });
+        } else {
+            for span in self.spans.iter_mut().filter(|span| span.fault == fault) {
+                span.to = span.to.min(now);
+            }
+        }
+        self.set(now, Fault::NoSeed, !self.seeds.iter().any(|seed| self.serves(*seed)));
+    }
+
+    /// Ends partitions, cuts and lags.
+    pub(crate) fn heal(&mut self, now: Duration) {
+        self.sides.push((now, Vec::new()));
+        let healed = self
+            .spans
+            .iter_mut()
+            .filter(|span| matches!(span.fault, Fault::Partition | Fault::Cut(..) | Fault::Lag(..)));
+        for span in healed {
+            span.to = span.to.min(now);
+        }
+    }
+
+    /// Notes that the cluster has formed, and forgets the faults that are over, which are those of the first start.
+    pub(crate) fn note_formed(&mut self, now: Duration) {
+        self.formed = now;
+        self.spans.retain(|span| span.to == Duration::MAX);
+    }
+
+    pub(crate) fn start(&mut self, now: Duration, process: Process) {
+        if !self.seeds.is_empty() {
+            let never = Duration::MAX;
+            let life = Life {
+                started: now,
+                ready: never,
+                stopping: never,
+                ended: never,
+                has_drained: false,
+                was_killed: false,
+            };
+            self.lives.insert(process, life);
+            if !self.has(Fault::Drain(process.0)) {
+                self.set(now, Fault::Down(process.0), true);
+            }
+        }
+    }
+
+    pub(crate) fn ready(&mut self, now: Duration, process: Process) {
+        if let Some(life) = self.lives.get_mut(&process).filter(|life| life.stopping.min(life.ended) > now) {
+            life.ready = life.ready.min(now);
+            self.set(now, Fault::Drain(process.0), false);
+            self.set(now, Fault::Down(process.0), false);
+        }
+    }
+
+    /// Notes that a node is told to end, by a drain or a stop.
+    pub(crate) fn stop(&mut self, now: Duration, process: Process, is_drain: bool) {
+        if let Some(life) = self.lives.get_mut(&process) {
+            life.stopping = life.stopping.min(now);
+            self.set(now, if is_drain { Fault::Drain(process.0) } else { Fault::Down(process.0) }, true);
+        }
+    }
+
+    /// Notes that a node ends, by itself or not.
+    pub(crate) fn end(&mut self, now: Duration, process: Process, is_killed: bool) {
+        let node = process.0;
+        let has_drained = !is_killed && self.has(Fault::Drain(node)) && !self.has(Fault::Down(node));
+        if let Some(life) = self.lives.get_mut(&process).filter(|life| life.ended == Duration::MAX) {
+            life.ended = now;
+            life.has_drained = has_drained;
+            life.was_killed = is_killed;
+            self.set(now, Fault::Pause(node), false);
+            self.set(now, Fault::Down(node), !has_drained);
+        }
+    }
+
+    /// The faults that last at some moment of a time, or from which the cluster still recovers then.
+    pub(crate) fn faults(&self, from: Duration, to: Duration) -> impl Iterator<Item = &Span> {
+        self.spans.iter().filter(move |span| span.from <= to && from <= span.over())
+    }
+
+    /// Whether a partition has two nodes on different sides during a time, or they still recover from that.
+    pub(crate) fn are_apart(&self, one: usize, other: usize, from: Duration, to: Duration) -> bool {
+        let ends = self.sides.iter().skip(1).map(|(at, _)| *at).chain([Duration::MAX]);
+        self.sides.iter().zip(ends).any(|((at, sides), end)| {
+            sides.get(one) != sides.get(other) && *at <= to && from <= end.saturating_add(RECOVERY)
+        })
+    }
+
+    /// Whether nothing is wrong during a time, except that nodes drain and restart.
+    pub(crate) fn has_only_drains(&self, from: Duration, to: Duration) -> bool {
+        self.faults(from, to).all(|span| matches!(span.fault, Fault::Drain(_)))
+    }
+
+    /// When all members surely have a write that was made during a time, unless it was lost. This can be in the future.
+    pub(crate) fn spread(&self, from: Duration, to: Duration) -> Duration {
+        let mut from = from;
+        let mut to = to.saturating_add(SPREAD);
+        while let Some(over) = self.faults(from, to).map(Span::over).max() {
+            if over == Duration::MAX {
+                return over;
+            }
+            from = over + Duration::from_millis(1);
+            to = to.max(from + REPAIR);
+        }
+        to
+    }
+}

@@ -1,0 +1,144 @@
+//! Streams at full rate: a plain loop of `spread` or `tell`, the actor that takes the messages, and the tally of both.
+
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+    time::Duration,
+};
+
+use actix::{Actor, ActorContext as _, AsyncContext as _, Context, Handler, Message, WrapFuture as _};
+use chinwag_actors::offer::Offer;
+use chinwag_protocol::call::CallError;
+use serde::{Deserialize, Serialize};
+use tokio::time::sleep;
+
+use crate::{checks::timeline::Process, machine::moment::Moment, net::Net};
+
+/// How many messages a stream has, and how long each is. Together they exceed the queue of a sender, which then has to wait for room.
+pub(crate) const STREAM: (u32, usize) = (1_500, 1_000);
+
+/// The same for a flood, which also exceeds the inbox of a slow member.
+pub(crate) const FLOOD: (u32, usize) = (20_000, 0);
+
+const ACTOR: &str = "sink";
+const METHOD: &str = "take";
+
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+struct Piece {
+    stream: usize,
+    index: u32,
+    padding: String,
+}
+
+/// What has become of the streams of a run. Each has the number of its operation.
+#[derive(Default)]
+pub(crate) struct Streams {
+    pub accepted: RefCell<BTreeMap<usize, u32>>,
+    /// Those whose loops have not ended.
+    pub running: RefCell<BTreeSet<usize>>,
+    performed: RefCell<BTreeMap<(usize, Process), Tally>>,
+    /// How long the actor of a process takes for each message, and until when.
+    pub throttled: RefCell<BTreeMap<Process, (Duration, Duration)>>,
+    /// The processes whose actors stop at their next message, or have stopped.
+    pub quitting: RefCell<BTreeSet<Process>>,
+    /// The first message that ran twice or after a later one.
+    pub disorder: RefCell<Option<String>>,
+}
+
+/// What a process has performed of a stream.
+#[derive(Clone, Copy, Default)]
+struct Tally {
+    count: u32,
+    last: u32,
+    last_at: Duration,
+}
+
+impl Streams {
+    pub(crate) fn of(net: &Net) -> Rc<Streams> {
+        net.state()
+    }
+
+    /// Returns how many of the accepted messages of a stream a process has not performed.
+    pub(crate) fn lacking(&self, stream: usize, process: Process) -> u32 {
+        let performed = self.performed.borrow().get(&(stream, process)).map_or(0, |tally| tally.count);
+        self.accepted.borrow().get(&stream).map_or(0, |accepted| accepted.saturating_sub(performed))
+    }
+
+    /// Returns when a process has last performed a message of a stream.
+    pub(crate) fn last_at(&self, stream: usize, process: Process) -> Duration {
+        self.performed.borrow().get(&(stream, process)).map_or(Duration::ZERO, |tally| tally.last_at)
+    }
+}
+
+struct Sink(Rc<Streams>, Process);
+
+impl Actor for Sink {
+    type Context = Context<Sink>;
+}
+
+impl Handler<Piece> for Sink {
+    type Result = ();
+
+    fn handle(&mut self, Piece { stream, index, .. }: Piece, context: &mut Context<Sink>) {
+        let Sink(streams, process) = &*self;
+        let now = Moment::elapsed();
+        let mut performed = streams.performed.borrow_mut();
+        let Tally { count, last, last_at } = performed.entry((stream, *process)).or_default();
+        if *count > 0 && index <= *last {
+            let what = || {
+                format!("node {} has performed message {index} of operation {stream} after message {last}", process.0)
+            };
+            streams.disorder.borrow_mut().get_or_insert_with(what);
+        }
+        *count = *count + 1;
+        *last = index;
+        *last_at = now;
+        if streams.quitting.borrow().contains(process) {
+            context.stop();
+        } else if let Some(&(each, _)) = streams.throttled.borrow().get(process).filter(|(_, until)| now < *until) {
+            context.wait(sleep(each).into_actor(self));
+        }
+    }
+}
+
+/// Gives a node that has started its actor.
+pub(crate) async fn start(net: Net, index: usize) {
+    let sink = Sink(Streams::of(&net), (index, net.life(index))).start();
+    // an error means that the node stops
+    let _ = net.node(index).offer(Offer::new(ACTOR, sink).handles::<Piece>(METHOD)).await;
+}
+
+/// Returns the node that gets the one-way messages of another one.
+pub(crate) fn receiver_of(net: &Net, node: usize) -> usize {
+    (node + 1) % net.len()
+}
+
+/// Sends a stream from a node: to one other node, or to all.
+pub(crate) async fn send(
+    net: &Net,
+    from: usize,
+    to: Option<usize>,
+    stream: usize,
+    (length, bytes): (u32, usize),
+) -> Result<(), CallError> {
+    let all = net.node(from).group(net.group()).actor::<Piece>(ACTOR, METHOD);
+    let streams = Streams::of(net);
+    let one = to.map(|to| all.on(&net.addr(to)));
+    streams.running.borrow_mut().insert(stream);
+    let sending = async {
+        for index in 0..length {
+            let piece = Piece { stream, index, padding: "~".repeat(bytes) };
+            match &one {
+                Some(one) => one.tell(piece).await?,
+                None => all.spread(piece).await?,
+            }
+            streams.accepted.borrow_mut().insert(stream, index + 1);
+        }
+        Ok(())
+    };
+    let result = sending.await;
+    streams.running.borrow_mut().remove(&stream);
+    result
+}
