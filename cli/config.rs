@@ -4,12 +4,12 @@ use chinwag::{ConfigError, StartError};
 use clap::Args;
 
 use crate::{
-    args::NodeArgs,
-    client::Failure,
-    escape::plain,
-    listing::{Listing, Tone, print_json},
-    mistakes,
-    settings::Setting,
+    options::{args::NodeArgs, mistakes, settings::Setting},
+    output::{
+        escape::plain,
+        listing::{Listing, Tone, print_json},
+    },
+    verbs::client::Failure,
 };
 
 #[derive(Debug, Args)]

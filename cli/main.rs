@@ -14,67 +14,46 @@
 //! Every error is one line on stderr. The exit code is 2 for an invalid command line, 3 if no node could be reached,
 //! and 1 for any other failure.
 
-mod access;
-mod addresses;
-mod args;
-mod call;
-mod client;
-mod cluster;
 mod config;
 mod console;
-mod ending;
-mod escape;
-mod files;
-mod first;
 #[cfg(test)]
 #[path = "../tests/support/form.rs"]
 mod form;
-mod interfaces;
-mod keys;
-mod limits;
-mod listing;
-mod log_lines;
-mod logging;
-mod manager;
 mod manual;
-mod memory;
-mod mistakes;
 #[cfg(test)]
 #[path = "../tests/support/needs.rs"]
 mod needs;
 mod node;
-mod outputs;
+mod options;
+mod output;
 mod outside;
-mod profile;
 mod reload;
-mod resolving;
-mod screen;
-mod secret;
-mod settings;
 mod simulate;
+mod system;
 #[cfg(test)]
 mod tests;
-mod tls;
-mod tuning;
-mod typed;
 mod up;
-mod usage;
-mod values;
 mod verbs;
-mod waiting;
 
 use std::{ffi::OsString, io::Write, process::ExitCode, sync::LazyLock};
 
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
 
 use self::{
-    args::NodeArgs,
-    client::{Failure, ended},
-    ending::{Ended, fail},
-    logging::LogArgs,
-    outputs::Outputs,
+    options::mistakes,
+    output::logging,
+    system::{first, memory, resolving},
+    verbs::{call, keys},
+};
+use self::{
+    options::{
+        args::NodeArgs,
+        settings::{Given, Setting},
+    },
+    output::{logging::LogArgs, outputs::Outputs},
     reload::Settings,
-    settings::{Given, Setting},
+    system::ending::{Ended, fail},
+    verbs::client::{Failure, ended},
 };
 
 static VERSION: LazyLock<String> =

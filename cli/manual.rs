@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use clap::{Args, Command};
 
 use crate::{
-    client::{Failure, write},
-    values,
+    options::values,
+    verbs::client::{Failure, write},
 };
 
 #[derive(Debug, Args)]

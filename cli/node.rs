@@ -33,20 +33,24 @@ use chinwag::{
 use tokio::sync::oneshot;
 
 use crate::{
-    access,
-    args::{NodeArgs, Shippers},
-    ending::{Ended, Ending, Hangups, fail, is_detached},
-    escape::Lines,
-    files,
-    interfaces::Choice,
-    limits::set,
-    manager::{Standing, is_managed, tell_manager},
-    memory, mistakes,
-    outputs::Outputs,
+    options::{
+        access,
+        args::{NodeArgs, Shippers},
+        files,
+        interfaces::Choice,
+        limits::set,
+        mistakes,
+        settings::Setting,
+        typed,
+    },
+    output::{escape::Lines, outputs::Outputs},
     outside,
     reload::{Settings, reload},
-    settings::Setting,
-    typed, usage,
+    system::{
+        ending::{Ended, Ending, Hangups, fail, is_detached},
+        manager::{Standing, is_managed, tell_manager},
+        memory, usage,
+    },
 };
 
 /// The timeout for reporting to the parent that a node could not start.

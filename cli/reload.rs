@@ -14,11 +14,12 @@ use std::{collections::BTreeMap, convert::Infallible};
 use chinwag::{Gid, Node, Value};
 
 use crate::{
-    args::NodeArgs,
-    ending::Hangups,
-    logging::{Log, LogArgs},
-    manager::{Standing, tell_manager},
-    settings::Setting,
+    options::{args::NodeArgs, settings::Setting},
+    output::logging::{Log, LogArgs},
+    system::{
+        ending::Hangups,
+        manager::{Standing, tell_manager},
+    },
 };
 
 /// What the command line, the environment and the file say.

@@ -33,13 +33,13 @@ use serde_json::json;
 use tokio::{sync::watch, time::timeout};
 
 use crate::{
-    access::AccessArgs,
-    ending::{Ended, Ending, fail},
-    escape::OneLine,
     node,
-    outputs::Outputs,
-    profile, typed, values,
-    waiting::progress,
+    options::{access::AccessArgs, typed, values},
+    output::{escape::OneLine, outputs::Outputs, waiting::progress},
+    system::{
+        ending::{Ended, Ending, fail},
+        profile,
+    },
 };
 
 /// The tag with the number of a node.

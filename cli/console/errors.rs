@@ -8,7 +8,7 @@ use chinwag::{
     protocol::wire::{self, Limits},
 };
 
-use crate::escape::Lines;
+use crate::output::escape::Lines;
 
 /// How long a script whose output is not read at all waits for its reader.
 pub(super) const READER_TIMEOUT: Duration = Duration::from_secs(30);

@@ -17,7 +17,10 @@ use super::{
     errors::READER_TIMEOUT,
     terminal,
 };
-use crate::{ending::keeping_interrupts, outputs::Outputs, screen::Screen};
+use crate::{
+    output::{outputs::Outputs, screen::Screen},
+    system::ending::keeping_interrupts,
+};
 
 /// The number of lines in the history.
 const HISTORY: usize = 1_000;

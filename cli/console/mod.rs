@@ -32,13 +32,14 @@ use self::{
     prompt::Prompt,
 };
 use crate::{
-    args::NodeArgs,
-    ending::{Ended, Ending, fail},
-    files, memory, mistakes, node,
-    outputs::Outputs,
+    node,
+    options::{args::NodeArgs, files, mistakes, settings::Setting, values},
+    output::outputs::Outputs,
     outside,
-    settings::Setting,
-    values,
+    system::{
+        ending::{Ended, Ending, fail},
+        memory,
+    },
 };
 
 /// How long a script waits until its node has joined. A guess: a seed that runs answers within a second.

@@ -26,7 +26,7 @@ use super::{
     piped,
     terminal::Terminal,
 };
-use crate::{escape::Lines, outputs::Outputs};
+use crate::output::{escape::Lines, outputs::Outputs};
 
 /// How long the code of getters may run for a completion.
 const COMPLETION: Duration = Duration::from_secs(2);

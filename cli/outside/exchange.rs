@@ -2,7 +2,7 @@
 
 use chinwag::Value;
 
-use crate::typed::strict_json;
+use crate::options::typed::strict_json;
 
 /// The longest result, and how much of the end of standard error an error quotes.
 pub(super) const MAX_OUTPUT: usize = 4 << 20;

@@ -23,7 +23,7 @@ use tokio::{
 };
 
 use self::{exchange::Failed, guardian::Guardian};
-use crate::values;
+use crate::options::values;
 
 /// How many calls a method performs at a time. The others wait within their deadlines. A guess.
 const AT_ONCE: usize = 32;

@@ -14,7 +14,7 @@ use super::{
     output::{OutputFile, SimulateError},
     sweep::{self, Protocol, Sweep},
 };
-use crate::values;
+use crate::options::values;
 
 /// The arguments of the experiment with a rumor. They conflict with other kinds of simulation.
 const MEASURED: [&str; 11] =

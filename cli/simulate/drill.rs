@@ -16,7 +16,10 @@ use super::{
     output::{SimulateError, print_timed},
     table::{number, two_columns},
 };
-use crate::{listing::width, usage, waiting::Steps};
+use crate::{
+    output::{listing::width, waiting::Steps},
+    system::usage,
+};
 
 /// What `--json` prints.
 #[derive(Serialize)]

@@ -18,7 +18,10 @@ use super::{
     output::{SimulateError, print_timed},
     table::{number, two_columns},
 };
-use crate::{listing::width, usage, waiting::progress};
+use crate::{
+    output::{listing::width, waiting::progress},
+    system::usage,
+};
 
 /// The share of a kill on the progress bar, in periods. It is a guess.
 const PERIODS_PER_KILL: u64 = 20;

@@ -26,7 +26,7 @@ use std::{
 
 pub(super) use self::args::SimulateArgs;
 use self::output::SimulateError;
-use crate::ending::fail;
+use crate::system::ending::fail;
 
 /// Runs the command. The exit code is 2 for invalid arguments, and 1 for failures.
 pub(super) fn run(args: &SimulateArgs) -> ExitCode {

@@ -9,7 +9,7 @@ use std::{
 use chinwag_simulation::SimulationError;
 
 use super::picture::{self, Picture};
-use crate::profile;
+use crate::system::profile;
 
 /// Why nothing was simulated, or why its results could not be written.
 pub(super) enum SimulateError {

@@ -1,6 +1,6 @@
 //! Runs tasks on all cores, and shows their progress.
 
-use crate::waiting::progress;
+use crate::output::waiting::progress;
 
 /// Runs `count` tasks, and returns their results in order. It ends early once `enough` holds of a result.
 pub(super) fn each<T: Send>(

@@ -15,7 +15,7 @@ use super::{
     parallel::each,
     table,
 };
-use crate::files;
+use crate::options::files;
 
 /// Runs the scenario of a file.
 pub(super) fn replay(args: &SimulateArgs, file: &Path) -> Result<ExitCode, SimulateError> {

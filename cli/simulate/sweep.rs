@@ -10,7 +10,7 @@ use chinwag_simulation::{
 };
 use clap::ValueEnum;
 
-use crate::values;
+use crate::options::values;
 
 /// The most values of a sweep.
 const MAX_VALUES: usize = 1_000;

@@ -3,7 +3,7 @@
 use chinwag_simulation::{checks::Violation, run::Outcome, spread::Report, swarm};
 use comfy_table::{CellAlignment, ContentArrangement, Table, presets::UTF8_BORDERS_ONLY};
 
-use crate::listing::width;
+use crate::output::listing::width;
 
 pub(super) fn two_columns(rows: Vec<(String, String)>, width: Option<u16>) -> String {
     let mut table = Table::new();

@@ -15,11 +15,13 @@ use super::{
     writing::Write,
 };
 use crate::{
-    call::written,
-    client::{Client, ConnectArgs, Failure},
-    ending::note,
-    values,
-    waiting::Steps,
+    options::values,
+    output::waiting::Steps,
+    system::ending::note,
+    verbs::{
+        call::written,
+        client::{Client, ConnectArgs, Failure},
+    },
 };
 
 /// The longest file. The values of a group take up to eight times their 64 MiB as JSON.

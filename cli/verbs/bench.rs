@@ -8,12 +8,19 @@ use futures_util::future::join_all;
 use tokio::time::Instant;
 
 use crate::{
-    call::arguments,
-    client::{Client, ConnectArgs, Failure, named},
-    ending::{fail, note},
-    listing::{Listing, Tone, millis, print_json},
-    profile, values,
-    waiting::waiting,
+    options::values,
+    output::{
+        listing::{Listing, Tone, millis, print_json},
+        waiting::waiting,
+    },
+    system::{
+        ending::{fail, note},
+        profile,
+    },
+    verbs::{
+        call::arguments,
+        client::{Client, ConnectArgs, Failure, named},
+    },
 };
 
 #[derive(Debug, Args)]

@@ -26,14 +26,17 @@ use tokio::{
 };
 
 use crate::{
-    client::{Client, ConnectArgs, Failure, is_silent, named, print},
-    cluster::{self, Member},
-    ending::{fail, note},
-    files,
-    listing::{Listing, Tone, print_json},
+    options::{files, values},
+    output::{
+        listing::{Listing, Tone, print_json},
+        waiting::waiting,
+    },
+    system::ending::{fail, note},
     up::NUMBER,
-    values,
-    waiting::waiting,
+    verbs::{
+        client::{Client, ConnectArgs, Failure, is_silent, named, print},
+        cluster::{self, Member},
+    },
 };
 
 /// How long a node may take to say that it takes part. One that is paused does not answer.

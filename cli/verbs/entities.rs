@@ -7,10 +7,14 @@ use serde_json::json;
 
 use super::{following, offers::offers};
 use crate::{
-    call::{print_value, written},
-    client::{Client, ConnectArgs, Failure, print, write},
-    escape::{OneLine, plain},
-    listing::{Listing, Tone, age, print_json},
+    output::{
+        escape::{OneLine, plain},
+        listing::{Listing, Tone, age, print_json},
+    },
+    verbs::{
+        call::{print_value, written},
+        client::{Client, ConnectArgs, Failure, print, write},
+    },
 };
 
 #[derive(Debug, Args)]

@@ -6,10 +6,9 @@ use chinwag::{Value, protocol::value::Object};
 use clap::Args;
 
 use crate::{
-    client::{Client, ConnectArgs, Failure, print},
-    ending::note,
-    escape::plain,
-    listing::print_json,
+    output::{escape::plain, listing::print_json},
+    system::ending::note,
+    verbs::client::{Client, ConnectArgs, Failure, print},
 };
 
 /// How long the program waits before it connects again.

@@ -8,9 +8,11 @@ use std::{
 use chinwag::{ErrorKind, Gid, RemoteEvents, Value};
 
 use crate::{
-    call::written,
-    client::{Client, Failure, named},
-    ending::note,
+    system::ending::note,
+    verbs::{
+        call::written,
+        client::{Client, Failure, named},
+    },
 };
 
 /// How long the program waits before it connects again.

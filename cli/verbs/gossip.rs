@@ -9,11 +9,15 @@ use chinwag::{
 use clap::{Args, Subcommand};
 
 use crate::{
-    call::arguments,
-    client::{Client, ConnectArgs, Failure, print},
-    escape::plain,
-    listing::{Listing, Tone, print_json},
-    values,
+    options::values,
+    output::{
+        escape::plain,
+        listing::{Listing, Tone, print_json},
+    },
+    verbs::{
+        call::arguments,
+        client::{Client, ConnectArgs, Failure, print},
+    },
 };
 
 #[derive(Debug, Args)]

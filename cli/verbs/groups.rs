@@ -17,12 +17,16 @@ use futures_util::stream;
 
 use super::{names, plural::counted};
 use crate::{
-    client::{Client, ConnectArgs, Failure, print},
-    cluster::{self, MemberAnswers, Target},
-    ending::note,
-    escape::plain,
-    listing::{Listing, Tone, print_json},
-    typed, values,
+    options::{typed, values},
+    output::{
+        escape::plain,
+        listing::{Listing, Tone, print_json},
+    },
+    system::ending::note,
+    verbs::{
+        client::{Client, ConnectArgs, Failure, print},
+        cluster::{self, MemberAnswers, Target},
+    },
 };
 
 #[derive(Debug, Args)]

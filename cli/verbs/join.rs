@@ -7,11 +7,12 @@ use clap::Args;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    client::{Client, ConnectArgs, Failure, named, print},
-    cluster::{self, Member},
-    listing::print_json,
-    values,
-    waiting::waiting,
+    options::values,
+    output::{listing::print_json, waiting::waiting},
+    verbs::{
+        client::{Client, ConnectArgs, Failure, named, print},
+        cluster::{self, Member},
+    },
 };
 
 /// How often the node is asked whether it knows the other one.

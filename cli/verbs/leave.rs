@@ -7,11 +7,13 @@ use clap::Args;
 use futures_util::{StreamExt as _, stream};
 
 use crate::{
-    client::{Client, ConnectArgs, Failure, named, print},
-    cluster::{self, CALLS, Member, MemberAnswers},
-    ending::fail,
-    listing::print_json,
-    values,
+    options::values,
+    output::listing::print_json,
+    system::ending::fail,
+    verbs::{
+        client::{Client, ConnectArgs, Failure, named, print},
+        cluster::{self, CALLS, Member, MemberAnswers},
+    },
 };
 
 #[derive(Debug, Args)]

@@ -11,12 +11,14 @@ use log::Level;
 use tokio::time::sleep;
 
 use crate::{
-    client::{Client, ConnectArgs, Failure, print_styled},
-    ending::note,
-    escape::OneLine,
-    listing::{Tone, print_json, toned},
-    log_lines::SERVICE,
-    values,
+    options::values,
+    output::{
+        escape::OneLine,
+        listing::{Tone, print_json, toned},
+        log_lines::SERVICE,
+    },
+    system::ending::note,
+    verbs::client::{Client, ConnectArgs, Failure, print_styled},
 };
 
 /// How long a call of this program waits for a line, as a share of the timeout.

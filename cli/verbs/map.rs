@@ -10,9 +10,11 @@ use super::{
     writing::Write,
 };
 use crate::{
-    call::{data, print_value, written},
-    client::{Client, ConnectArgs, Failure, write},
-    escape::plain,
+    output::escape::plain,
+    verbs::{
+        call::{data, print_value, written},
+        client::{Client, ConnectArgs, Failure, write},
+    },
 };
 
 #[derive(Debug, Args)]

@@ -6,11 +6,13 @@ use chinwag::{Call, Gid, GroupReply, Value, protocol::value::Object};
 use clap::Args;
 
 use crate::{
-    client::{Client, ConnectArgs, Failure, named, write},
-    cluster::{self, Member},
-    ending::fail,
-    listing::{Listing, age, millis, print_json},
-    values,
+    options::values,
+    output::listing::{Listing, age, millis, print_json},
+    system::ending::fail,
+    verbs::{
+        client::{Client, ConnectArgs, Failure, named, write},
+        cluster::{self, Member},
+    },
 };
 
 /// How often the list is read again.

@@ -5,7 +5,10 @@
 
 mod backup;
 mod bench;
+pub(crate) mod call;
 mod chaos;
+pub(crate) mod client;
+pub(crate) mod cluster;
 mod doctor;
 mod entities;
 mod events;
@@ -13,6 +16,7 @@ mod following;
 mod gossip;
 mod groups;
 mod join;
+pub(crate) mod keys;
 mod leave;
 mod logs;
 mod map;
@@ -33,10 +37,8 @@ mod writing;
 
 use clap::Subcommand;
 
-use crate::{
-    client::{Failure, ended},
-    ending::Ended,
-};
+use self::client::{Failure, ended};
+use crate::system::ending::Ended;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Verb {

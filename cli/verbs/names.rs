@@ -4,9 +4,11 @@ use chinwag::{Gid, Value, protocol::value::Object};
 
 use super::following::json;
 use crate::{
-    call::print_value,
-    client::{Client, Failure},
-    listing::{Listing, Tone},
+    output::listing::{Listing, Tone},
+    verbs::{
+        call::print_value,
+        client::{Client, Failure},
+    },
 };
 
 /// Returns the entries of `status.get` under the key `topics` or `values`, from all their pages.

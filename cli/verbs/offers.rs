@@ -7,11 +7,15 @@ use clap::{Args, Subcommand};
 
 use super::routes::{self, PutArgs, RemArgs};
 use crate::{
-    call::print_value,
-    client::{Client, ConnectArgs, Failure, named},
-    cluster::{self, Member},
-    escape::plain,
-    listing::{Listing, Tone, print_json},
+    output::{
+        escape::plain,
+        listing::{Listing, Tone, print_json},
+    },
+    verbs::{
+        call::print_value,
+        client::{Client, ConnectArgs, Failure, named},
+        cluster::{self, Member},
+    },
 };
 
 #[derive(Debug, Args)]

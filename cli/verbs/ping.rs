@@ -8,10 +8,14 @@ use indicatif::ProgressBar;
 use tokio::time::Instant;
 
 use crate::{
-    client::{Client, ConnectArgs, Failure},
-    cluster::{self, Target},
-    listing::{Listing, Tone, millis, print_json},
-    waiting::progress,
+    output::{
+        listing::{Listing, Tone, millis, print_json},
+        waiting::progress,
+    },
+    verbs::{
+        client::{Client, ConnectArgs, Failure},
+        cluster::{self, Target},
+    },
 };
 
 #[derive(Debug, Args)]

@@ -4,9 +4,12 @@ use chinwag::{Gid, NodeAddr, Remote, Value};
 use clap::Args;
 
 use crate::{
-    call::{arguments, print_each},
-    client::{Client, ConnectArgs, Failure},
-    cluster, values,
+    options::values,
+    verbs::{
+        call::{arguments, print_each},
+        client::{Client, ConnectArgs, Failure},
+        cluster,
+    },
 };
 
 #[derive(Debug, Args)]

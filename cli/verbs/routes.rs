@@ -8,11 +8,15 @@ use chinwag::{
 use clap::{Args, Subcommand};
 
 use crate::{
-    call::print_value,
-    client::{Client, ConnectArgs, Failure, print},
-    cluster::{self, MemberAnswers},
-    escape::plain,
-    listing::{Listing, Tone, print_json},
+    output::{
+        escape::plain,
+        listing::{Listing, Tone, print_json},
+    },
+    verbs::{
+        call::print_value,
+        client::{Client, ConnectArgs, Failure, print},
+        cluster::{self, MemberAnswers},
+    },
 };
 
 #[derive(Debug, Args)]

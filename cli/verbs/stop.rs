@@ -7,10 +7,8 @@ use clap::Args;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    client::{Client, ConnectArgs, Failure, print},
-    escape::plain,
-    listing::print_json,
-    waiting::waiting,
+    output::{escape::plain, listing::print_json, waiting::waiting},
+    verbs::client::{Client, ConnectArgs, Failure, print},
 };
 
 /// How often the node is asked whether it still answers.

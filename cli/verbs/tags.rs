@@ -4,9 +4,12 @@ use chinwag::Value;
 use clap::Args;
 
 use crate::{
-    call::print_value,
-    client::{Client, ConnectArgs, Failure},
-    cluster, values,
+    options::values,
+    verbs::{
+        call::print_value,
+        client::{Client, ConnectArgs, Failure},
+        cluster,
+    },
 };
 
 #[derive(Debug, Args)]

@@ -13,11 +13,13 @@ use super::{
     names,
 };
 use crate::{
-    call::{arguments, data, json_or_text},
-    client::{Client, ConnectArgs, Failure},
-    ending::note,
-    escape::plain,
-    values,
+    options::values,
+    output::escape::plain,
+    system::ending::note,
+    verbs::{
+        call::{arguments, data, json_or_text},
+        client::{Client, ConnectArgs, Failure},
+    },
 };
 
 #[derive(Debug, Args)]

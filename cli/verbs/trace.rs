@@ -6,11 +6,15 @@ use chinwag::{Gid, Remote, Value};
 use clap::Args;
 
 use crate::{
-    client::{Client, ConnectArgs, Failure, print},
-    cluster::{self, MemberAnswers},
-    ending::fail,
-    escape::plain,
-    listing::{Listing, Tone, age, millis, print_json},
+    output::{
+        escape::plain,
+        listing::{Listing, Tone, age, millis, print_json},
+    },
+    system::ending::fail,
+    verbs::{
+        client::{Client, ConnectArgs, Failure, print},
+        cluster::{self, MemberAnswers},
+    },
 };
 
 #[derive(Debug, Args)]

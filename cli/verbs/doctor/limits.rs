@@ -3,7 +3,7 @@
 use chinwag::{Value, actors::load::Fill, protocol::value::Object};
 
 use super::findings::Findings;
-use crate::listing::is_limit;
+use crate::output::listing::is_limit;
 
 /// The share of a limit from which on it is reported.
 const FULL: f64 = 0.9;

@@ -21,11 +21,15 @@ use futures_util::{StreamExt as _, future::join, stream};
 
 use self::findings::{Finding, Findings, NAMED, SILENT, remedy_for_access, some_of};
 use crate::{
-    client::{Client, ConnectArgs, Failure, named, print, print_styled},
-    cluster::{self, Member, MemberAnswers, Target},
-    escape::plain,
-    listing::{age, is_coloured, print_json, width, wrapped},
-    waiting::waiting,
+    output::{
+        escape::plain,
+        listing::{age, is_coloured, print_json, width, wrapped},
+        waiting::waiting,
+    },
+    verbs::{
+        client::{Client, ConnectArgs, Failure, named, print, print_styled},
+        cluster::{self, Member, MemberAnswers, Target},
+    },
 };
 
 /// How far clocks may differ, in milliseconds. A guess: logs can still be compared.

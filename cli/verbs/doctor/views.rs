@@ -8,7 +8,7 @@ use chinwag::{
 };
 
 use super::findings::{Findings, SILENT, remedy_for_access, some_of};
-use crate::{
+use crate::verbs::{
     client::{Client, Failure},
     cluster::{self, Member, MemberAnswers, Target},
 };

@@ -7,9 +7,11 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use crate::{
-    client::{Client, Failure},
-    cluster::{self, Member, MemberAnswers},
-    listing::{is_limit, millis},
+    output::listing::{is_limit, millis},
+    verbs::{
+        client::{Client, Failure},
+        cluster::{self, Member, MemberAnswers},
+    },
 };
 
 /// The counts of one method: calls, errors, and calls by the time that they took.

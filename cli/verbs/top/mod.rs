@@ -22,10 +22,10 @@ use self::{
     screen::Screen,
 };
 use crate::{
-    client::{Client, ConnectArgs, Failure},
-    ending::{Cause, Ended, Ending},
-    listing::print_json,
-    values,
+    options::values,
+    output::listing::print_json,
+    system::ending::{Cause, Ended, Ending},
+    verbs::client::{Client, ConnectArgs, Failure},
 };
 
 #[derive(Debug, Args)]

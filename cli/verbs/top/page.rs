@@ -13,10 +13,14 @@ use ratatui_widgets::sparkline::{RenderDirection, Sparkline};
 
 use super::counts::{Interval, Method};
 use crate::{
-    client::{Failure, write},
-    cluster::{self, Member},
-    escape::plain,
-    listing::{Listing, Tone, age, is_coloured, millis, width},
+    output::{
+        escape::plain,
+        listing::{Listing, Tone, age, is_coloured, millis, width},
+    },
+    verbs::{
+        client::{Failure, write},
+        cluster::{self, Member},
+    },
 };
 
 /// The rows of the curve that shows the calls of the last intervals, and the fewest rows of a screen that has it.

@@ -11,13 +11,17 @@ use clap::Args;
 use futures_util::{Stream, StreamExt as _};
 
 use crate::{
-    client::{Client, ConnectArgs, Failure, MAX_PRINTED, named, print, write},
-    cluster::{self, Target},
-    ending::{fail, note},
-    escape, files,
-    typed::{self, after_comments, read_json, strict_json},
-    values,
-    waiting::patiently,
+    options::{
+        files,
+        typed::{self, after_comments, read_json, strict_json},
+        values,
+    },
+    output::{escape, waiting::patiently},
+    system::ending::{fail, note},
+    verbs::{
+        client::{Client, ConnectArgs, Failure, MAX_PRINTED, named, print, write},
+        cluster::{self, Target},
+    },
 };
 
 /// The keys of `status.get` whose values a group adds up.
@@ -30,7 +34,7 @@ const SUMMED: [&str; 3] = ["counts", "heapTotal", "heapUsed"];
   chinwag call all status get heapUsed --reduce max
   chinwag call town comm send '[21]' '{service: \"math\", method: \"double\"}'
   chinwag call shop inventory reserve '{item: \"nut\", count: 2}' --with rack=b")]
-pub(super) struct CallArgs {
+pub(crate) struct CallArgs {
     /// Group, or `local`
     gid: Gid,
     /// Service
@@ -51,7 +55,7 @@ pub(super) struct CallArgs {
 }
 
 /// Prints the answer as JSON on stdout, and failures on stderr.
-pub(super) async fn run(args: CallArgs) -> Result<(), Failure> {
+pub(crate) async fn run(args: CallArgs) -> Result<(), Failure> {
     let CallArgs { gid, service, method, args, with, reduce, connect } = args;
     let arguments = arguments(&args)?;
     let with = with.concat();

@@ -8,7 +8,7 @@ use std::{
 
 use chinwag_simulation::scenario::Scenario;
 
-use crate::typed::read_json;
+use crate::options::typed::read_json;
 
 /// The size of the largest text, in bytes.
 pub(crate) const MAX_BYTES: u64 = 64 << 20;

@@ -18,7 +18,7 @@ use clap::{
     builder::{PathBufValueParser, TypedValueParser},
 };
 
-use crate::ending::note;
+use crate::system::ending::note;
 
 /// From 2^53 on, a whole number in a tag stays text, as earlier releases state it.
 const MAX_EXACT: f64 = 9_007_199_254_740_994.0;

@@ -3,7 +3,7 @@
 use chinwag::{HttpTransport, Limits, TlsError, TlsFiles, protocol::auth::Keyring};
 use clap::Args;
 
-use crate::{secret::SecretArgs, tls::TlsArgs};
+use crate::options::{secret::SecretArgs, tls::TlsArgs};
 
 /// What a program needs to call nodes that do not answer everybody.
 #[derive(Debug, Default, Args)]

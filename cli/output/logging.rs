@@ -18,22 +18,24 @@ use log::{Level, LevelFilter, Metadata, Record};
 use serde::Serialize;
 
 use crate::{
-    escape::OneLine,
-    log_lines::{Fields, Lines, fields},
-    values,
+    options::values,
+    output::{
+        escape::OneLine,
+        log_lines::{Fields, Lines, fields},
+    },
 };
 
 /// The default filter of a node: changes of membership, and warnings.
-pub(super) const NODE: &str = "warn,chinwag=info";
+pub(crate) const NODE: &str = "warn,chinwag=info";
 
 /// The default filter of prompts and scripts, whose users know that they have started a node.
-pub(super) const QUIET: &str = "warn,chinwag=info,chinwag::access=off";
+pub(crate) const QUIET: &str = "warn,chinwag=info,chinwag::access=off";
 
 /// The default filter of simulations, without the many changes of membership and the handlers that fail on purpose.
-pub(super) const SIMULATION: &str = "warn,chinwag::members=off,chinwag::messages=off";
+pub(crate) const SIMULATION: &str = "warn,chinwag::members=off,chinwag::messages=off";
 
 /// The default filter of swarms. Their nodes would report the failures that the swarm has drawn, and the checks judge these.
-pub(super) const SWARM: &str = "off";
+pub(crate) const SWARM: &str = "off";
 
 /// The variable with a filter for each part of the program.
 const FILTER: &str = "RUST_LOG";

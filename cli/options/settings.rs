@@ -25,7 +25,10 @@ use chinwag::{
 use clap::{Arg, ArgAction, Command};
 use toml_span::{Span, value::ValueInner};
 
-use crate::{ending::note, files, typed::read_json, values};
+use crate::{
+    options::{files, typed::read_json, values},
+    system::ending::note,
+};
 
 /// The beginning of the names of the variables.
 const PREFIX: &str = "CHINWAG_";
@@ -421,12 +424,12 @@ mod tests {
         #[command(subcommand)]
         _command: Option<Verb>,
         #[command(flatten)]
-        _node: crate::args::NodeArgs,
+        _node: crate::options::args::NodeArgs,
     }
 
     #[derive(clap::Subcommand)]
     enum Verb {
-        Ask(crate::client::ConnectArgs),
+        Ask(crate::verbs::client::ConnectArgs),
     }
 
     fn gather(typed: &str, variables: &[(&str, &str)]) -> Result<Given, String> {

@@ -26,11 +26,12 @@ use chinwag::{
 use clap::Args;
 
 use crate::{
-    access::AccessArgs,
-    ending::{Ended, fail},
-    escape::{Lines, OneLine},
-    values,
-    waiting::patiently,
+    options::{access::AccessArgs, values},
+    output::{
+        escape::{Lines, OneLine},
+        waiting::patiently,
+    },
+    system::ending::{Ended, fail},
 };
 
 /// The length of the longest answer that is printed, in bytes. An answer with indentation can be several times as long as the

@@ -6,12 +6,14 @@ use chinwag::Value;
 use clap::Args;
 
 use crate::{
-    access::AccessArgs,
-    interfaces::Advertised,
-    limits::LimitArgs,
+    options::{
+        access::AccessArgs,
+        interfaces::Advertised,
+        limits::LimitArgs,
+        tuning::TuningArgs,
+        values::{self, List},
+    },
     outside::{self, Outside},
-    tuning::TuningArgs,
-    values::{self, List},
 };
 
 /// The settings of a node on the command line. A flag takes precedence over the configuration.
@@ -152,7 +154,7 @@ pub(crate) struct NodeArgs {
 impl NodeArgs {
     /// Drops what the environment or the file has set, if the configuration sets it, too.
     pub(crate) fn yield_to_config(&mut self) {
-        let set = crate::settings::set_by(self.config.as_deref().unwrap_or_default());
+        let set = crate::options::settings::set_by(self.config.as_deref().unwrap_or_default());
         for option in self.beneath_config.iter().filter(|option| set.contains(&option.as_str())) {
             match option.as_str() {
                 "ip" => self.ip = None,

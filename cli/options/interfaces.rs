@@ -5,7 +5,7 @@ use std::{fmt, net::IpAddr};
 use chinwag::NodeAddr;
 use ipnet::IpNet;
 
-use crate::{
+use crate::options::{
     addresses::{self, Address},
     values,
 };
@@ -97,7 +97,7 @@ impl Advertised {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::addresses::Flaws;
+    use crate::options::addresses::Flaws;
 
     #[test]
     fn an_address_for_this_machine_alone_comes_last() {

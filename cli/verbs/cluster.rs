@@ -12,9 +12,9 @@ use chinwag::{
 use futures_util::{Stream, StreamExt as _, stream};
 
 use crate::{
-    client::{Client, Failure, named, print},
-    ending::fail,
-    listing::{Tone, print_json},
+    output::listing::{Tone, print_json},
+    system::ending::fail,
+    verbs::client::{Client, Failure, named, print},
 };
 
 /// How many members are called at a time. A guess: the node that passes the calls on admits a thousand.

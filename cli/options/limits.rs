@@ -5,7 +5,7 @@ use std::time::Duration;
 use chinwag::{Config, WhenSlow};
 use clap::{Args, builder::RangedU64ValueParser};
 
-use crate::values;
+use crate::options::values;
 
 /// What the help calls these options, which are among those of a node.
 const HEADING: &str = "Limits";
@@ -130,7 +130,7 @@ mod tests {
     use clap::{CommandFactory as _, Parser};
 
     use super::*;
-    use crate::tuning::TuningArgs;
+    use crate::options::tuning::TuningArgs;
 
     #[derive(Parser)]
     struct Program {

@@ -25,7 +25,7 @@ use nix::{
 
 /// In process 1, returns the exit code of the program when it has ended. In the program itself, and if this is not
 /// process 1, returns `None` at once. Call it before there are threads.
-pub(super) fn reap() -> Option<ExitCode> {
+pub(crate) fn reap() -> Option<ExitCode> {
     if std::process::id() != 1 {
         return None;
     }

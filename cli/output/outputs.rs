@@ -7,7 +7,7 @@ use std::{
 
 use chinwag::Output;
 
-use crate::{
+use crate::output::{
     logging::{Log, LogArgs},
     screen::Screen,
 };

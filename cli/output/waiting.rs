@@ -9,7 +9,7 @@ use std::{
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use tokio::time::timeout;
 
-use crate::ending::note;
+use crate::system::ending::note;
 
 /// How long a person waits without wondering.
 const SHORT: Duration = Duration::from_secs(1);

@@ -8,7 +8,7 @@ use chinwag::{
 };
 use clap::Args;
 
-use crate::{files, values};
+use crate::options::{files, values};
 
 /// The length of the longest line with secrets, in bytes.
 const MAX_LINE: u64 = 64 << 10;

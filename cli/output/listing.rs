@@ -6,8 +6,8 @@ use comfy_table::{Table, presets::NOTHING};
 use serde::Serialize;
 
 use crate::{
-    client::{Failure, print, print_styled},
-    escape::{self, plain},
+    output::escape::{self, plain},
+    verbs::client::{Failure, print, print_styled},
 };
 
 /// The columns between two cells.

@@ -7,7 +7,7 @@
 #![allow(unsafe_code, reason = "only libc has the settings of its resolver")]
 
 /// Lets a static program use /etc/hosts and DNS alone. Call it before there are threads.
-pub(super) fn without_libraries() {
+pub(crate) fn without_libraries() {
     #[cfg(all(target_os = "linux", target_env = "gnu", target_feature = "crt-static"))]
     {
         unsafe extern "C" {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use chinwag::Config;
 use clap::Args;
 
-use crate::{limits::set, values};
+use crate::options::{limits::set, values};
 
 /// What the help calls the options of failure detection.
 const DETECTION: &str = "Failure detection";

@@ -7,11 +7,11 @@
 
 use std::{io::Write as _, process::ExitCode};
 
-use crate::escape::Lines;
+use crate::output::escape::Lines;
 
 /// How a command ended.
 #[derive(Debug)]
-pub(super) enum Ended {
+pub(crate) enum Ended {
     /// With an exit code.
     With(ExitCode),
     /// Because of this signal.
@@ -26,7 +26,7 @@ impl From<ExitCode> for Ended {
 
 impl Ended {
     /// Returns the exit code, or dies by the signal.
-    pub(super) fn finish(self) -> ExitCode {
+    pub(crate) fn finish(self) -> ExitCode {
         match self {
             Ended::With(code) => code,
             Ended::By(cause) => cause.die(),
@@ -37,22 +37,22 @@ impl Ended {
 /// A signal that asks a program to end.
 #[cfg(unix)]
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Cause(nix::sys::signal::Signal);
+pub(crate) struct Cause(nix::sys::signal::Signal);
 
 #[cfg(unix)]
 impl Cause {
     /// Whether it is Ctrl-C.
-    pub(super) fn is_interrupt(self) -> bool {
+    pub(crate) fn is_interrupt(self) -> bool {
         self.0 == nix::sys::signal::Signal::SIGINT
     }
 
     /// Ctrl-C, where the terminal passes it on as a key.
-    pub(super) fn interrupt() -> Cause {
+    pub(crate) fn interrupt() -> Cause {
         Cause(nix::sys::signal::Signal::SIGINT)
     }
 
     /// Whether it is SIGTERM, by which service managers ask a program to finish its work.
-    pub(super) fn is_termination(self) -> bool {
+    pub(crate) fn is_termination(self) -> bool {
         self.0 == nix::sys::signal::Signal::SIGTERM
     }
 
@@ -74,22 +74,22 @@ impl Cause {
 /// Ctrl-C.
 #[cfg(not(unix))]
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Cause;
+pub(crate) struct Cause;
 
 #[cfg(not(unix))]
 impl Cause {
     /// Whether it is Ctrl-C.
-    pub(super) fn is_interrupt(self) -> bool {
+    pub(crate) fn is_interrupt(self) -> bool {
         true
     }
 
     /// Ctrl-C, where the terminal passes it on as a key.
-    pub(super) fn interrupt() -> Cause {
+    pub(crate) fn interrupt() -> Cause {
         Cause
     }
 
     /// Whether it is a request to finish the work.
-    pub(super) fn is_termination(self) -> bool {
+    pub(crate) fn is_termination(self) -> bool {
         false
     }
 
@@ -100,21 +100,21 @@ impl Cause {
 
 /// Receives requests to end the program: Ctrl-C, SIGTERM, and the end of its terminal (SIGHUP). Once it exists, none of
 /// these ends the program directly.
-pub(super) struct Ending {
+pub(crate) struct Ending {
     #[cfg(unix)]
     signals: Vec<(nix::sys::signal::Signal, tokio::signal::unix::Signal)>,
 }
 
 /// Receives SIGHUP as a request to read the settings again. There is none if it ends the program.
 #[derive(Default)]
-pub(super) struct Hangups {
+pub(crate) struct Hangups {
     #[cfg(unix)]
     signal: Option<tokio::signal::unix::Signal>,
 }
 
 impl Hangups {
     /// Waits for a signal.
-    pub(super) async fn next(&mut self) {
+    pub(crate) async fn next(&mut self) {
         #[cfg(unix)]
         if let Some(signal) = &mut self.signal
             && signal.recv().await.is_some()
@@ -127,13 +127,13 @@ impl Hangups {
 
 #[cfg(unix)]
 impl Ending {
-    pub(super) fn listen() -> Ending {
+    pub(crate) fn listen() -> Ending {
         use nix::sys::signal::Signal;
         Ending::listen_for(&[Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP])
     }
 
     /// Receives the requests of a service manager, which sends SIGHUP for another reason: a service has no terminal.
-    pub(super) fn of_service() -> (Ending, Hangups) {
+    pub(crate) fn of_service() -> (Ending, Hangups) {
         use nix::sys::signal::Signal;
         let signal = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::hangup());
         if let Err(why) = &signal {
@@ -159,7 +159,7 @@ impl Ending {
     }
 
     /// Waits for a signal.
-    pub(super) async fn wanted(&mut self) -> Cause {
+    pub(crate) async fn wanted(&mut self) -> Cause {
         std::future::poll_fn(|context| {
             for (signal, heard) in &mut self.signals {
                 if heard.poll_recv(context).is_ready() {
@@ -173,7 +173,7 @@ impl Ending {
 }
 
 /// Does something that installs a handler of Ctrl-C of its own, and puts back the handler of this program.
-pub(super) fn keeping_interrupts<T>(install: impl FnOnce() -> T) -> T {
+pub(crate) fn keeping_interrupts<T>(install: impl FnOnce() -> T) -> T {
     #[cfg(unix)]
     {
         use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
@@ -192,7 +192,7 @@ pub(super) fn keeping_interrupts<T>(install: impl FnOnce() -> T) -> T {
 }
 
 /// Whether SIGHUP cannot mean that this program should end with its terminal: it has none, or `nohup` has started it.
-pub(super) fn is_detached() -> bool {
+pub(crate) fn is_detached() -> bool {
     #[cfg(unix)]
     return is_ignored(nix::sys::signal::Signal::SIGHUP) || std::fs::File::open("/dev/tty").is_err();
     #[cfg(not(unix))]
@@ -217,17 +217,17 @@ fn is_ignored(which: nix::sys::signal::Signal) -> bool {
 
 #[cfg(not(unix))]
 impl Ending {
-    pub(super) fn listen() -> Ending {
+    pub(crate) fn listen() -> Ending {
         Ending {}
     }
 
     /// Receives the requests of a service manager.
-    pub(super) fn of_service() -> (Ending, Hangups) {
+    pub(crate) fn of_service() -> (Ending, Hangups) {
         (Ending {}, Hangups::default())
     }
 
     /// Waits for Ctrl-C.
-    pub(super) async fn wanted(&mut self) -> Cause {
+    pub(crate) async fn wanted(&mut self) -> Cause {
         // without a handler, Ctrl-C ends the program directly
         if tokio::signal::ctrl_c().await.is_err() {
             std::future::pending::<()>().await;

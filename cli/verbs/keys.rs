@@ -26,11 +26,13 @@ use chinwag::{
 use clap::{Args, Subcommand};
 
 use crate::{
-    client::{Client, ConnectArgs, Failure, named, print},
-    cluster::{self, Member},
-    ending::{fail, note},
-    listing::print_json,
-    values,
+    options::values,
+    output::listing::print_json,
+    system::ending::{fail, note},
+    verbs::{
+        client::{Client, ConnectArgs, Failure, named, print},
+        cluster::{self, Member},
+    },
 };
 
 /// The most members that a message names.
@@ -40,7 +42,7 @@ const LISTED: usize = 10;
 #[command(after_help = "Examples:
   chinwag keys generate town.key
   chinwag keys install new.key --connect 10.0.0.1:8080 --secret-file town.key")]
-pub(super) struct KeysArgs {
+pub(crate) struct KeysArgs {
     #[command(subcommand)]
     command: KeysCommand,
 }
@@ -89,7 +91,7 @@ enum KeysCommand {
 }
 
 /// Runs the command.
-pub(super) async fn run(args: KeysArgs) -> Result<(), Failure> {
+pub(crate) async fn run(args: KeysArgs) -> Result<(), Failure> {
     let done = match args.command {
         KeysCommand::Generate { file } => return generate(file.as_deref()).map_err(Failure::from),
         KeysCommand::Install { file, cluster } => install(&file, cluster).await,

@@ -4,13 +4,13 @@
 
 /// Uses one heap for all threads: a node runs on one thread, and each further heap would cost pages of its own. Call it
 /// before there are threads. It is not for programs with several busy threads, which would wait for each other.
-pub(super) fn one_heap() {
+pub(crate) fn one_heap() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     glibc::set(libc::M_ARENA_MAX, 1);
 }
 
 /// Takes memory in large steps, keeps it, and does not merge small blocks: a simulation is about to need much.
-pub(super) fn large_steps() {
+pub(crate) fn large_steps() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     for (knob, value) in [(libc::M_TOP_PAD, 64 << 20), (libc::M_TRIM_THRESHOLD, libc::c_int::MAX), (libc::M_MXFAST, 0)]
     {
@@ -24,7 +24,7 @@ pub(super) fn large_steps() {
 /// glibc keeps free memory below a block that is in use, and a node always has such blocks: connections and tasks. This
 /// reads the resident size from time to time, which takes about 10 µs. It asks the allocator for its figures only if
 /// the node has more memory than before, and trims only if much of it is free.
-pub(super) async fn give_back() {
+pub(crate) async fn give_back() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     {
         let mut watch = Watch::default();

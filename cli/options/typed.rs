@@ -15,13 +15,13 @@ use chinwag::{
 };
 use json5::char::{is_json5_line_terminator, is_json5_whitespace};
 
-use crate::addresses::{self, Flaws};
+use crate::options::addresses::{self, Flaws};
 
 /// The limit on the nesting of what a person types.
 const MAX_DEPTH: usize = 128;
 
 /// Parses a configuration in a form that programs write, or in JSON5.
-pub(super) fn configuration(text: &str) -> Result<Config, ConfigError> {
+pub(crate) fn configuration(text: &str) -> Result<Config, ConfigError> {
     let strict = Config::parse(text);
     if !matches!(strict, Err(ConfigError::Unreadable { .. }))
         || wire::decode_plain(text.as_bytes(), &Limits::default()).is_ok()
@@ -33,7 +33,7 @@ pub(super) fn configuration(text: &str) -> Result<Config, ConfigError> {
 }
 
 /// Why a node did not start, with details for a person.
-pub(super) fn explained(why: &StartError) -> String {
+pub(crate) fn explained(why: &StartError) -> String {
     match why {
         StartError::Config(ConfigError::UnknownKey { key }) => format!(
             "the configuration has an unknown key {key:?}; did you mean {:?}? Its keys are {}",
@@ -59,7 +59,7 @@ fn nearest_key(word: &str) -> &'static str {
 ///
 /// # Errors
 /// If the text is JSON that no value can hold, such as an object with a duplicate key.
-pub(super) fn strict_json(text: &str) -> Result<Option<Value>, DecodeError> {
+pub(crate) fn strict_json(text: &str) -> Result<Option<Value>, DecodeError> {
     match wire::decode_plain(text.as_bytes(), &Limits::default()) {
         Ok(value) => Ok(Some(value)),
         // this checks the grammar alone, at any depth
@@ -69,7 +69,7 @@ pub(super) fn strict_json(text: &str) -> Result<Option<Value>, DecodeError> {
 }
 
 /// Returns a text without the white space and the comments of JSON5 at its beginning.
-pub(super) fn after_comments(mut text: &str) -> &str {
+pub(crate) fn after_comments(mut text: &str) -> &str {
     loop {
         text = text.trim_start_matches(is_json5_whitespace);
         let after_line =
@@ -108,7 +108,7 @@ fn is_too_deep(text: &str) -> bool {
 ///
 /// # Errors
 /// [`Unreadable`] with the place.
-pub(super) fn read_json(text: &str) -> Result<Value, Unreadable> {
+pub(crate) fn read_json(text: &str) -> Result<Value, Unreadable> {
     if let Ok(value) = wire::decode_plain(after_comments(text).as_bytes(), &Limits::default()) {
         return Ok(value);
     }
@@ -136,7 +136,7 @@ const GROUP_OPTIONS: [&str; 10] = [
 
 /// Refuses a call of `groups.put` whose group has nearly an option of gossip. Any other key is taken, because it can belong to a service
 /// of the application.
-pub(super) fn check_group_options(service: &str, method: &str, arguments: &[Value]) -> Result<(), String> {
+pub(crate) fn check_group_options(service: &str, method: &str, arguments: &[Value]) -> Result<(), String> {
     let group = arguments.first().filter(|_| (service, method) == ("groups", "put"));
     for key in group.and_then(Value::as_object).into_iter().flat_map(Object::keys) {
         let is_near = |option: &&&str| {
@@ -177,11 +177,11 @@ fn with_place(text: &str, why: &json5::Error) -> String {
 
 /// A text that is not JSON in any form.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Unreadable {
+pub(crate) struct Unreadable {
     /// The beginning of the text.
-    pub(super) text: String,
+    pub(crate) text: String,
     /// What is wrong with it, and where: line and column.
-    pub(super) why: String,
+    pub(crate) why: String,
 }
 
 impl fmt::Display for Unreadable {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use chinwag::TlsFiles;
 use clap::Args;
 
-use crate::values;
+use crate::options::values;
 
 /// The files for mutual TLS on the command line.
 #[derive(Debug, Default, Args)]

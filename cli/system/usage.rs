@@ -4,7 +4,7 @@
 use std::{path::Path, time::Duration};
 
 /// The peak memory of this process in bytes, if the system reports it.
-pub(super) fn peak_memory() -> Option<u64> {
+pub(crate) fn peak_memory() -> Option<u64> {
     #[cfg(target_os = "linux")]
     {
         let status = std::fs::read_to_string("/proc/self/status").ok()?;
@@ -16,7 +16,7 @@ pub(super) fn peak_memory() -> Option<u64> {
 }
 
 /// The memory that this process may use, in bytes: that of the machine, or the lowest limit of its control groups.
-pub(super) fn memory_limit() -> Option<u64> {
+pub(crate) fn memory_limit() -> Option<u64> {
     lowest_limit(|file| std::fs::read_to_string(file).ok())
 }
 
@@ -41,7 +41,7 @@ fn lowest_limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
 }
 
 /// The processor time of this thread so far, if the system reports it.
-pub(super) fn processor_time() -> Option<Duration> {
+pub(crate) fn processor_time() -> Option<Duration> {
     #[cfg(target_os = "linux")]
     {
         let text = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;

@@ -3,7 +3,7 @@
 use chinwag::{ConfigError, StartError, protocol::swim::SwimConfigError};
 use clap::error::ContextKind;
 
-use crate::{settings::Setting, typed};
+use crate::options::{settings::Setting, typed};
 
 /// Returns an error of the parser of arguments, with its tips.
 pub(crate) fn of_arguments(error: &clap::Error, settings: &[Setting]) -> String {
