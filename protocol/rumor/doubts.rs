@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use super::message::Id;
-use super::seen::Birth;
+use super::{history::seen::Birth, message::Id};
 
 /// The rumors that may be forged. One origin is asked at a time, and the origins take turns.
 #[derive(Clone, Debug)]

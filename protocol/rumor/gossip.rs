@@ -6,17 +6,21 @@ use rand::RngExt;
 
 use super::{
     BroadcastError, Context, Input, Load, Manner, Output, Timer, Token, View,
-    arcs::Handover,
     config::GossipConfig,
     doubts::Doubts,
-    former::Former,
+    history::{
+        former::Former,
+        seen::{Birth, Seen},
+        stage::{Earlier, Entry, Stage},
+        store::{Held, Source, Store},
+    },
     message::{Answer, Content, Disbelief, Id, Request, Rumor, Size, Urgency},
     micros,
-    schedule::ComparisonSchedule,
-    seen::{Birth, Seen},
-    stage::{Earlier, Entry, Stage},
-    store::{Held, Source, Store},
-    traffic::{Queue, QueuedRumor, Traffic},
+    push::{
+        arcs::Handover,
+        traffic::{Queue, QueuedRumor, Traffic},
+    },
+    repair::schedule::ComparisonSchedule,
     turn::Turn,
 };
 use crate::{life::MOST, path::Paths, peer_id::PeerId};

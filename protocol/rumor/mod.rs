@@ -10,22 +10,22 @@
 //! A is new in the group            A ── Enter ───────────────▶ B    A ◀── Seen(history) ───────────────────────── B
 //! ```
 //!
-//! 1. *A push hands over an arc* (`arcs.rs`). The members stand on a [`Ring`]. The origin splits it into as many parts as the fan-out, and
+//! 1. *A push hands over an arc* (`push/arcs.rs`). The members stand on a [`Ring`]. The origin splits it into as many parts as the fan-out, and
 //!    pushes to a random member of each, which does the same with its part. Every rumor thus draws a new tree, and each member gets it once.
-//!    With [zones](crate::zone), the parts end at their borders, so the rumor enters each zone once (see also `borders.rs`).
-//! 2. *An arc without a receipt is served again* (`handing.rs`). The time for a receipt follows the [path](crate::path), so load is not taken for
+//!    With [zones](crate::zone), the parts end at their borders, so the rumor enters each zone once (see also `push/borders.rs`).
+//! 2. *An arc without a receipt is served again* (`push/handing.rs`). The time for a receipt follows the [path](crate::path), so load is not taken for
 //!    loss. [Silent](View::is_silent) members get the rumor from others, and are no relays.
-//! 3. *A rumor without an arc spreads as an epidemic* (`spreading.rs`). Each node passes it to its two neighbours, so that nobody is left
+//! 3. *A rumor without an arc spreads as an epidemic* (`push/spreading.rs`). Each node passes it to its two neighbours, so that nobody is left
 //!    out, and to some random peers, for speed. It pushes a small rumor, and offers a large one, which a node that lacks it pulls from one
 //!    offerer at a time. A node also does so if an arc comes from another view than its own, as on an overlay.
 //! 4. *Rumors that can wait travel together,* as an epidemic: [calm](Urgency::Calm) ones in one offer, and small ones in
 //!    [rounds](GossipConfig::round) if the group has these.
-//! 5. *Comparisons repair the rest* (`comparing.rs`), such as a partition, or the arc of a relay that has died after its receipt. Two nodes
+//! 5. *Comparisons repair the rest* (`repair/comparing.rs`), such as a partition, or the arc of a relay that has died after its receipt. Two nodes
 //!    compare a hash of what they hold, and then pages of ids. That becomes [rare](GossipConfig::idle_ticks) while it finds nothing, and
 //!    happens once per tick after a sign of loss: a difference, a refusal, a failed pull, or a rumor without an arc.
-//! 6. *A node performs a rumor once per life* (`seen.rs`). It marks the id first. The seen set forgets in order to stay bounded, and rejects
+//! 6. *A node performs a rumor once per life* (`history/seen.rs`). It marks the id first. The seen set forgets in order to stay bounded, and rejects
 //!    a rumor if it cannot tell. A node that [stores](Gossip::take_changes) the set [resumes](Gossip::resume) after a restart.
-//! 7. *A newcomer performs the rumors that are started after it has entered* (`entering.rs`). It tells earlier ones by their age and by the
+//! 7. *A newcomer performs the rumors that are started after it has entered* (`history/entering.rs`). It tells earlier ones by their age and by the
 //!    history of a member, and only holds them for others, unless they ask for [replay](Manner::replay).
 //! 8. *An id belongs to its origin* (`verifying.rs`). A node that finds [two messages](Content::digest) under one id asks the origin. An
 //!    origin whose numbers or life others know already continues after them, and sends what was rejected as `Stale` again.
@@ -88,52 +88,33 @@ use std::time::Duration;
 
 use crate::{Chance, life::LifeLimits};
 
-mod arcs;
-mod arriving;
-mod borders;
-mod choice;
-mod comparing;
 mod config;
 mod doubts;
-mod entering;
 #[doc(hidden)]
 pub mod flow;
-mod former;
 mod gossip;
-mod handing;
-mod intake;
+mod history;
 mod message;
 mod names;
-mod order;
-mod receipts;
+mod push;
 mod receiving;
-mod resuming;
-mod rounds;
-mod schedule;
-mod seen;
-mod spreading;
-mod stage;
-mod store;
-mod stored;
+mod repair;
 #[cfg(test)]
 mod tests;
-mod traffic;
 mod transit;
 mod turn;
 mod verifying;
-mod wants;
-mod window;
 
-pub use arcs::{Handover, RingView};
+pub use self::flow::intake::Intake;
+pub use self::flow::order::{Arrival, Order, Place, Step};
+pub use self::flow::window::{Progress, Window};
+pub use self::history::stored::{Remembered, SeenChange, SeenLife, SeenStretch};
+pub use self::push::arcs::{Handover, RingView};
 pub use config::GossipConfig;
 pub use gossip::{Gossip, Memory};
-pub use intake::Intake;
 pub use message::{Answer, Content, Disbelief, History, Id, Page, Request, Rumor, Size, Stretch, Urgency};
-pub use order::{Arrival, Order, Place, Step};
 pub use receiving::MAX_OPAQUE_ID;
-pub use stored::{Remembered, SeenChange, SeenLife, SeenStretch};
 pub use transit::Transits;
-pub use window::{Progress, Window};
 
 #[allow(deprecated, reason = "programs still use it")]
 pub use crate::deprecated::rumor::Config;

@@ -4,19 +4,28 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use super::arriving::LONG_PUSH;
-use super::choice::choose;
-use super::doubts::MarkedFor;
-use super::gossip::Gossip;
-use super::handing::Missing;
-use super::message::{Answer, Content, Id, Rumor, Size, stable_hash};
-use super::seen::{Birth, Mark};
-use super::spreading::{REPLACEMENTS, rumor};
-use super::store::{Held, Source};
-use super::traffic::{Queue, QueuedRumor, Sending, Sent};
-use super::turn::Turn;
-use super::wants::{Expected, Unanswered};
-use super::{Output, Token, micros};
+use super::{
+    Output, Token,
+    doubts::MarkedFor,
+    gossip::Gossip,
+    history::{
+        seen::{Birth, Mark},
+        store::{Held, Source},
+    },
+    message::{Answer, Content, Id, Rumor, Size, stable_hash},
+    micros,
+    push::{
+        choice::choose,
+        handing::Missing,
+        spreading::{REPLACEMENTS, rumor},
+        traffic::{Queue, QueuedRumor, Sending, Sent},
+    },
+    repair::{
+        arriving::LONG_PUSH,
+        wants::{Expected, Unanswered},
+    },
+    turn::Turn,
+};
 use crate::peer_id::PeerId;
 
 /// The length of the longest opaque id that is accepted, in bytes. Ids are kept for a long time, and real ones have 64

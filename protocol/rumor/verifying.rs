@@ -15,13 +15,16 @@
 //! Protocol version 1 hashes the ids without the messages. During an upgrade, nodes of different versions therefore find a difference in
 //! every comparison, and compare once per tick for as long as they hold a rumor.
 
-use super::doubts::{Doubt, MarkedFor};
-use super::gossip::{Gossip, SEQUENCES_AHEAD};
-use super::message::{Answer, Content, Id, Page, Rumor, Stretch, stable_hash};
-use super::store::{Held, Source};
-use super::traffic::Sending;
-use super::turn::Turn;
-use super::{Output, micros};
+use super::{
+    Output,
+    doubts::{Doubt, MarkedFor},
+    gossip::{Gossip, SEQUENCES_AHEAD},
+    history::store::{Held, Source},
+    message::{Answer, Content, Id, Page, Rumor, Stretch, stable_hash},
+    micros,
+    push::traffic::Sending,
+    turn::Turn,
+};
 use crate::peer_id::PeerId;
 
 impl<P: PeerId, M: Content> Gossip<P, M> {

@@ -13,14 +13,17 @@
 //! a time, because each rumor that is performed or started takes room from the next.
 
 mod claims;
+pub(crate) mod intake;
 mod interface;
 mod machine;
+pub(crate) mod order;
 mod ordering;
 mod positions;
 mod sending;
 mod survey;
 #[cfg(test)]
 mod tests;
+pub(crate) mod window;
 
 pub use interface::{Context, Host, Input, Output, Question, Reply};
 pub use machine::Flow;

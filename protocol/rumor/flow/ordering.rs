@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     peer_id::PeerId,
-    rumor::{Arrival, Content, Id, Step, micros, seen::Birth},
+    rumor::{Arrival, Content, Id, Step, history::seen::Birth, micros},
 };
 
 /// For how many ticks an origin is asked once per tick for a missing rumor. It is then asked ten times less often. A guess.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::{
     peer_id::{PeerId, mix},
-    rumor::{Id, Place, micros, seen::Birth},
+    rumor::{Id, Place, history::seen::Birth, micros},
 };
 
 /// The most positions that a member remembers of a group. It forgets those of the oldest rumors. A guess: they fit into one answer.

@@ -7,10 +7,14 @@ use proptest::prelude::*;
 use rand::RngExt;
 
 use super::numbered;
-use crate::Chance;
-use crate::form::sized;
-use crate::rumor::seen::{Mark, Seen};
-use crate::rumor::{GossipConfig, Id};
+use crate::{
+    Chance,
+    form::sized,
+    rumor::{
+        GossipConfig, Id,
+        history::seen::{Mark, Seen},
+    },
+};
 
 const SECOND: i64 = 1_000_000;
 

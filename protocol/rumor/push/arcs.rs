@@ -35,7 +35,7 @@ pub struct RingView<'a, P> {
     pub members: &'a Ring<P>,
     /// The nodes to which a link is open, or `None` if the transport has no links. A link delivers what it is given, unless it ends.
     pub linked: Option<&'a Ring<P>>,
-    /// The members that are [silent](super::View::is_silent).
+    /// The members that are [silent](crate::rumor::View::is_silent).
     pub silent: &'a BTreeSet<P>,
 }
 
@@ -43,18 +43,18 @@ pub struct RingView<'a, P> {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Handover {
     /// The lowest and the highest position in the arc. If `last` is the lower one, the arc passes the end of the ring.
-    pub(super) first: u64,
-    pub(super) last: u64,
+    pub(crate) first: u64,
+    pub(crate) last: u64,
     /// The members in the arc that need nothing: those through which the rumor has come, and those that have refused it.
-    pub(super) skipped: Vec<u64>,
+    pub(crate) skipped: Vec<u64>,
     /// The [digest](Ring::digest) of the sender's ring.
-    pub(super) view: u64,
+    pub(crate) view: u64,
     /// How often members of this arc were handed over before. They may have the rumor then, so a large one is only offered.
-    pub(super) repeats: u8,
+    pub(crate) repeats: u8,
 }
 
 /// A part of an arc, and the member that gets it.
-pub(super) type Part<P> = (P, Handover);
+pub(crate) type Part<P> = (P, Handover);
 
 /// The form among values: the numbers in hexadecimal, divided by slashes.
 impl fmt::Display for Handover {
@@ -76,7 +76,7 @@ impl Handover {
     }
 
     /// Returns the whole ring, which must not be empty, from a random member on or from the zone of `me`.
-    pub(super) fn whole<P: PeerId>(ring: &Ring<P>, me: P, chance: &mut Chance) -> Handover {
+    pub(crate) fn whole<P: PeerId>(ring: &Ring<P>, me: P, chance: &mut Chance) -> Handover {
         let first = if ring.has_zones() {
             zone_around(ring.position_of(me)).0
         } else {
@@ -85,17 +85,17 @@ impl Handover {
         Handover { first, last: first.wrapping_sub(1), skipped: Vec::new(), view: ring.digest(), repeats: 0 }
     }
 
-    pub(super) const fn contains(&self, position: u64) -> bool {
+    pub(crate) const fn contains(&self, position: u64) -> bool {
         position.wrapping_sub(self.first) <= self.last.wrapping_sub(self.first)
     }
 
     /// Returns whether the receiver of the arc brings its rumor to the member at this position.
-    pub(super) fn serves(&self, position: u64) -> bool {
+    pub(crate) fn serves(&self, position: u64) -> bool {
         self.contains(position) && !self.skipped.contains(&position)
     }
 
     /// Returns whether this arc is a part of the one from `first` to `last`.
-    pub(super) const fn is_within(&self, (first, last): (u64, u64)) -> bool {
+    pub(crate) const fn is_within(&self, (first, last): (u64, u64)) -> bool {
         let start = self.first.wrapping_sub(first);
         let end = self.last.wrapping_sub(first);
         start <= end && end <= last.wrapping_sub(first)
@@ -107,7 +107,7 @@ impl Handover {
     }
 
     /// Leaves out the member at a position.
-    pub(super) fn skip(&mut self, position: u64) {
+    pub(crate) fn skip(&mut self, position: u64) {
         if self.serves(position) {
             if self.skipped.len() >= MAX_SKIPPED {
                 self.skipped.remove(0);
@@ -117,13 +117,13 @@ impl Handover {
     }
 
     /// Iterates over the members in the arc.
-    pub(super) fn members<P: PeerId>(&self, ring: &Ring<P>) -> impl Iterator<Item = P> {
+    pub(crate) fn members<P: PeerId>(&self, ring: &Ring<P>) -> impl Iterator<Item = P> {
         let members = ring.places(self.first, self.last).map(|place| ring.at(place));
         members.filter(|member| !self.skipped.contains(&ring.position_of(*member)))
     }
 
     /// Returns the part from `first` to `last`.
-    pub(super) fn part(&self, first: u64, last: u64) -> Handover {
+    pub(crate) fn part(&self, first: u64, last: u64) -> Handover {
         let mut part = Handover { first, last, skipped: Vec::new(), ..*self };
         part.skipped = self.skipped.iter().copied().filter(|bits| part.contains(*bits)).collect();
         part
@@ -136,7 +136,7 @@ impl Handover {
     ///
     /// With zones, one part is reserved for the zone of `me`. The other zones share the remaining parts, whole. Parts that are still left
     /// divide the zone of `me`, and never another one.
-    pub(super) fn split<P: PeerId>(
+    pub(crate) fn split<P: PeerId>(
         &self,
         view: &RingView<'_, P>,
         me: P,

@@ -12,7 +12,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use super::{GossipConfig, Place};
+use crate::rumor::{GossipConfig, Place};
 
 /// The pause before a member is asked again that is behind. A guess.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -110,7 +110,7 @@ impl<P: Copy + Ord> Window<P> {
     }
 
     /// Returns the same, with a predecessor of any age.
-    pub(super) fn next_in(&self, life: u64) -> Place {
+    pub(crate) fn next_in(&self, life: u64) -> Place {
         if self.next.life == life { self.next } else { Place { life, previous: 0, number: 0 } }
     }
 

@@ -2,11 +2,10 @@
 
 use rand::RngExt;
 
-use super::View;
-use crate::Chance;
+use crate::{Chance, rumor::View};
 
 /// Draws `count` different peers other than `me` and `avoid`, or all such peers if there are fewer.
-pub(super) fn choose<P: Copy + Eq>(
+pub(crate) fn choose<P: Copy + Eq>(
     view: &dyn View<P>,
     me: P,
     count: usize,
@@ -18,7 +17,7 @@ pub(super) fn choose<P: Copy + Eq>(
 
 /// Like [`choose`], but the first peers are up to `around` neighbours of `me` on the [ring](View::around) of all
 /// members.
-pub(super) fn choose_around<P: Copy + Eq>(
+pub(crate) fn choose_around<P: Copy + Eq>(
     view: &dyn View<P>,
     me: P,
     around: usize,
@@ -68,7 +67,7 @@ pub(super) fn choose_around<P: Copy + Eq>(
 }
 
 /// Returns up to `count` peers that come after `me` on the [ring](View::around) of all members, the next one first.
-pub(super) fn following<P: Copy + Eq>(view: &dyn View<P>, me: P, count: usize, avoid: Option<P>) -> Vec<P> {
+pub(crate) fn following<P: Copy + Eq>(view: &dyn View<P>, me: P, count: usize, avoid: Option<P>) -> Vec<P> {
     let mut chosen = Vec::new();
     let mut last = me;
     while chosen.len() < count

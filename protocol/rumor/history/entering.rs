@@ -8,21 +8,29 @@
 //! | it is in a history that came later, and is older than the promise | the same |
 //!
 //! Ages need no answer from any peer, so silence never counts as an empty history. They can leave out time in transit, which the
-//! histories and [`Transits`](super::Transits) make up for.
+//! histories and [`Transits`](crate::rumor::Transits) make up for.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::choice::following;
-use super::gossip::Gossip;
-use super::message::{Answer, Content, History, Id, Request, Rumor};
-use super::seen::Birth;
-use super::stage::{Candidate, Earlier, Entering, Entry, Open, Stage};
-use super::turn::Turn;
-use super::{Output, Timer, Token, micros};
-use crate::{pause::PAUSED, peer_id::PeerId};
+use super::{
+    seen::Birth,
+    stage::{Candidate, Earlier, Entering, Entry, Open, Stage},
+};
+use crate::{
+    pause::PAUSED,
+    peer_id::PeerId,
+    rumor::{
+        Output, Timer, Token,
+        gossip::Gossip,
+        message::{Answer, Content, History, Id, Request, Rumor},
+        micros,
+        push::choice::following,
+        turn::Turn,
+    },
+};
 
 /// The number of peers that a newcomer asks first. One that has entered is enough; the others are for the case of loss.
 const FIRST: usize = 3;
@@ -30,7 +38,7 @@ const FIRST: usize = 3;
 /// The most peers that a newcomer asks, besides the one through which it enters.
 const MOST: usize = 8;
 
-/// The number of rounds in [`GossipConfig::entry_silence`](super::GossipConfig::entry_silence) in which silent peers
+/// The number of rounds in [`GossipConfig::entry_silence`](crate::rumor::GossipConfig::entry_silence) in which silent peers
 /// are asked.
 const ROUNDS: u32 = 3;
 
@@ -77,12 +85,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Returns whether this node had to perform a rumor of this birth, if it does not remember it.
-    pub(super) fn is_due(&self, born: Birth) -> bool {
+    pub(crate) fn is_due(&self, born: Birth) -> bool {
         born > self.promised() && !self.seen.may_have_forgotten(born, &self.config)
     }
 
     /// Notes how late the tick is. What the node reads next may have waited in a socket for that long, which its age leaves out.
-    pub(super) fn note_pause(&mut self, now: Duration) {
+    pub(crate) fn note_pause(&mut self, now: Duration) {
         if let Some(entry) = &mut self.entry {
             entry.paused = entry.paused.max(self.schedule.overdue(micros(now)));
         }
@@ -90,14 +98,14 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Returns whether a push has to wait for the history, because its age may leave out a wait. One of an earlier release may have waited
     /// at its sender until this process opened its port, and any may have waited while this process was paused.
-    pub(super) fn awaits_history(&self, turn: &Turn<'_, P, M>) -> bool {
+    pub(crate) fn awaits_history(&self, turn: &Turn<'_, P, M>) -> bool {
         let was_paused = |entry: &Entry<P>| entry.promised == Birth::MAX && entry.paused > micros(PAUSED);
         let has_just_started = turn.now < self.config.transit && turn.view.is_joining();
         !self.has_entered() && (has_just_started || self.entry.as_deref().is_some_and(was_paused))
     }
 
     /// Returns whether a rumor was started before this node entered the group.
-    pub(super) fn is_from_before_entry(&self, rumor: &Rumor<P, M>, born: Birth) -> bool {
+    pub(crate) fn is_from_before_entry(&self, rumor: &Rumor<P, M>, born: Birth) -> bool {
         let Some(entry) = &self.entry else { return false };
         let covers = |history: &Option<Box<Earlier<P>>>, slack: Birth| {
             history.as_ref().is_some_and(|history| {
@@ -111,7 +119,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Returns whether its age alone shows that. News can be performed at any age.
-    pub(super) fn is_older_than_entry(&self, rumor: &Rumor<P, M>, born: Birth) -> bool {
+    pub(crate) fn is_older_than_entry(&self, rumor: &Rumor<P, M>, born: Birth) -> bool {
         self.came_after(born) && !rumor.urgency.is_calm()
     }
 
@@ -128,7 +136,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
-    pub(super) fn note_predecessor(&mut self, now: Duration, rumor: &Rumor<P, M>) {
+    pub(crate) fn note_predecessor(&mut self, now: Duration, rumor: &Rumor<P, M>) {
         if let Some((origin, ((incarnation, sequence), pause))) = rumor.id.origin().zip(rumor.message.predecessor()) {
             let previous = Id::Numbered { origin, incarnation, sequence };
             if previous < rumor.id {
@@ -138,7 +146,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Adds a rumor from before the entry to the history, and with it those that its origin started before it.
-    pub(super) fn add_to_history(&mut self, now: Duration, id: &Id<P>) {
+    pub(crate) fn add_to_history(&mut self, now: Duration, id: &Id<P>) {
         let until = micros(now + self.memory_lasts());
         if let (&Id::Numbered { origin, incarnation, .. }, Some(entry)) = (id, &mut self.entry) {
             let earlier = entry.earlier.get_or_insert_with(|| Box::new(Earlier { until, ..Earlier::default() }));
@@ -148,7 +156,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Drops the part of the history that is of no more use.
-    pub(super) fn expire_history(&mut self, turn: &Turn<'_, P, M>) {
+    pub(crate) fn expire_history(&mut self, turn: &Turn<'_, P, M>) {
         let now = micros(turn.now);
         let lasts = micros(self.memory_lasts());
         let keeps = |origin, incarnation, sequence| {
@@ -168,7 +176,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Begins to enter the group, if the node has not entered and there are other members.
-    pub(super) fn enter(&mut self, turn: &mut Turn<'_, P, M>, through: Option<P>) {
+    pub(crate) fn enter(&mut self, turn: &mut Turn<'_, P, M>, through: Option<P>) {
         if self.config.replay && !self.has_entered() {
             return self.entered(turn, Earlier::default());
         }
@@ -245,7 +253,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Handles the answer to a request for history, or its failure. Returns whether the token belongs to such a
     /// request.
-    pub(super) fn entry_answer(
+    pub(crate) fn entry_answer(
         &mut self,
         turn: &mut Turn<'_, P, M>,
         token: Token,
@@ -297,7 +305,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Asks silent peers again, and further peers. Once the time for the entry is over, it asks ever more rarely.
-    pub(super) fn entry_timer(&mut self, turn: &mut Turn<'_, P, M>) {
+    pub(crate) fn entry_timer(&mut self, turn: &mut Turn<'_, P, M>) {
         let Stage::Entering(entering) = &mut self.stage else { return };
         let limit =
             if entering.alive { self.config.entry_time } else { self.config.entry_silence.min(self.config.entry_time) };
@@ -372,7 +380,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Returns a page of the history for a newcomer.
-    pub(super) fn history(&self, turn: &Turn<'_, P, M>, newcomer: Option<P>, after: Option<&Id<P>>) -> History<P> {
+    pub(crate) fn history(&self, turn: &Turn<'_, P, M>, newcomer: Option<P>, after: Option<&Id<P>>) -> History<P> {
         let limit = self.config.page.max(1).saturating_mul(PAGES);
         // Older rumors are rejected everywhere. A newcomer still needs their numbers if their origin can send more.
         let oldest = micros(turn.now) - micros(self.memory_lasts());

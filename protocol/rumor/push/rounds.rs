@@ -1,20 +1,22 @@
-//! Pushing small rumors together, in [rounds](super::GossipConfig::round).
+//! Pushing small rumors together, in [rounds](crate::rumor::GossipConfig::round).
 
-use super::{
-    choice::choose,
-    gossip::Gossip,
-    message::{Content, Id, Size},
-    micros,
-    turn::Turn,
+use super::choice::choose;
+use crate::{
+    peer_id::PeerId,
+    rumor::{
+        gossip::Gossip,
+        message::{Content, Id, Size},
+        micros,
+        turn::Turn,
+    },
 };
-use crate::peer_id::PeerId;
 
 /// In how many rounds a node pushes each rumor. A guess; comparisons bring a rumor to the members that these miss.
 const ROUNDS: u8 = 3;
 
 impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Adds a rumor to the next rounds, if the group has rounds and they have room for it. Returns whether it has.
-    pub(super) fn join_rounds(&mut self, id: &Id<P>, size: Size, fanout: usize) -> bool {
+    pub(crate) fn join_rounds(&mut self, id: &Id<P>, size: Size, fanout: usize) -> bool {
         if self.config.round.is_none() || size.wire > self.config.eager_bytes {
             return false;
         }
@@ -24,7 +26,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Pushes all young rumors to the same peers, if a round is due.
-    pub(super) fn spread_young(&mut self, turn: &mut Turn<'_, P, M>) {
+    pub(crate) fn spread_young(&mut self, turn: &mut Turn<'_, P, M>) {
         let Some(traffic) = self.traffic.as_deref_mut().filter(|traffic| !traffic.young.is_empty()) else { return };
         let now = micros(turn.now);
         let fanout = turn.fanout.max(1);
@@ -55,7 +57,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
-    pub(super) fn has_rounds(&self) -> bool {
+    pub(crate) fn has_rounds(&self) -> bool {
         self.traffic.as_deref().is_some_and(|traffic| !traffic.young.is_empty())
     }
 }

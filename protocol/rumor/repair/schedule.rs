@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
-use super::{config::GossipConfig, seen::Birth};
-use crate::pause;
+use crate::{
+    pause,
+    rumor::{config::GossipConfig, history::seen::Birth},
+};
 
 /// The weights of a comparison without a difference and of one that failed. Failures count, so that a group of dead
 /// nodes does not keep this node busy, but less, because loss is no reason to slow down.
@@ -22,11 +24,11 @@ const STRETCH: u8 = 4;
 const LONGEST_STRETCH: u8 = 16;
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct ComparisonSchedule {
+pub(crate) struct ComparisonSchedule {
     /// The end of the present tick.
     due: Birth,
     /// The beginning of the last comparison.
-    pub(super) compared: Birth,
+    pub(crate) compared: Birth,
     /// The millisecond in which the node has last taken an arc, if it has. It wraps around.
     last_arc: u32,
     has_had_arcs: bool,
@@ -54,19 +56,19 @@ impl Default for ComparisonSchedule {
 
 impl ComparisonSchedule {
     /// Returns the number of ticks until the next comparison.
-    pub(super) fn ticks(&self, members: usize, config: &GossipConfig) -> u32 {
+    pub(crate) fn ticks(&self, members: usize, config: &GossipConfig) -> u32 {
         let doublings = u32::from(self.quiet / DOUBLE).min(u32::BITS - 1);
         (1u32 << doublings).min(most_ticks(members, config))
     }
 
     /// Notes that a peer has stated that it holds the same.
-    pub(super) fn stated(&mut self) {
+    pub(crate) fn stated(&mut self) {
         self.stated = self.stated.saturating_add(1);
     }
 
     /// Begins a tick. A node at rest need not compare if peers have stated often enough that they hold the same.
     /// Returns the factor by which it waits longer, or 1 if it has to compare.
-    pub(super) fn stretch(&mut self, members: usize, config: &GossipConfig) -> u32 {
+    pub(crate) fn stretch(&mut self, members: usize, config: &GossipConfig) -> u32 {
         let at_rest = self.ticks(members, config) == most_ticks(members, config);
         // as often as it would have compared meanwhile
         let enough = std::mem::take(&mut self.stated) >= self.stretch;
@@ -76,56 +78,56 @@ impl ComparisonSchedule {
 
     /// Returns the least time until the next comparison, if a tick ends now. A late timer shows an overloaded machine, which comparisons at
     /// their usual pace would keep so. The time is at most that of a node at rest.
-    pub(super) fn relief(&self, now: Birth, members: usize, config: &GossipConfig) -> Duration {
+    pub(crate) fn relief(&self, now: Birth, members: usize, config: &GossipConfig) -> Duration {
         let late = if self.due == Birth::MIN { 0 } else { now.saturating_sub(self.due).max(0) };
         let late = Duration::from_micros(late.unsigned_abs());
         pause::for_late_timer(late).min(config.tick * most_ticks(members, config))
     }
 
     /// Sets the end of the present tick.
-    pub(super) fn set(&mut self, due: Birth) {
+    pub(crate) fn set(&mut self, due: Birth) {
         self.due = due;
     }
 
     /// Returns whether the present tick ends after `latest`.
-    pub(super) fn is_late(&self, latest: Birth) -> bool {
+    pub(crate) fn is_late(&self, latest: Birth) -> bool {
         self.due > latest
     }
 
     /// Returns for how long the present tick has been over.
-    pub(super) fn overdue(&self, now: Birth) -> Birth {
+    pub(crate) fn overdue(&self, now: Birth) -> Birth {
         if self.due == Birth::MIN { 0 } else { now.saturating_sub(self.due).max(0) }
     }
 
     /// Notes that the node has taken an arc.
-    pub(super) fn note_arc(&mut self, now: Duration) {
+    pub(crate) fn note_arc(&mut self, now: Duration) {
         self.last_arc = now.as_millis() as u32;
         self.has_had_arcs = true;
     }
 
     /// Returns whether the node has taken an arc within this time.
-    pub(super) fn has_had_arc(&self, now: Duration, within: Duration) -> bool {
+    pub(crate) fn has_had_arc(&self, now: Duration, within: Duration) -> bool {
         self.has_had_arcs && u128::from((now.as_millis() as u32).wrapping_sub(self.last_arc)) < within.as_millis()
     }
 
     /// Notes a sign of loss.
-    pub(super) fn quicken(&mut self) {
+    pub(crate) fn quicken(&mut self) {
         self.quiet = 0;
         self.stretch = 1;
     }
 
     /// Makes comparisons as rare as they get.
-    pub(super) fn rest(&mut self) {
+    pub(crate) fn rest(&mut self) {
         self.quiet = u8::MAX;
     }
 
     /// Notes that a comparison found no difference, or that there was no peer to compare with.
-    pub(super) fn same(&mut self) {
+    pub(crate) fn same(&mut self) {
         self.quiet = self.quiet.saturating_add(SAME);
     }
 
     /// Notes that a comparison failed.
-    pub(super) fn failed(&mut self) {
+    pub(crate) fn failed(&mut self) {
         self.quiet = self.quiet.saturating_add(FAILED);
     }
 }

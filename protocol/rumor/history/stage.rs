@@ -3,13 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::config::GossipConfig;
-use super::message::Id;
 use super::seen::Birth;
+use crate::rumor::{config::GossipConfig, message::Id};
 
 /// Whether a node has entered the group.
 #[derive(Clone, Debug)]
-pub(super) enum Stage<P> {
+pub(crate) enum Stage<P> {
     /// It knows no member of the group yet.
     Outside,
     /// It has asked for the history.
@@ -22,68 +21,68 @@ pub(super) enum Stage<P> {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Entering<P> {
+pub(crate) struct Entering<P> {
     /// When it began, moved on by the pauses of the process since.
-    pub(super) begun: Birth,
+    pub(crate) begun: Birth,
     /// The last [`Entry::paused`] that `begun` allows for.
-    pub(super) paused: Birth,
+    pub(crate) paused: Birth,
     /// Whether a peer with a history is known to be alive, so that it is worth waiting for it.
-    pub(super) alive: bool,
+    pub(crate) alive: bool,
     /// Whether the time for the entry is over. The node then takes part, judges rumors by their age, and asks on.
-    pub(super) is_overdue: bool,
+    pub(crate) is_overdue: bool,
     /// The peers to ask, in this order.
-    pub(super) candidates: Vec<Candidate<P>>,
+    pub(crate) candidates: Vec<Candidate<P>>,
     /// The number of candidates that have been asked.
-    pub(super) asked: usize,
+    pub(crate) asked: usize,
     /// The requests without an answer.
-    pub(super) open: Vec<Open>,
-    pub(super) earlier: Earlier<P>,
+    pub(crate) open: Vec<Open>,
+    pub(crate) earlier: Earlier<P>,
 }
 
 /// When a node entered the group, and what came before.
 #[derive(Clone, Debug)]
-pub(super) struct Entry<P> {
+pub(crate) struct Entry<P> {
     /// When the node came into the group. A rumor that is surely older is not due to it.
-    pub(super) came: Birth,
+    pub(crate) came: Birth,
     /// The time from which the node performs every rumor, or `Birth::MAX` until it has said so.
-    pub(super) promised: Birth,
+    pub(crate) promised: Birth,
     /// The longest time for which the process is known to have stood still.
-    pub(super) paused: Birth,
+    pub(crate) paused: Birth,
     /// The history from before `promised`.
-    pub(super) earlier: Option<Box<Earlier<P>>>,
+    pub(crate) earlier: Option<Box<Earlier<P>>>,
     /// A history that came after `promised`. Its younger rumors are due to the node.
-    pub(super) belated: Option<Box<Earlier<P>>>,
+    pub(crate) belated: Option<Box<Earlier<P>>>,
 }
 
 impl<P> Entry<P> {
-    pub(super) fn at(came: Birth) -> Entry<P> {
+    pub(crate) fn at(came: Birth) -> Entry<P> {
         Entry { came, promised: Birth::MAX, paused: 0, earlier: None, belated: None }
     }
 }
 
 /// A request without an answer.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Open {
-    pub(super) number: u64,
+pub(crate) struct Open {
+    pub(crate) number: u64,
     /// The index of the candidate that was asked.
-    pub(super) to: usize,
+    pub(crate) to: usize,
     /// The number of the requested page. A page that was requested twice can arrive twice.
-    pub(super) page: usize,
+    pub(crate) page: usize,
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Candidate<P> {
-    pub(super) peer: P,
+pub(crate) struct Candidate<P> {
+    pub(crate) peer: P,
     /// The number of pages that it has sent.
-    pub(super) pages: usize,
+    pub(crate) pages: usize,
     /// The last id of its last page.
-    pub(super) after: Option<Id<P>>,
+    pub(crate) after: Option<Id<P>>,
     /// Whether it has sent its whole history.
-    pub(super) done: bool,
+    pub(crate) done: bool,
 }
 
 impl<P> Candidate<P> {
-    pub(super) fn new(peer: P) -> Self {
+    pub(crate) fn new(peer: P) -> Self {
         Candidate { peer, pages: 0, after: None, done: false }
     }
 }
@@ -91,11 +90,11 @@ impl<P> Candidate<P> {
 /// The history from before this node entered. After the retention time no peer can send any of it, and only those lives stay whose next
 /// rumor has yet to come, so that the earlier ones are not counted as missed.
 #[derive(Clone, Debug)]
-pub(super) struct Earlier<P> {
-    pub(super) until: Birth,
+pub(crate) struct Earlier<P> {
+    pub(crate) until: Birth,
     /// The highest sequence by origin and life, which stands for all up to it.
-    pub(super) lives: BTreeMap<(P, u64), u64>,
-    pub(super) opaque: BTreeSet<Arc<str>>,
+    pub(crate) lives: BTreeMap<(P, u64), u64>,
+    pub(crate) opaque: BTreeSet<Arc<str>>,
 }
 
 impl<P> Default for Earlier<P> {
@@ -115,17 +114,17 @@ impl<P: Copy + Ord> Earlier<P> {
     }
 
     /// Returns whether a rumor is part of the history, under its present or its former id.
-    pub(super) fn covers(&self, id: &Id<P>, former: Option<(u64, u64)>) -> bool {
+    pub(crate) fn covers(&self, id: &Id<P>, former: Option<(u64, u64)>) -> bool {
         id.formerly(former).is_some_and(|former| self.contains(&former)) || self.contains(id)
     }
 
     /// Returns the number of lives and of opaque ids.
-    pub(super) fn size(&self) -> (usize, usize) {
+    pub(crate) fn size(&self) -> (usize, usize) {
         (self.lives.len(), self.opaque.len())
     }
 
     /// Keeps only these lives once no peer can send any of the history. Returns whether anything is left.
-    pub(super) fn expire(&mut self, now: Birth, lasts: Birth, keeps: impl Fn(P, u64, u64) -> bool) -> bool {
+    pub(crate) fn expire(&mut self, now: Birth, lasts: Birth, keeps: impl Fn(P, u64, u64) -> bool) -> bool {
         if now > self.until {
             self.until = now + lasts;
             self.opaque.clear();
@@ -135,7 +134,7 @@ impl<P: Copy + Ord> Earlier<P> {
     }
 
     /// Adds another part of the history.
-    pub(super) fn merge(&mut self, other: Earlier<P>, config: &GossipConfig) {
+    pub(crate) fn merge(&mut self, other: Earlier<P>, config: &GossipConfig) {
         for ((origin, incarnation), sequence) in other.lives {
             self.add(Id::Numbered { origin, incarnation, sequence }, config);
         }
@@ -144,7 +143,7 @@ impl<P: Copy + Ord> Earlier<P> {
         }
     }
 
-    pub(super) fn add(&mut self, id: Id<P>, config: &GossipConfig) {
+    pub(crate) fn add(&mut self, id: Id<P>, config: &GossipConfig) {
         match id {
             Id::Numbered { origin, incarnation, sequence } => {
                 let room = self.lives.len() < config.origins.max(1);

@@ -5,15 +5,18 @@ use std::time::Duration;
 
 use rand::RngExt;
 
-use super::choice::choose;
-use super::gossip::Gossip;
-use super::message::{Answer, Content, Id, Page, Request, Stretch};
-use super::seen::Birth;
-use super::stage::Stage;
-use super::traffic::Sending;
-use super::turn::Turn;
-use super::{Output, Timer, Token, micros};
-use crate::peer_id::PeerId;
+use crate::{
+    peer_id::PeerId,
+    rumor::{
+        Output, Timer, Token,
+        gossip::Gossip,
+        history::{seen::Birth, stage::Stage},
+        message::{Answer, Content, Id, Page, Request, Stretch},
+        micros,
+        push::{choice::choose, traffic::Sending},
+        turn::Turn,
+    },
+};
 
 /// The number of the youngest rumors that a reference node may be sent in a tick. It remembers its last ten ids. If
 /// both nodes receive about the same rumors, it has not forgotten the last five of this node.
@@ -27,7 +30,7 @@ const REFERENCE_TICKS: u32 = 10;
 const STREAM_TICKS: u32 = 8;
 
 impl<P: PeerId, M: Content> Gossip<P, M> {
-    pub(super) fn tick(&mut self, turn: &mut Turn<'_, P, M>) {
+    pub(crate) fn tick(&mut self, turn: &mut Turn<'_, P, M>) {
         let members = turn.view.len();
         self.note_timer(turn.now, self.schedule.overdue(micros(turn.now)));
         let stretch = self.schedule.stretch(members, &self.config);
@@ -73,7 +76,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             && (self.has_arcs_under_way(now) || self.has_rounds())
     }
 
-    pub(super) fn compare_with(&mut self, turn: &mut Turn<'_, P, M>, peer: P) {
+    pub(crate) fn compare_with(&mut self, turn: &mut Turn<'_, P, M>, peer: P) {
         self.schedule.compared = micros(turn.now);
         self.number += 1;
         self.comparison = self.number as u32;
@@ -82,7 +85,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Handles the statement of a peer that it holds something else.
-    pub(super) fn differs(&mut self, turn: &mut Turn<'_, P, M>, peer: P) {
+    pub(crate) fn differs(&mut self, turn: &mut Turn<'_, P, M>, peer: P) {
         let since = micros(turn.now).saturating_sub(self.schedule.compared);
         let usable = peer != self.me && !turn.view.is_reference(peer) && self.has_entered();
         if usable && since >= micros(self.tick_length()) && !self.would_only_find_traffic(turn.now) {
@@ -92,21 +95,21 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Notes that something is new, so that the node compares once per tick again.
-    pub(super) fn wake(&mut self, turn: &mut Turn<'_, P, M>) {
+    pub(crate) fn wake(&mut self, turn: &mut Turn<'_, P, M>) {
         self.schedule.quicken();
         // any time within a tick, because all nodes that receive the same rumor are woken at about the same time
         self.tick_within(turn, 0.0..1.0);
     }
 
     /// Notes that the group has had no rumor, so that there is nothing to compare.
-    pub(super) fn rest(&mut self, turn: &mut Turn<'_, P, M>) {
+    pub(crate) fn rest(&mut self, turn: &mut Turn<'_, P, M>) {
         self.schedule.rest();
         let longest = self.tick_length() * self.schedule.ticks(turn.view.len(), &self.config);
         let after = longest.mul_f64(turn.chance.random_range(0.5..1.0));
         self.set_tick(turn, after);
     }
 
-    pub(super) fn set_tick(&mut self, turn: &mut Turn<'_, P, M>, after: Duration) {
+    pub(crate) fn set_tick(&mut self, turn: &mut Turn<'_, P, M>, after: Duration) {
         self.schedule.set(micros(turn.now + after));
         turn.out.push(Output::Timer { after, timer: Timer::Tick });
     }
@@ -121,12 +124,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
-    pub(super) fn request_page(&self, to: P, after: Option<Id<P>>, out: &mut Vec<Output<P, M>>) {
+    pub(crate) fn request_page(&self, to: P, after: Option<Id<P>>, out: &mut Vec<Output<P, M>>) {
         let token = Token { number: self.number };
         out.push(Output::Send { token, to, request: Request::Compare { hash: self.store.hash(), after } });
     }
 
-    pub(super) fn compared(&mut self, turn: &mut Turn<'_, P, M>, from: P, answer: Answer<P, M>) {
+    pub(crate) fn compared(&mut self, turn: &mut Turn<'_, P, M>, from: P, answer: Answer<P, M>) {
         self.comparison = 0;
         match answer {
             Answer::Differs(page) => {
@@ -152,7 +155,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Handles the answer to a comparison that a later one has replaced, as all are if a round trip takes longer than a tick. The next
     /// comparison goes on after its page.
-    pub(super) fn compared_late(&mut self, turn: &mut Turn<'_, P, M>, from: P, answer: Answer<P, M>) {
+    pub(crate) fn compared_late(&mut self, turn: &mut Turn<'_, P, M>, from: P, answer: Answer<P, M>) {
         match answer {
             Answer::Differs(page) => {
                 self.tick_within(turn, 0.9..1.0);
@@ -222,7 +225,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Pushes the youngest rumors to a reference node, which ignores those that it remembers. Returns whether there are
     /// such young rumors.
-    pub(super) fn push_missed(&mut self, turn: &mut Turn<'_, P, M>, peer: P) -> bool {
+    pub(crate) fn push_missed(&mut self, turn: &mut Turn<'_, P, M>, peer: P) -> bool {
         let oldest: Birth = micros(turn.now) - micros(self.tick_length() * REFERENCE_TICKS);
         let ids: Vec<_> = self.store.youngest().take(REFERENCE_YOUNGEST).cloned().collect();
         let mut young = false;

@@ -5,27 +5,28 @@
 
 use std::sync::Arc;
 
-use super::{
-    gossip::Gossip,
-    message::{Content, Id},
-    micros,
-    spreading::REPLACEMENTS,
-    traffic::Traffic,
-    turn::Turn,
+use super::{spreading::REPLACEMENTS, traffic::Traffic};
+use crate::{
+    peer_id::{PeerId, mix},
+    rumor::{
+        gossip::Gossip,
+        message::{Content, Id},
+        micros,
+        turn::Turn,
+    },
 };
-use crate::peer_id::{PeerId, mix};
 
 /// How many members of its own zone a node asks first. A guess: one of them may be as new as the node.
 const NEAR_SOURCES: usize = 2;
 
 impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Returns whether a peer is in another zone. A group without arcs ignores zones.
-    pub(super) fn is_far(&self, turn: &Turn<'_, P, M>, peer: P) -> bool {
+    pub(crate) fn is_far(&self, turn: &Turn<'_, P, M>, peer: P) -> bool {
         self.ring(turn).is_some_and(|ring| ring.members.separates(self.me, peer))
     }
 
     /// Offers rumors as a step of their epidemic. Comparisons make up for an offer that finds no room to wait.
-    pub(super) fn offer_in_time(&mut self, turn: &mut Turn<'_, P, M>, to: P, ids: &Arc<[Id<P>]>) {
+    pub(crate) fn offer_in_time(&mut self, turn: &mut Turn<'_, P, M>, to: P, ids: &Arc<[Id<P>]>) {
         if !self.is_far(turn, to) {
             return self.offer(turn, to, ids, REPLACEMENTS);
         }
@@ -40,7 +41,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Makes the offers into other zones that are due, and sets the timer for the next one.
-    pub(super) fn offer_far(&mut self, turn: &mut Turn<'_, P, M>) {
+    pub(crate) fn offer_far(&mut self, turn: &mut Turn<'_, P, M>) {
         let Some(traffic) = self.traffic.as_deref_mut() else { return };
         let now = micros(turn.now);
         let due = Vec::from_iter(traffic.far_offers.extract_if(.., |(due, ..)| *due <= now));
@@ -56,7 +57,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Returns the members to ask for what a peer holds, in this order. They stay the same for a second, so that pulls are full.
-    pub(super) fn sources(&self, turn: &Turn<'_, P, M>, holder: P) -> Vec<P> {
+    pub(crate) fn sources(&self, turn: &Turn<'_, P, M>, holder: P) -> Vec<P> {
         let Some(ring) = self.ring(turn).filter(|ring| ring.members.separates(self.me, holder)) else {
             return vec![holder];
         };

@@ -7,23 +7,23 @@ use std::{
     time::Duration,
 };
 
-use super::{
+use super::arcs::Handover;
+use crate::rumor::{
     Output, Timer, Token,
-    arcs::Handover,
     doubts::Doubts,
+    history::seen::Birth,
     message::{Id, Size},
     micros,
-    seen::Birth,
-    wants::Wants,
+    repair::wants::Wants,
 };
 
 /// An offer for a peer in another zone: its time, the peer, and the rumors.
 type FarOffer<P> = (Birth, P, Arc<[Id<P>]>);
 
 /// How many times the limit on requests can be under way beside it, to peers that are behind. A guess: two seconds of a quick stream.
-pub(super) const STUCK_SHARE: usize = 2;
+pub(crate) const STUCK_SHARE: usize = 2;
 
-impl super::GossipConfig {
+impl crate::rumor::GossipConfig {
     /// Returns the bound on [requests](Self::requests) together with that for the peers that are behind.
     pub fn requests_in_all(&self) -> usize {
         self.requests.max(1).saturating_mul(1 + STUCK_SHARE)
@@ -32,36 +32,36 @@ impl super::GossipConfig {
 
 /// The rumors that wait and the requests under way.
 #[derive(Clone, Debug)]
-pub(super) struct Traffic<P> {
-    pub(super) wants: Wants<P>,
+pub(crate) struct Traffic<P> {
+    pub(crate) wants: Wants<P>,
     /// Boxed, because a node rarely has any.
-    pub(super) doubts: Option<Box<Doubts<P>>>,
-    pub(super) queue: VecDeque<QueuedRumor<P>>,
+    pub(crate) doubts: Option<Box<Doubts<P>>>,
+    pub(crate) queue: VecDeque<QueuedRumor<P>>,
     /// The calm rumors of others, which wait to be spread together.
-    pub(super) calm: VecDeque<QueuedRumor<P>>,
+    pub(crate) calm: VecDeque<QueuedRumor<P>>,
     /// The small rumors of the next round, each with the number of rounds that it has left, and when that round may begin.
-    pub(super) young: Vec<(Id<P>, u8)>,
-    pub(super) next_round: Birth,
+    pub(crate) young: Vec<(Id<P>, u8)>,
+    pub(crate) next_round: Birth,
     /// The offers into other zones that wait, each with its time.
-    pub(super) far_offers: Vec<FarOffer<P>>,
+    pub(crate) far_offers: Vec<FarOffer<P>>,
     /// The memory that the messages in both queues take.
-    pub(super) queue_bytes: usize,
+    pub(crate) queue_bytes: usize,
     /// When the timer for the rumors and receipts that are awaited expires, if it is running.
-    pub(super) timer: Option<Birth>,
+    pub(crate) timer: Option<Birth>,
     /// The requests that last sent calm rumors, while none of them has been answered, and the time at which they were
     /// sent.
-    pub(super) calm_turn: Option<(RangeInclusive<u64>, Duration)>,
-    /// The requests under way. There are at most a few times [`GossipConfig::requests`](super::GossipConfig::requests), so
+    pub(crate) calm_turn: Option<(RangeInclusive<u64>, Duration)>,
+    /// The requests under way. There are at most a few times [`GossipConfig::requests`](crate::rumor::GossipConfig::requests), so
     /// that a search through them is short.
-    pub(super) sent: Vec<(u64, Sent<P>)>,
+    pub(crate) sent: Vec<(u64, Sent<P>)>,
     /// The number of pushes without an answer for each own rumor that has not settled, by life and sequence. It is 0
     /// while the rumor waits in the queue.
-    pub(super) own: BTreeMap<(u64, u64), usize>,
+    pub(crate) own: BTreeMap<(u64, u64), usize>,
 }
 
 /// Which of the two queues a rumor waits in.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Queue {
+pub(crate) enum Queue {
     /// The queue of the rumors that are spread one by one, this node's own calm ones among them.
     Main,
     /// The queue of other nodes' calm rumors, which are spread together.
@@ -70,38 +70,38 @@ pub(super) enum Queue {
 
 /// A rumor that waits to be spread.
 #[derive(Clone, Debug)]
-pub(super) struct QueuedRumor<P> {
-    pub(super) id: Id<P>,
-    pub(super) size: Size,
+pub(crate) struct QueuedRumor<P> {
+    pub(crate) id: Id<P>,
+    pub(crate) size: Size,
     /// A node to which it is not sent: the one from which it came, or one that has just failed.
-    pub(super) from: Option<P>,
+    pub(crate) from: Option<P>,
     /// The members to bring it to. Without an arc, an own rumor starts, and that of another origin spreads as an epidemic.
-    pub(super) arc: Option<Handover>,
+    pub(crate) arc: Option<Handover>,
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Sent<P> {
-    pub(super) to: P,
-    pub(super) what: Sending<P>,
-    pub(super) at: Duration,
-    pub(super) is_notice: bool,
-    pub(super) arc: Option<Handover>,
+pub(crate) struct Sent<P> {
+    pub(crate) to: P,
+    pub(crate) what: Sending<P>,
+    pub(crate) at: Duration,
+    pub(crate) is_notice: bool,
+    pub(crate) arc: Option<Handover>,
     /// When the time for the answer begins, if the node does not wait for the transport's timeout.
-    pub(super) waits_from: Option<Duration>,
+    pub(crate) waits_from: Option<Duration>,
     /// Whether that time is over, and the node has gone another way.
-    pub(super) is_late: bool,
+    pub(crate) is_late: bool,
     /// The bytes of a push on the wire.
-    pub(super) bytes: usize,
+    pub(crate) bytes: usize,
     /// When the request is late although its link moves, because another peer has taken as much in far less time.
-    pub(super) outpaced: Duration,
+    pub(crate) outpaced: Duration,
     /// How much longer than a round trip the answer may take, or `None` if its peer was unfit already, so that the time says nothing.
-    pub(super) excused: Option<Duration>,
+    pub(crate) excused: Option<Duration>,
     /// Whether its arc has other members than its peer.
-    pub(super) has_dependents: bool,
+    pub(crate) has_dependents: bool,
 }
 
 impl<P> Sent<P> {
-    pub(super) const fn new(to: P, what: Sending<P>, at: Duration, bytes: usize) -> Sent<P> {
+    pub(crate) const fn new(to: P, what: Sending<P>, at: Duration, bytes: usize) -> Sent<P> {
         Sent {
             to,
             what,
@@ -118,18 +118,18 @@ impl<P> Sent<P> {
     }
 
     /// Returns whether the request has an arc that nothing else serves.
-    pub(super) const fn is_watched(&self) -> bool {
+    pub(crate) const fn is_watched(&self) -> bool {
         self.arc.is_some() && !self.is_late
     }
 
     /// The first pushes of an origin carry arcs, too, but their answers are results.
-    pub(super) const fn awaits_receipt(&self) -> bool {
+    pub(crate) const fn awaits_receipt(&self) -> bool {
         self.arc.is_some() && !matches!(self.what, Sending::Push { first: true, .. })
     }
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Sending<P> {
+pub(crate) enum Sending<P> {
     /// A push. `first` means that it sends an own rumor to one of its first peers, on which its settling depends. The
     /// id is boxed, because offers are far more frequent.
     Push {
@@ -147,7 +147,7 @@ pub(super) enum Sending<P> {
 
 impl<P> Sending<P> {
     /// Returns the rumor that is pushed, or the first one that is offered.
-    pub(super) fn id(&self) -> Option<&Id<P>> {
+    pub(crate) fn id(&self) -> Option<&Id<P>> {
         match self {
             Sending::Push { id, .. } => Some(id),
             Sending::Offer { ids, .. } => ids.first(),
@@ -176,7 +176,7 @@ impl<P> Default for Traffic<P> {
 }
 
 impl<P: Copy + Ord> Traffic<P> {
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.wants.is_empty()
             && self.queued() == 0
             && self.young.is_empty()
@@ -187,80 +187,80 @@ impl<P: Copy + Ord> Traffic<P> {
     }
 
     /// Returns the number of rumors that wait to be spread.
-    pub(super) fn queued(&self) -> usize {
+    pub(crate) fn queued(&self) -> usize {
         self.queue.len() + self.calm.len()
     }
 
-    pub(super) fn next_calm(&mut self) -> Option<QueuedRumor<P>> {
+    pub(crate) fn next_calm(&mut self) -> Option<QueuedRumor<P>> {
         let waiting = self.calm.pop_front()?;
         self.queue_bytes -= waiting.size.memory;
         Some(waiting)
     }
 
-    pub(super) fn pulls(&self) -> usize {
+    pub(crate) fn pulls(&self) -> usize {
         self.sent.iter().filter(|(_, sent)| matches!(sent.what, Sending::Pull(_))).count()
     }
 
     /// Takes a time out of all waits. This node was busy until now, and answers may wait to be read.
-    pub(super) fn excuse(&mut self, now: Duration, busy: Duration) {
+    pub(crate) fn excuse(&mut self, now: Duration, busy: Duration) {
         for from in self.sent.iter_mut().filter_map(|(_, sent)| sent.waits_from.as_mut()) {
             *from += busy.min(now.saturating_sub(*from));
         }
     }
 
     /// Returns the peers that owe a late receipt. They get their rumors as leaves.
-    pub(super) fn behind(&self) -> Vec<P> {
+    pub(crate) fn behind(&self) -> Vec<P> {
         let late = self.sent.iter().filter(|(_, sent)| sent.is_late && sent.awaits_receipt());
         Vec::from_iter(BTreeSet::from_iter(late.map(|(_, sent)| sent.to)))
     }
 
     /// Returns how many requests are under way to peers that are behind.
-    pub(super) fn stuck(&self) -> usize {
+    pub(crate) fn stuck(&self) -> usize {
         let behind = self.behind();
         self.sent.iter().filter(|(_, sent)| behind.binary_search(&sent.to).is_ok()).count()
     }
 
     /// Returns whether so many requests are under way that rumors wait. Those to peers that are behind have a limit of their own, so that
     /// these delay nobody else.
-    pub(super) fn is_at_limit(&self, limit: usize) -> bool {
+    pub(crate) fn is_at_limit(&self, limit: usize) -> bool {
         self.sent.len() >= limit && self.sent.len() - self.stuck().min(STUCK_SHARE * limit) >= limit
     }
 
     /// Returns a request under way.
-    pub(super) fn find(&self, token: Token) -> Option<&Sent<P>> {
+    pub(crate) fn find(&self, token: Token) -> Option<&Sent<P>> {
         self.sent.iter().rev().find(|(number, _)| *number == token.number).map(|(_, sent)| sent)
     }
 
-    pub(super) fn sent_to(&self, peer: P) -> impl Iterator<Item = &Sent<P>> {
+    pub(crate) fn sent_to(&self, peer: P) -> impl Iterator<Item = &Sent<P>> {
         self.sent.iter().map(|(_, sent)| sent).filter(move |sent| sent.to == peer)
     }
 
     /// Returns whether an offer to this peer is under way.
-    pub(super) fn is_offering_to(&self, peer: P) -> bool {
+    pub(crate) fn is_offering_to(&self, peer: P) -> bool {
         self.sent_to(peer).any(|sent| matches!(sent.what, Sending::Offer { .. }))
     }
 
     /// Does what [`wake_at`](Self::wake_at) does, with times since the node started. The timer is never early.
-    pub(super) fn wake_in<M>(&mut self, now: Duration, due: Duration, out: &mut Vec<Output<P, M>>) {
+    pub(crate) fn wake_in<M>(&mut self, now: Duration, due: Duration, out: &mut Vec<Output<P, M>>) {
         self.wake_at(micros(now), micros(due + Duration::from_nanos(999)).max(micros(now) + 1), out);
     }
 
     /// Sets the timer for the rumors and receipts that are awaited, unless it expires by then.
-    pub(super) fn wake_at<M>(&mut self, now: Birth, due: Birth, out: &mut Vec<Output<P, M>>) {
+    pub(crate) fn wake_at<M>(&mut self, now: Birth, due: Birth, out: &mut Vec<Output<P, M>>) {
         if self.timer.is_none_or(|timer| due < timer) {
             self.timer = Some(due);
             out.push(Output::Timer { after: Duration::from_micros((due - now).unsigned_abs()), timer: Timer::Calm });
         }
     }
 
-    pub(super) fn next_waiting(&mut self) -> Option<QueuedRumor<P>> {
+    pub(crate) fn next_waiting(&mut self) -> Option<QueuedRumor<P>> {
         let waiting = self.queue.pop_front()?;
         self.queue_bytes -= waiting.size.memory;
         Some(waiting)
     }
 
     /// Notes that a push of an own rumor has ended.
-    pub(super) fn settle<M>(&mut self, id: &Id<P>, out: &mut Vec<Output<P, M>>) {
+    pub(crate) fn settle<M>(&mut self, id: &Id<P>, out: &mut Vec<Output<P, M>>) {
         if let Id::Numbered { incarnation, sequence, .. } = id
             && let Some(pushes) = self.own.get_mut(&(*incarnation, *sequence))
         {

@@ -4,14 +4,14 @@ use super::seen::{Birth, Seen};
 
 /// The former process of this node.
 #[derive(Clone, Debug)]
-pub(super) struct Former<P> {
+pub(crate) struct Former<P> {
     /// Its last life. All rumors that this node started up to then count as performed, however late they come back.
-    pub(super) life: u64,
-    pub(super) performed: Option<Performed<P>>,
+    pub(crate) life: u64,
+    pub(crate) performed: Option<Performed<P>>,
 }
 
 impl<P> Former<P> {
-    pub(super) fn performed_mut(&mut self) -> Option<&mut Performed<P>> {
+    pub(crate) fn performed_mut(&mut self) -> Option<&mut Performed<P>> {
         self.performed.as_mut()
     }
 }
@@ -19,17 +19,17 @@ impl<P> Former<P> {
 /// The rumors that the former process of this node has performed. It is dropped after the retention time, when no peer
 /// can send any of them.
 #[derive(Clone, Debug)]
-pub(super) struct Performed<P> {
-    pub(super) until: Birth,
-    pub(super) seen: Seen<P>,
+pub(crate) struct Performed<P> {
+    pub(crate) until: Birth,
+    pub(crate) seen: Seen<P>,
     /// The rumors that this process has obtained again.
-    pub(super) regained: Seen<P>,
+    pub(crate) regained: Seen<P>,
     /// Whether this process has asked several members for what it has missed.
-    pub(super) has_asked: bool,
+    pub(crate) has_asked: bool,
 }
 
 impl<P: Copy + Ord> Performed<P> {
-    pub(super) fn is_over(&self, now: Birth) -> bool {
+    pub(crate) fn is_over(&self, now: Birth) -> bool {
         now > self.until
     }
 }

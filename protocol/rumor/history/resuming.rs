@@ -13,19 +13,25 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::choice::following;
-use super::config::GossipConfig;
-use super::former::{Former, Performed};
-use super::gossip::Gossip;
-use super::message::{Answer, Content, History, Id, Request, Rumor};
-use super::seen::{Birth, Mark, Seen};
-use super::spreading::rumor;
-use super::stage::Stage;
-use super::store::{Held, Source};
-use super::stored::{Remembered, SeenChange};
-use super::turn::Turn;
-use super::{Output, Token, micros};
-use crate::peer_id::PeerId;
+use super::{
+    former::{Former, Performed},
+    seen::{Birth, Mark, Seen},
+    stage::Stage,
+    store::{Held, Source},
+    stored::{Remembered, SeenChange},
+};
+use crate::{
+    peer_id::PeerId,
+    rumor::{
+        Output, Token,
+        config::GossipConfig,
+        gossip::Gossip,
+        message::{Answer, Content, History, Id, Request, Rumor},
+        micros,
+        push::{choice::following, spreading::rumor},
+        turn::Turn,
+    },
+};
 
 /// How many members a restarted node asks for what it has missed. A guess: one of them has not restarted with it.
 const WITNESSES: usize = 4;
@@ -34,7 +40,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Creates the gossip of a node that was restarted, in a life after every earlier one. `epoch` is the start of this
     /// process on the clock of the stored times, in microseconds.
     ///
-    /// Give [`Input::Enter`](super::Input::Enter) as for a newcomer: a node that had entered is inside at once.
+    /// Give [`Input::Enter`](crate::rumor::Input::Enter) as for a newcomer: a node that had entered is inside at once.
     pub fn resume(
         me: P,
         incarnation: u64,
@@ -85,7 +91,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Stores that this node waits for no rumor of a life up to this sequence.
-    pub(super) fn pass(&mut self, life: (P, u64), sequence: u64) {
+    pub(crate) fn pass(&mut self, life: (P, u64), sequence: u64) {
         self.seen.pass(life, sequence, &self.config);
     }
 
@@ -124,7 +130,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Asks several members for their histories, once after a restart. A comparison can meet a member that has restarted, too, and leaves out
     /// young rumors. Members could then drop the last rumors of an origin that has ended, and no later rumor would show that gap.
-    pub(super) fn ask_witnesses(&mut self, turn: &mut Turn<'_, P, M>) {
+    pub(crate) fn ask_witnesses(&mut self, turn: &mut Turn<'_, P, M>) {
         let has_entered = self.has_entered();
         let Some(former) = self
             .former
@@ -142,8 +148,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
-    /// Takes the last rumor of each life that a witness knows. The [order](super::Order) then shows which earlier ones are missing.
-    pub(super) fn witness_answered(&mut self, turn: &mut Turn<'_, P, M>, from: P, history: &History<P>) {
+    /// Takes the last rumor of each life that a witness knows. The [order](crate::rumor::Order) then shows which earlier ones are missing.
+    pub(crate) fn witness_answered(&mut self, turn: &mut Turn<'_, P, M>, from: P, history: &History<P>) {
         let mut lacks = false;
         for id in &history.ids {
             lacks |= !self.knows(id) && self.note(turn, id, from, true);
@@ -154,12 +160,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Returns what the former process has performed, until no peer can send any of it.
-    pub(super) fn performed_formerly(&self) -> Option<&Performed<P>> {
+    pub(crate) fn performed_formerly(&self) -> Option<&Performed<P>> {
         self.former.as_ref()?.performed.as_ref()
     }
 
     /// Returns whether the former process of this node started this rumor.
-    pub(super) fn started_formerly(&self, id: &Id<P>) -> bool {
+    pub(crate) fn started_formerly(&self, id: &Id<P>) -> bool {
         let Some(former) = &self.former else { return false };
         // the present life can be the earlier one, if a clock was far ahead
         matches!(*id, Id::Numbered { origin, incarnation, .. }
@@ -167,7 +173,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Returns whether the former process has performed this rumor, and this one has not obtained it yet.
-    pub(super) fn lacks_again(&self, id: &Id<P>) -> bool {
+    pub(crate) fn lacks_again(&self, id: &Id<P>) -> bool {
         let lacks = |former: &Performed<P>| {
             (self.started_formerly(id) || former.seen.is_marked(id)) && !former.regained.contains(id, &self.config)
         };
@@ -175,7 +181,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Holds a rumor for others that the former process has performed.
-    pub(super) fn regain(&mut self, turn: &mut Turn<'_, P, M>, rumor: Rumor<P, M>) -> Answer<P, M> {
+    pub(crate) fn regain(&mut self, turn: &mut Turn<'_, P, M>, rumor: Rumor<P, M>) -> Answer<P, M> {
         let id = rumor.id.clone();
         let &Rumor { hop, age, urgency, .. } = &rumor;
         self.arrived(&id, turn.out);

@@ -3,37 +3,41 @@
 use std::{sync::Arc, time::Duration};
 
 use super::{
-    Output, RingView, Token,
     choice::{choose, choose_around},
-    gossip::Gossip,
-    message::{Content, Id, Request, Rumor, Size},
-    micros,
-    seen::Birth,
-    store::{Held, Source},
     traffic::{QueuedRumor, Sending, Sent, Traffic},
-    turn::Turn,
 };
 use crate::{
     pause,
     peer_id::{PeerId, mix},
+    rumor::{
+        Output, RingView, Token,
+        gossip::Gossip,
+        history::{
+            seen::Birth,
+            store::{Held, Source},
+        },
+        message::{Content, Id, Request, Rumor, Size},
+        micros,
+        turn::Turn,
+    },
 };
 
 /// How many times a push or an offer that failed is replaced by an offer to another peer.
 ///
 /// Simulated at n = 10,000 and 30% loss, convergence at the median in latencies: 240 with 0, 62 with 1, 64 with 2, for
 /// 15.0, 21.6 and 25.0 requests a node. Without loss it costs nothing.
-pub(super) const REPLACEMENTS: u8 = 1;
+pub(crate) const REPLACEMENTS: u8 = 1;
 
 /// For how many intervals calm rumors go to the same random peer. A guess: short enough that a dead peer costs little.
 const CALM_TURNS: u32 = 10;
 
 /// The number of neighbours on the ring of all members.
-pub(super) const AROUND: usize = 2;
+pub(crate) const AROUND: usize = 2;
 
 impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Starts as many of the waiting requests as the bounds allow. Pulls come first, because other nodes wait for what
     /// they bring.
-    pub(super) fn work(&mut self, turn: &mut Turn<'_, P, M>) {
+    pub(crate) fn work(&mut self, turn: &mut Turn<'_, P, M>) {
         loop {
             let limit = self.config.requests.max(1);
             let room = self.has_room(Size::default());
@@ -132,7 +136,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Notes the end of a request. The first one to end among those that sent calm rumors shows how long requests take
     /// at present, which decides when calm rumors are next spread.
-    pub(super) fn calm_answered(&mut self, now: Duration, number: u64) {
+    pub(crate) fn calm_answered(&mut self, now: Duration, number: u64) {
         let Some(traffic) = self.traffic.as_deref_mut() else { return };
         let Some((_, began)) = traffic.calm_turn.take_if(|(requests, _)| requests.contains(&number)) else { return };
         self.calm_due = self.calm_due.min(micros(pause::due(began, now, self.config.calm_interval)));
@@ -164,7 +168,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Handles the timer for the rumors and receipts that are awaited, which has expired or was lost.
-    pub(super) fn look_at_traffic(&mut self, turn: &mut Turn<'_, P, M>) {
+    pub(crate) fn look_at_traffic(&mut self, turn: &mut Turn<'_, P, M>) {
         if let Some(due) = self.traffic.as_deref_mut().and_then(|traffic| traffic.timer.take()) {
             let late = micros(turn.now) - due;
             self.note_timer(turn.now, late);
@@ -174,13 +178,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.offer_far(turn);
     }
 
-    pub(super) fn note_timer(&self, now: Duration, late: Birth) {
+    pub(crate) fn note_timer(&self, now: Duration, late: Birth) {
         if late > 0 {
             self.paths().note_timer(now, Duration::from_micros(late.unsigned_abs()));
         }
     }
 
-    pub(super) fn spread(&mut self, turn: &mut Turn<'_, P, M>, QueuedRumor { id, size, from, arc }: QueuedRumor<P>) {
+    pub(crate) fn spread(&mut self, turn: &mut Turn<'_, P, M>, QueuedRumor { id, size, from, arc }: QueuedRumor<P>) {
         let Some(held) = self.store.get_mut(&id) else {
             // It became too old while it waited, or was reissued.
             if arc.is_none() && id.origin() == Some(self.me) {
@@ -292,7 +296,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Pushes a rumor, unless it is not held or a reference node has had it. Returns the request.
-    pub(super) fn push(&mut self, turn: &mut Turn<'_, P, M>, to: P, id: &Id<P>, first: bool) -> Option<&mut Sent<P>> {
+    pub(crate) fn push(&mut self, turn: &mut Turn<'_, P, M>, to: P, id: &Id<P>, first: bool) -> Option<&mut Sent<P>> {
         let held = self.store.get_mut(id)?;
         if turn.view.is_reference(to) {
             if held.pushed_to.contains(&to) {
@@ -305,7 +309,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Offers rumors, or pushes them to a reference node.
-    pub(super) fn offer(&mut self, turn: &mut Turn<'_, P, M>, to: P, ids: &Arc<[Id<P>]>, replacements: u8) {
+    pub(crate) fn offer(&mut self, turn: &mut Turn<'_, P, M>, to: P, ids: &Arc<[Id<P>]>, replacements: u8) {
         if turn.view.is_reference(to) {
             for id in ids.iter() {
                 self.push(turn, to, id, false);
@@ -316,14 +320,14 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Sends a peer an empty offer, unless an offer is under way to it.
-    pub(super) fn probe(&mut self, turn: &mut Turn<'_, P, M>, to: P) {
+    pub(crate) fn probe(&mut self, turn: &mut Turn<'_, P, M>, to: P) {
         if !self.traffic_mut().is_offering_to(to) {
             self.send(turn, to, Sending::Offer { ids: [].into(), replacements: 0 });
         }
     }
 
     /// Sends an offer or a pull, and returns it.
-    pub(super) fn send(&mut self, turn: &mut Turn<'_, P, M>, to: P, what: Sending<P>) -> Option<&mut Sent<P>> {
+    pub(crate) fn send(&mut self, turn: &mut Turn<'_, P, M>, to: P, what: Sending<P>) -> Option<&mut Sent<P>> {
         let request = match &what {
             Sending::Offer { ids, .. } => Request::Offer(ids.clone()),
             Sending::Pull(ids) | Sending::Verify(ids) => Request::Pull(ids.clone()),
@@ -358,7 +362,7 @@ fn neighbours_among(count: usize) -> usize {
 }
 
 /// Returns a rumor that is held, as it is passed on.
-pub(super) fn rumor<P: Clone, M: Clone>(id: &Id<P>, held: &Held<P, M>, now: Birth) -> Rumor<P, M> {
+pub(crate) fn rumor<P: Clone, M: Clone>(id: &Id<P>, held: &Held<P, M>, now: Birth) -> Rumor<P, M> {
     Rumor {
         id: id.clone(),
         hop: held.hop.saturating_add(1),

@@ -5,7 +5,7 @@
 //! | an origin's first push, which waits for a result | the time for a hedge; an offer then asks for a receipt, one at a time on a link |
 //! | one to a relay | the same without progress on its link, if other peers answer and a hedge is left |
 //! | any other | the stall time without progress |
-//! | a [long push](super::arriving::LONG_PUSH) | half a long timeout without progress, because TCP stands still after a loss on a full line |
+//! | a [long push](crate::rumor::repair::arriving::LONG_PUSH) | half a long timeout without progress, because TCP stands still after a loss on a full line |
 //!
 //! A request whose link makes progress is not late, because the line of the sender may be the slow one. It is once another peer has taken
 //! as much in a third of the time. A network without links loses requests, so there each one is late after the time for a hedge.
@@ -13,16 +13,16 @@
 use std::time::Duration;
 
 use super::{
-    Context, Output, Token, View,
     arcs::RingView,
-    arriving::LONG_PUSH,
-    gossip::Gossip,
     handing::{Missing, TRIES},
-    message::Content,
     traffic::{Sending, Sent},
-    turn::Turn,
 };
-use crate::{link::RECEIPT_TIME, path::Patience, peer_id::PeerId};
+use crate::{
+    link::RECEIPT_TIME,
+    path::Patience,
+    peer_id::PeerId,
+    rumor::{Context, Output, Token, View, gossip::Gossip, message::Content, repair::arriving::LONG_PUSH, turn::Turn},
+};
 
 /// How long a byte may take whose progress nothing shows. A guess: a megabyte each second.
 const PER_BYTE: Duration = Duration::from_micros(1);
@@ -52,7 +52,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Begins to wait for the answer to the last request.
-    pub(super) fn watch_last(&mut self, turn: &mut Turn<'_, P, M>, ring: &RingView<'_, P>) {
+    pub(crate) fn watch_last(&mut self, turn: &mut Turn<'_, P, M>, ring: &RingView<'_, P>) {
         let Some((number, mut sent)) = self.traffic_mut().sent.pop() else { return };
         let patience = self.paths().patience(Some(sent.to));
         sent.has_dependents =
@@ -80,7 +80,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Tells the path how long an answer has taken. On links, it also shows that the earlier requests to other peers are slow.
-    pub(super) fn note_answer(&mut self, turn: &Turn<'_, P, M>, answered: &Sent<P>) {
+    pub(crate) fn note_answer(&mut self, turn: &Turn<'_, P, M>, answered: &Sent<P>) {
         // a late result says more of its handler than of the way
         if answered.is_notice || matches!(answered.what, Sending::Push { first: true, .. }) && !answered.is_watched() {
             return;
@@ -111,14 +111,14 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Returns whether a peer owes a late receipt although its link makes progress.
-    pub(super) fn is_only_slow(&self, turn: &Turn<'_, P, M>, peer: P) -> bool {
+    pub(crate) fn is_only_slow(&self, turn: &Turn<'_, P, M>, peer: P) -> bool {
         let is_behind = self.traffic.as_deref().is_some_and(|traffic| traffic.sent_to(peer).any(|sent| sent.is_late));
         let moves = |stalled| stalled < self.paths().patience(Some(peer)).stall() / 2;
         is_behind && turn.view.stalled_for(peer).is_some_and(moves)
     }
 
     /// Goes on with the requests that are late, and sets the timer for the next one.
-    pub(super) fn check_receipts(&mut self, turn: &mut Turn<'_, P, M>) {
+    pub(crate) fn check_receipts(&mut self, turn: &mut Turn<'_, P, M>) {
         let Some(ring) = self.ring(turn) else { return };
         let now = turn.now;
         let paths = self.paths().into_owned();

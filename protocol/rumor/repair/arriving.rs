@@ -2,20 +2,20 @@
 
 use std::time::Duration;
 
-use super::{
-    arcs::Handover,
-    gossip::Gossip,
-    message::{Content, Id, Size},
-    micros,
-    seen::Birth,
-    store::Served,
-    traffic::Sent,
-    turn::Turn,
+use crate::{
+    peer_id::PeerId,
+    rumor::{
+        gossip::Gossip,
+        history::{seen::Birth, store::Served},
+        message::{Content, Id, Size},
+        micros,
+        push::{arcs::Handover, traffic::Sent},
+        turn::Turn,
+    },
 };
-use crate::peer_id::PeerId;
 
 /// The size from which on a push takes several frames, so that a small request can overtake it.
-pub(super) const LONG_PUSH: usize = crate::link::BATCH / 2;
+pub(crate) const LONG_PUSH: usize = crate::link::BATCH / 2;
 
 /// The longest time for which comparisons leave a long rumor to its arcs. A guess: the largest rumor takes that on a few Mbit/s.
 const MAX_SLOW_TIME: Duration = Duration::from_secs(30);
@@ -29,33 +29,33 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.paths().lateness()
     }
 
-    pub(super) fn arrival_time(&self) -> Duration {
+    pub(crate) fn arrival_time(&self) -> Duration {
         self.tick_length().max(2 * self.lateness())
     }
 
     /// Returns whether rumors have come by arcs a moment ago, so that nodes differ without any loss.
-    pub(super) fn has_arcs_under_way(&self, now: Duration) -> bool {
+    pub(crate) fn has_arcs_under_way(&self, now: Duration) -> bool {
         self.schedule.has_had_arc(now, self.arrival_time())
     }
 
     /// Returns the time since which the arcs of a rumor may still bring it to members.
-    pub(super) fn arriving_since(&self, now: Duration) -> Birth {
+    pub(crate) fn arriving_since(&self, now: Duration) -> Birth {
         micros(now) - micros(self.arrival_time())
     }
 
     /// Returns how long a long push may take into another zone.
-    pub(super) fn long_crossing_time(&self) -> Duration {
+    pub(crate) fn long_crossing_time(&self) -> Duration {
         (self.lateness() * CROSSING_TRIPS).max(self.paths().patience(None).long_timeout())
     }
 
     /// Returns how much longer a rumor takes into other zones than a short one, if it is long and there are zones.
-    pub(super) fn crossing_time(&self, turn: &Turn<'_, P, M>, id: &Id<P>) -> Option<Duration> {
+    pub(crate) fn crossing_time(&self, turn: &Turn<'_, P, M>, id: &Id<P>) -> Option<Duration> {
         let is_long = self.ring(turn)?.members.has_zones() && self.store.get(id)?.size.wire >= LONG_PUSH;
         is_long.then(|| self.long_crossing_time())
     }
 
     /// Notes that this node has taken an arc. `own` is that arc if it includes this node.
-    pub(super) fn note_served(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, own: Option<&Handover>, is_first: bool) {
+    pub(crate) fn note_served(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, own: Option<&Handover>, is_first: bool) {
         let now = turn.now;
         self.schedule.note_arc(now);
         let crossing = self.crossing_time(turn, id);
@@ -68,7 +68,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Notes how long a rumor has taken for one hop or several. A long one gets the time for some more of these, because a member cannot
     /// tell that it is arriving.
-    pub(super) fn note_hop(&mut self, now: Duration, id: &Id<P>, took: Duration) {
+    pub(crate) fn note_hop(&mut self, now: Duration, id: &Id<P>, took: Duration) {
         let long = self.store.get_mut(id).filter(|held| held.size.wire >= LONG_PUSH);
         if let Some(served) = long.and_then(|held| held.served.as_mut()) {
             served.slow_until = served.slow_until.max(micros(now + took.saturating_mul(3).min(MAX_SLOW_TIME)));
@@ -76,8 +76,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Notes that a long push is still under way. Its peer can tell how long it has taken only from a request that has
-    /// [overtaken](super::Transits) it, so a probe does that unless another request has.
-    pub(super) fn note_slow(&mut self, turn: &mut Turn<'_, P, M>, push: &Sent<P>) {
+    /// [overtaken](crate::rumor::Transits) it, so a probe does that unless another request has.
+    pub(crate) fn note_slow(&mut self, turn: &mut Turn<'_, P, M>, push: &Sent<P>) {
         for id in push.what.id() {
             self.note_hop(turn.now, id, turn.now.saturating_sub(push.at));
         }
@@ -87,7 +87,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Returns whether a long push is under way that brings a rumor to this peer, or to the relay of its arc.
-    pub(super) fn is_on_its_way(&self, turn: &Turn<'_, P, M>, id: &Id<P>, size: Size, peer: P) -> bool {
+    pub(crate) fn is_on_its_way(&self, turn: &Turn<'_, P, M>, id: &Id<P>, size: Size, peer: P) -> bool {
         let brings = |sent: &Sent<P>| {
             let serves =
                 |arc: &Handover| self.ring_of(turn, arc).is_some_and(|ring| arc.serves(ring.members.position_of(peer)));

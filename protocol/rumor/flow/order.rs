@@ -13,8 +13,11 @@
 
 use std::{collections::BTreeMap, fmt, ops::Bound, str::FromStr, time::Duration};
 
-use super::{Content, Gossip, GossipConfig, Id};
-use crate::{life::MOST, peer_id::PeerId};
+use crate::{
+    life::MOST,
+    peer_id::PeerId,
+    rumor::{Content, Gossip, GossipConfig, Id},
+};
 
 /// How often an origin has to deny a rumor until it counts as lost. A guess: comparisons find a rumor within as many ticks if any member
 /// holds it.
@@ -200,7 +203,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
     }
 
     /// Counts a new rumor as performed if it follows the last one of its life, and nothing of its origin waits. It then needs no entry.
-    pub(super) fn pass_if_next<M: Content>(
+    pub(crate) fn pass_if_next<M: Content>(
         &mut self,
         origin: P,
         sequence: u64,
@@ -223,14 +226,14 @@ impl<P: Copy + Ord, T> Order<P, T> {
     }
 
     /// Notes that the messages of a life before a place are not missing, unless more is known.
-    pub(super) fn count_from(&mut self, origin: P, place: Place, config: &GossipConfig) {
+    pub(crate) fn count_from(&mut self, origin: P, place: Place, config: &GossipConfig) {
         if !self.held.contains_key(&origin) && !self.done.contains_key(&(origin, place.life)) {
             self.remember(origin, place.life, Done { number: Some(place.number), lost: 0 }, config);
         }
     }
 
     /// Forgets how far a life has come, because that was a lie.
-    pub(super) fn revoke(&mut self, origin: P, life: u64) {
+    pub(crate) fn revoke(&mut self, origin: P, life: u64) {
         self.done.remove(&(origin, life));
         let Some(held) = self.held.get_mut(&origin) else { return };
         let before = held.rumors.len();
@@ -242,7 +245,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
     }
 
     /// Returns the first origin within a bound whose rumors wait.
-    pub(super) fn first_origin(&self, from: Bound<P>) -> Option<P> {
+    pub(crate) fn first_origin(&self, from: Bound<P>) -> Option<P> {
         self.held.range((from, Bound::Unbounded)).next().map(|(origin, _)| *origin)
     }
 
@@ -406,7 +409,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
                 || (is_beyond(2) && id.origin().is_some_and(|origin| !self.held.contains_key(&origin))))
     }
 
-    /// Returns whether further rumors may wait for a busy actor. There is room for all that the [window](super::Window) of an origin lets
+    /// Returns whether further rumors may wait for a busy actor. There is room for all that the [window](crate::rumor::Window) of an origin lets
     /// it send.
     pub fn can_hold_back(&self, config: &GossipConfig) -> bool {
         self.count < config.retained_count.min(config.queue_count)

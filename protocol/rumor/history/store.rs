@@ -5,47 +5,51 @@ use std::ops::{Bound, RangeInclusive};
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use super::config::GossipConfig;
-use super::message::{Content, Id, Page, Rumor, Size, Stretch, Urgency, stable_hash};
 use super::seen::Birth;
-use crate::peer_id::PeerId;
+use crate::{
+    peer_id::PeerId,
+    rumor::{
+        config::GossipConfig,
+        message::{Content, Id, Page, Rumor, Size, Stretch, Urgency, stable_hash},
+    },
+};
 
 /// How many rumors can wait for their hashes, so that these delay no delivery. A guess.
 const MAX_UNHASHED: u32 = 32;
 
 #[derive(Clone, Debug)]
-pub(super) struct Held<P, M> {
-    pub(super) message: M,
-    pub(super) hop: u32,
-    pub(super) born: Birth,
-    pub(super) urgency: Urgency,
-    pub(super) replay: bool,
-    pub(super) former: Option<(u64, u64)>,
-    pub(super) source: Source,
+pub(crate) struct Held<P, M> {
+    pub(crate) message: M,
+    pub(crate) hop: u32,
+    pub(crate) born: Birth,
+    pub(crate) urgency: Urgency,
+    pub(crate) replay: bool,
+    pub(crate) former: Option<(u64, u64)>,
+    pub(crate) source: Source,
     /// The hash of the id and the message, once it has been needed.
-    pub(super) hash: OnceLock<u64>,
-    pub(super) size: Size,
+    pub(crate) hash: OnceLock<u64>,
+    pub(crate) size: Size,
     /// Whether the rumor still has to be spread, so that it must not be dropped.
-    pub(super) waiting: bool,
+    pub(crate) waiting: bool,
     /// The reference nodes that have received the rumor from here, or sent it.
-    pub(super) pushed_to: Vec<P>,
+    pub(crate) pushed_to: Vec<P>,
     /// Set if the rumor spreads by arcs.
-    pub(super) served: Option<Served>,
+    pub(crate) served: Option<Served>,
 }
 
 /// The last arc around this node that it has taken for a rumor.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Served {
-    pub(super) arc: (u64, u64),
+pub(crate) struct Served {
+    pub(crate) arc: (u64, u64),
     /// Whether no node on the way from the origin has handed it over twice.
-    pub(super) is_first: bool,
+    pub(crate) is_first: bool,
     /// Until when the pushes of a long rumor may be under way on slow lines.
-    pub(super) slow_until: Birth,
+    pub(crate) slow_until: Birth,
 }
 
 /// Where a held rumor comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Source {
+pub(crate) enum Source {
     /// This node started it since its own start.
     Own,
     /// A peer sent it, and its id was marked as seen for it.
@@ -57,7 +61,7 @@ pub(super) enum Source {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Store<P, M> {
+pub(crate) struct Store<P, M> {
     /// The values are boxed, because a map of one rumor has room for eleven.
     held: BTreeMap<Id<P>, Box<Held<P, M>>>,
     by_birth: BTreeSet<(Birth, Id<P>)>,
@@ -78,23 +82,23 @@ impl<P, M> Default for Store<P, M> {
 }
 
 impl<P: PeerId, M: Content> Store<P, M> {
-    pub(super) fn get(&self, id: &Id<P>) -> Option<&Held<P, M>> {
+    pub(crate) fn get(&self, id: &Id<P>) -> Option<&Held<P, M>> {
         self.held.get(id).map(|held| &**held)
     }
 
-    pub(super) fn get_mut(&mut self, id: &Id<P>) -> Option<&mut Held<P, M>> {
+    pub(crate) fn get_mut(&mut self, id: &Id<P>) -> Option<&mut Held<P, M>> {
         self.held.get_mut(id).map(|held| &mut **held)
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.held.len()
     }
 
-    pub(super) fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 
-    pub(super) fn hash(&self) -> u64 {
+    pub(crate) fn hash(&self) -> u64 {
         self.youngest()
             .take(self.unhashed as usize)
             .filter_map(|id| self.hash_of(id))
@@ -110,7 +114,7 @@ impl<P: PeerId, M: Content> Store<P, M> {
         self.unhashed = 0;
     }
 
-    pub(super) fn insert(&mut self, id: Id<P>, held: Held<P, M>) {
+    pub(crate) fn insert(&mut self, id: Id<P>, held: Held<P, M>) {
         self.remove(&id);
         self.bytes += held.size.memory;
         self.calm += u32::from(held.urgency.is_calm());
@@ -124,7 +128,7 @@ impl<P: PeerId, M: Content> Store<P, M> {
         self.held.insert(id, Box::new(held));
     }
 
-    pub(super) fn remove(&mut self, id: &Id<P>) -> Option<Held<P, M>> {
+    pub(crate) fn remove(&mut self, id: &Id<P>) -> Option<Held<P, M>> {
         let held = self.held.remove(id)?;
         self.bytes -= held.size.memory;
         self.calm -= u32::from(held.urgency.is_calm());
@@ -139,12 +143,12 @@ impl<P: PeerId, M: Content> Store<P, M> {
 
     /// Drops the oldest rumors until count and bytes are within bounds, except those that still have to be spread and
     /// the last one.
-    pub(super) fn trim(&mut self, config: &GossipConfig) {
+    pub(crate) fn trim(&mut self, config: &GossipConfig) {
         self.trim_to(1..=config.retained_count, config.retained_bytes);
     }
 
     /// Does what [`trim`](Self::trim) does, for other bounds. The start of `count` stays whatever its size.
-    pub(super) fn trim_to(&mut self, count: RangeInclusive<usize>, bytes: usize) {
+    pub(crate) fn trim_to(&mut self, count: RangeInclusive<usize>, bytes: usize) {
         while self.held.len() > *count.start() && (self.held.len() > *count.end() || self.bytes > bytes) {
             let oldest = self.by_birth.iter().map(|(_, id)| id).find(|id| !self.is_waiting(id)).cloned();
             match oldest {
@@ -155,7 +159,7 @@ impl<P: PeerId, M: Content> Store<P, M> {
     }
 
     /// Drops rumors that were born before `limit`, and calm rumors that were born before `calm_limit`.
-    pub(super) fn expire(&mut self, limits: (Birth, Birth)) {
+    pub(crate) fn expire(&mut self, limits: (Birth, Birth)) {
         for id in Vec::from_iter(self.born_before(limits).cloned()) {
             self.remove(&id);
         }
@@ -163,7 +167,7 @@ impl<P: PeerId, M: Content> Store<P, M> {
     }
 
     /// Returns the hash that [`expire`](Self::expire) would leave.
-    pub(super) fn hash_without(&self, limits: (Birth, Birth)) -> u64 {
+    pub(crate) fn hash_without(&self, limits: (Birth, Birth)) -> u64 {
         self.born_before(limits).filter_map(|id| self.hash_of(id)).fold(self.hash(), u64::wrapping_sub)
     }
 
@@ -181,22 +185,22 @@ impl<P: PeerId, M: Content> Store<P, M> {
     }
 
     /// Iterates over the rumors that this node has started.
-    pub(super) fn own(&self) -> impl Iterator<Item = &Held<P, M>> {
+    pub(crate) fn own(&self) -> impl Iterator<Item = &Held<P, M>> {
         self.held.values().map(|held| &**held).filter(|held| held.source == Source::Own)
     }
 
     /// Iterates over the ids, the youngest first.
-    pub(super) fn youngest(&self) -> impl Iterator<Item = &Id<P>> {
+    pub(crate) fn youngest(&self) -> impl Iterator<Item = &Id<P>> {
         self.by_birth.iter().rev().map(|(_, id)| id)
     }
 
     /// Returns whether a rumor spreads by arcs and was born or pushed after `since`. Its arcs may still bring it to the peers that lack it.
-    pub(super) fn is_arriving(&self, id: &Id<P>, since: Birth) -> bool {
+    pub(crate) fn is_arriving(&self, id: &Id<P>, since: Birth) -> bool {
         self.get(id).is_some_and(|held| held.served.is_some_and(|served| held.born.max(served.slow_until) > since))
     }
 
     /// Returns what is held after an id, in at most `limit` stretches, except what [is arriving](Self::is_arriving).
-    pub(super) fn page(&self, after: Option<Id<P>>, limit: usize, since: Birth) -> Page<P> {
+    pub(crate) fn page(&self, after: Option<Id<P>>, limit: usize, since: Birth) -> Page<P> {
         let mut held: Vec<Stretch<P>> = Vec::new();
         let mut end: Option<&Id<P>> = None;
         let mut next = None;
@@ -233,7 +237,7 @@ impl<P: PeerId, M: Content> Store<P, M> {
     }
 
     /// Returns the ids in those parts of a peer's page that are held here completely, and with another hash.
-    pub(super) fn differing(&self, page: &Page<P>) -> Vec<Id<P>> {
+    pub(crate) fn differing(&self, page: &Page<P>) -> Vec<Id<P>> {
         let mut differing = Vec::new();
         let mut visited = 0;
         for ((ids, length), peer_hash) in page.held.iter().flat_map(Stretch::thirds).zip(&page.hashes) {
@@ -256,7 +260,7 @@ impl<P: PeerId, M: Content> Store<P, M> {
     }
 
     /// Iterates over the ids after one and up to another, ascending.
-    pub(super) fn between(&self, after: Option<&Id<P>>, up_to: Option<&Id<P>>) -> impl Iterator<Item = &Id<P>> {
+    pub(crate) fn between(&self, after: Option<&Id<P>>, up_to: Option<&Id<P>>) -> impl Iterator<Item = &Id<P>> {
         let lower = after.map_or(Bound::Unbounded, Bound::Excluded);
         let upper = up_to.map_or(Bound::Unbounded, Bound::Included);
         // A page from outside can end before it begins, and such a range would panic.
@@ -267,12 +271,12 @@ impl<P: PeerId, M: Content> Store<P, M> {
 }
 
 impl<P: PeerId, M: Content> Held<P, M> {
-    pub(super) fn hash(&self, id: &Id<P>) -> u64 {
+    pub(crate) fn hash(&self, id: &Id<P>) -> u64 {
         *self.hash.get_or_init(|| stable_hash(id, &self.message))
     }
 
     /// Holds a rumor that does not have to be spread.
-    pub(super) fn new(rumor: Rumor<P, M>, born: Birth, source: Source) -> Self {
+    pub(crate) fn new(rumor: Rumor<P, M>, born: Birth, source: Source) -> Self {
         let Rumor { id: _, hop, age: _, urgency, replay, former, size, message } = rumor;
         let hash = OnceLock::new();
         let (waiting, pushed_to, served) = Default::default();
@@ -281,7 +285,7 @@ impl<P: PeerId, M: Content> Held<P, M> {
 }
 
 impl<P, M> Held<P, M> {
-    pub(super) fn age(&self, now: Birth) -> Duration {
+    pub(crate) fn age(&self, now: Birth) -> Duration {
         Duration::from_micros(now.saturating_sub(self.born).max(0).unsigned_abs())
     }
 }

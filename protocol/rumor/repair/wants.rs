@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::{arcs::Handover, message::Id};
+use crate::rumor::{message::Id, push::arcs::Handover};
 
 /// The number of offerers that are remembered per rumor: enough for one of them to be alive.
 const OFFERERS: usize = 8;
@@ -16,7 +16,7 @@ const ATTEMPTS: u8 = 16;
 const SINGLE_ATTEMPTS: u8 = 3;
 
 #[derive(Clone, Debug)]
-pub(super) struct Wants<P> {
+pub(crate) struct Wants<P> {
     /// The values are boxed, because a map of one entry has room for eleven.
     wanted: BTreeMap<Id<P>, Box<Want<P>>>,
     /// The ids that are wanted and have no pull under way, in the order of their first offers. Other ids in this queue
@@ -41,18 +41,18 @@ struct Want<P> {
 
 /// What was known of a rumor before it arrived.
 #[derive(Debug, Default)]
-pub(super) struct Expected {
+pub(crate) struct Expected {
     /// The pull under way for it.
-    pub(super) pull: Option<u64>,
+    pub(crate) pull: Option<u64>,
     /// Whether a comparison found it first.
-    pub(super) compared: bool,
+    pub(crate) compared: bool,
     /// The arcs that came with its offers.
-    pub(super) arcs: Vec<Handover>,
+    pub(crate) arcs: Vec<Handover>,
 }
 
 /// Why a pull did not bring a rumor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Unanswered {
+pub(crate) enum Unanswered {
     /// The answer was full, and the peer holds the rumor.
     LeftOver,
     /// The peer does not hold the rumor.
@@ -68,16 +68,16 @@ impl<P> Default for Wants<P> {
 }
 
 impl<P: Copy + Ord> Wants<P> {
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.wanted.len()
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.wanted.is_empty()
     }
 
     /// Notes that `from` holds a rumor that this node lacks, for at most `limit` rumors.
-    pub(super) fn note(&mut self, id: &Id<P>, from: P, compared: bool, limit: usize) {
+    pub(crate) fn note(&mut self, id: &Id<P>, from: P, compared: bool, limit: usize) {
         self.fitting = self.fitting.filter(|_| !self.wanted.is_empty());
         if let Some(want) = self.wanted.get_mut(id) {
             if want.offerers.len() < OFFERERS && !want.offerers.contains(&from) {
@@ -91,18 +91,18 @@ impl<P: Copy + Ord> Wants<P> {
     }
 
     /// Keeps an arc until its rumor arrives. Returns whether the rumor is wanted, and there is room for the arc.
-    pub(super) fn add_arc(&mut self, id: &Id<P>, arc: Handover) -> bool {
+    pub(crate) fn add_arc(&mut self, id: &Id<P>, arc: Handover) -> bool {
         let want = self.wanted.get_mut(id).filter(|want| want.arcs.len() < OFFERERS);
         want.map(|want| want.arcs.push(arc)).is_some()
     }
 
     /// Returns whether an arc waits for a rumor.
-    pub(super) fn has_arc(&self, id: &Id<P>) -> bool {
+    pub(crate) fn has_arc(&self, id: &Id<P>) -> bool {
         self.wanted.get(id).is_some_and(|want| !want.arcs.is_empty())
     }
 
     /// Notes that an answer had so many rumors, and whether it had no room for more.
-    pub(super) fn note_answer(&mut self, count: usize, is_full: bool) {
+    pub(crate) fn note_answer(&mut self, count: usize, is_full: bool) {
         self.fitting = match self.fitting {
             _ if is_full => Some(count),
             // the next rumors may be smaller
@@ -113,7 +113,7 @@ impl<P: Copy + Ord> Wants<P> {
 
     /// Returns the next peer to ask, and the rumors to ask for: the one that has waited longest, and others that the
     /// same peer offered. From now on pull `number` is under way for them.
-    pub(super) fn next(&mut self, number: u64, limit: usize) -> Option<(P, Vec<Id<P>>)> {
+    pub(crate) fn next(&mut self, number: u64, limit: usize) -> Option<(P, Vec<Id<P>>)> {
         let mut peer = None;
         let mut ids = Vec::new();
         let mut passed_over = Vec::new();
@@ -141,12 +141,12 @@ impl<P: Copy + Ord> Wants<P> {
     }
 
     /// Returns a further peer to ask for a rumor whose pulls keep failing. It can be the same one.
-    pub(super) fn second_offerer(&self, id: &Id<P>) -> Option<P> {
+    pub(crate) fn second_offerer(&self, id: &Id<P>) -> Option<P> {
         self.wanted.get(id).filter(|want| want.attempts > SINGLE_ATTEMPTS)?.offerers.last().copied()
     }
 
     /// Notes that a pull has ended and did not bring this rumor.
-    pub(super) fn unanswered(&mut self, id: &Id<P>, peer: P, number: u64, outcome: Unanswered) {
+    pub(crate) fn unanswered(&mut self, id: &Id<P>, peer: P, number: u64, outcome: Unanswered) {
         let Some(want) = self.wanted.get_mut(id).filter(|want| want.pull == Some(number)) else {
             return;
         };
@@ -172,7 +172,7 @@ impl<P: Copy + Ord> Wants<P> {
     }
 
     /// Asks a peer no more. The rumors that only it has offered are left to later offers and comparisons.
-    pub(super) fn forget_offerer(&mut self, peer: P) {
+    pub(crate) fn forget_offerer(&mut self, peer: P) {
         self.wanted.retain(|_, want| {
             want.offerers.retain(|offerer| *offerer != peer);
             !want.offerers.is_empty()
@@ -180,13 +180,13 @@ impl<P: Copy + Ord> Wants<P> {
     }
 
     /// Forgets a rumor that arrived.
-    pub(super) fn arrived(&mut self, id: &Id<P>) -> Expected {
+    pub(crate) fn arrived(&mut self, id: &Id<P>) -> Expected {
         let expected = |want: Box<Want<P>>| Expected { pull: want.pull, compared: want.compared, arcs: want.arcs };
         self.wanted.remove(id).map(expected).unwrap_or_default()
     }
 
     /// Returns whether pull `number` asks for this rumor, which has not arrived otherwise.
-    pub(super) fn awaits(&self, id: &Id<P>, number: u64) -> bool {
+    pub(crate) fn awaits(&self, id: &Id<P>, number: u64) -> bool {
         self.wanted.get(id).is_some_and(|want| want.pull == Some(number))
     }
 }

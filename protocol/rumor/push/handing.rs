@@ -15,20 +15,25 @@
 //! a third member tries to reach them, because the link may be cut. It also gets the whole part of a zone that is cut off.
 
 use super::{
-    Context, Output, Token, View,
     arcs::{Handover, Part, RingView},
-    arriving::LONG_PUSH,
     choice::choose,
-    gossip::Gossip,
-    message::{Answer, Content, Id, Request, Size},
-    store::Held,
     traffic::{Queue, QueuedRumor, STUCK_SHARE, Sending, Sent, Traffic},
-    turn::Turn,
 };
-use crate::{peer_id::PeerId, ring::Ring};
+use crate::{
+    peer_id::PeerId,
+    ring::Ring,
+    rumor::{
+        Context, Output, Token, View,
+        gossip::Gossip,
+        history::store::Held,
+        message::{Answer, Content, Id, Request, Size},
+        repair::arriving::LONG_PUSH,
+        turn::Turn,
+    },
+};
 
 /// How often a member is tried on a network that loses requests. At 30% loss, one in 200 million misses that many.
-pub(super) const TRIES: u8 = 16;
+pub(crate) const TRIES: u8 = 16;
 
 /// The repeats of an arc that a third member is asked to serve. It passes the arc to no further one, and has half of the tries.
 const DETOUR: u8 = TRIES / 2;
@@ -55,26 +60,26 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Returns what arcs need, if the group uses them. `hopLimit` and `round` describe an epidemic, and a fan-out of 1 would make a chain.
-    pub(super) fn ring<'a>(&self, turn: &Turn<'a, P, M>) -> Option<RingView<'a, P>> {
+    pub(crate) fn ring<'a>(&self, turn: &Turn<'a, P, M>) -> Option<RingView<'a, P>> {
         let is_suited = self.config.hop_limit.is_none() && self.config.round.is_none() && turn.fanout > 1;
         is_suited.then(|| turn.view.ring()).flatten().filter(|ring| !ring.members.is_empty())
     }
 
     /// Does the same in the order that an arc has. A sender that knows no zones has the order of the ids.
-    pub(super) fn ring_of<'a>(&self, turn: &Turn<'a, P, M>, arc: &Handover) -> Option<RingView<'a, P>> {
+    pub(crate) fn ring_of<'a>(&self, turn: &Turn<'a, P, M>, arc: &Handover) -> Option<RingView<'a, P>> {
         let ring = self.ring(turn)?;
         let plain = ring.members.plain();
         Some(if plain.digest() == arc.view { RingView { members: plain, ..ring } } else { ring })
     }
 
     /// Returns whether the sender of an arc has the view of this node, so that the arcs of its rumor leave out no member.
-    pub(super) fn covers(&self, turn: &Turn<'_, P, M>, arc: &Handover) -> bool {
+    pub(crate) fn covers(&self, turn: &Turn<'_, P, M>, arc: &Handover) -> bool {
         self.ring_of(turn, arc).is_some_and(|ring| ring.members.digest() == arc.view)
     }
 
     /// Sends an own rumor to its first peers, and returns their number. The answer to such a push is the result of the rumor's call, which
     /// can take any time. If it is not there soon, an offer of the same arc [asks for a receipt](Self::follow_up).
-    pub(super) fn start_arcs(&mut self, turn: &mut Turn<'_, P, M>, ring: &RingView<'_, P>, id: &Id<P>) -> usize {
+    pub(crate) fn start_arcs(&mut self, turn: &mut Turn<'_, P, M>, ring: &RingView<'_, P>, id: &Id<P>) -> usize {
         let mut whole = Handover::whole(ring.members, self.me, turn.chance);
         whole.skip(ring.members.position_of(self.me));
         self.note_served(turn, id, Some(&whole), true);
@@ -95,7 +100,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Takes an arc for a rumor that is held or has been requested. Returns whether it has.
-    pub(super) fn take_arc(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, mut arc: Handover) -> bool {
+    pub(crate) fn take_arc(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, mut arc: Handover) -> bool {
         let Some(ring) = self.ring_of(turn, &arc) else { return false };
         let Some(&Held { size, served, .. }) = self.store.get(id) else {
             return self.traffic.as_deref_mut().is_some_and(|traffic| traffic.wants.add_arc(id, arc));
@@ -135,7 +140,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Brings a rumor to the members in an arc. The request to `failed` has just ended in a way that another one would, too.
-    pub(super) fn serve(&mut self, turn: &mut Turn<'_, P, M>, id: &Id<P>, arc: Handover, failed: Option<P>) {
+    pub(crate) fn serve(&mut self, turn: &mut Turn<'_, P, M>, id: &Id<P>, arc: Handover, failed: Option<P>) {
         let Some(ring) = self.ring_of(turn, &arc) else { return };
         let mut unfit = self.unfit(&ring);
         unfit.extend(failed);
@@ -292,7 +297,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Goes on with the arc of a request that has brought no receipt.
-    pub(super) fn follow_up(&mut self, turn: &mut Turn<'_, P, M>, sent: Sent<P>, why: Missing) {
+    pub(crate) fn follow_up(&mut self, turn: &mut Turn<'_, P, M>, sent: Sent<P>, why: Missing) {
         match (self.ring(turn), sent.what.id(), &sent.arc) {
             (Some(ring), Some(id), Some(arc)) if !sent.awaits_receipt() => {
                 if let Some(offer) = self.offer_one(turn, sent.to, id) {
@@ -305,7 +310,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Serves an arc again whose peer has given no receipt.
-    pub(super) fn serve_again(&mut self, turn: &Turn<'_, P, M>, Sent { to, what, arc, .. }: Sent<P>, why: Missing) {
+    pub(crate) fn serve_again(&mut self, turn: &Turn<'_, P, M>, Sent { to, what, arc, .. }: Sent<P>, why: Missing) {
         let (Some(id), Some(mut arc)) = (what.id(), arc) else { return };
         let Some(ring) = self.ring_of(turn, &arc) else { return };
         let Some(size) = self.store.get(id).map(|held| held.size) else { return };
@@ -323,7 +328,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
 /// Why there is no receipt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Missing {
+pub(crate) enum Missing {
     /// The peer has answered. It is full, lacks the group, or knows no arcs.
     Declined,
     /// The connection was refused or has broken.

@@ -10,14 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use super::config::GossipConfig;
-use super::message::Id;
-use super::micros;
 use super::stored::{SeenChange, SeenLife, SeenStretch};
+use crate::rumor::{config::GossipConfig, message::Id, micros};
 
 /// The birth of a rumor in microseconds since this node's start. It is negative for rumors that are older than the
 /// node.
-pub(super) type Birth = i64;
+pub(crate) type Birth = i64;
 
 /// The bytes that a life takes in the map: 64 for the box, 40 for the key, and the space that a map leaves free.
 const LIFE_BYTES: usize = 160;
@@ -27,7 +25,7 @@ const OPAQUE_BYTES: usize = 96;
 
 /// The result of marking an id as seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Mark {
+pub(crate) enum Mark {
     /// It was not seen before, so the rumor has to be performed.
     New,
     /// It was seen, or is too old to tell.
@@ -37,7 +35,7 @@ pub(super) enum Mark {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Seen<P> {
+pub(crate) struct Seen<P> {
     /// The values are boxed, because a map of one entry has room for eleven.
     lives: BTreeMap<(P, u64), Box<Life>>,
     horizon: Birth,
@@ -113,7 +111,7 @@ impl<P> Default for Seen<P> {
 
 impl<P: Copy + Ord> Seen<P> {
     /// Returns whether this id is known to be seen. An unknown id counts as not seen.
-    pub(super) fn contains(&self, id: &Id<P>, config: &GossipConfig) -> bool {
+    pub(crate) fn contains(&self, id: &Id<P>, config: &GossipConfig) -> bool {
         match id {
             Id::Numbered { origin, incarnation, sequence } => match self.lives.get(&(*origin, *incarnation)) {
                 Some(life) => life.contains(*sequence),
@@ -124,7 +122,7 @@ impl<P: Copy + Ord> Seen<P> {
     }
 
     /// Marks a rumor that was born at `born` as seen.
-    pub(super) fn mark(&mut self, id: &Id<P>, born: Birth, now: Birth, config: &GossipConfig) -> Mark {
+    pub(crate) fn mark(&mut self, id: &Id<P>, born: Birth, now: Birth, config: &GossipConfig) -> Mark {
         let was_marked = cfg!(debug_assertions) && self.is_marked(id);
         let mark = match id {
             Id::Numbered { origin, incarnation, sequence } => {
@@ -138,7 +136,7 @@ impl<P: Copy + Ord> Seen<P> {
     }
 
     /// Forgets opaque ids whose rumors are so old that they are rejected.
-    pub(super) fn expire(&mut self, now: Birth, config: &GossipConfig) {
+    pub(crate) fn expire(&mut self, now: Birth, config: &GossipConfig) {
         let limit = now - micros(config.retained_age) - 2 * micros(config.transit);
         while self.opaque_by_birth.first().is_some_and(|(born, _)| *born < limit) {
             self.forget_oldest_opaque();
@@ -146,13 +144,13 @@ impl<P: Copy + Ord> Seen<P> {
     }
 
     /// Returns the number of (origin, life) pairs, of stretches above their watermarks, and of opaque ids.
-    pub(super) fn size(&self) -> (usize, usize, usize) {
+    pub(crate) fn size(&self) -> (usize, usize, usize) {
         let stretches = self.lives.values().map(|life| life.stretches.len()).sum();
         (self.lives.len(), stretches, self.opaque.len())
     }
 
     /// Returns whether this id has been marked, or is forgotten together with ids that have been.
-    pub(super) fn is_marked(&self, id: &Id<P>) -> bool {
+    pub(crate) fn is_marked(&self, id: &Id<P>) -> bool {
         match id {
             Id::Numbered { origin, incarnation, sequence } => {
                 self.lives.get(&(*origin, *incarnation)).is_some_and(|life| life.contains(*sequence))
@@ -162,7 +160,7 @@ impl<P: Copy + Ord> Seen<P> {
     }
 
     /// Returns the latest known life of the id's origin, if the id is rejected because it belongs to an earlier one.
-    pub(super) fn superseding(&self, id: &Id<P>, config: &GossipConfig) -> Option<u64> {
+    pub(crate) fn superseding(&self, id: &Id<P>, config: &GossipConfig) -> Option<u64> {
         match id {
             Id::Numbered { origin, incarnation, .. }
                 if !self.lives.contains_key(&(*origin, *incarnation))
@@ -175,18 +173,18 @@ impl<P: Copy + Ord> Seen<P> {
     }
 
     /// Returns the latest known life of an origin.
-    pub(super) fn latest(&self, origin: P) -> Option<u64> {
+    pub(crate) fn latest(&self, origin: P) -> Option<u64> {
         self.lives.range((origin, 0)..=(origin, u64::MAX)).next_back().map(|((_, life), _)| *life)
     }
 
     /// Returns the highest sequence that was seen of a life, or 0.
-    pub(super) fn highest(&self, origin: P, life: u64) -> u64 {
+    pub(crate) fn highest(&self, origin: P, life: u64) -> u64 {
         self.lives.get(&(origin, life)).map_or(0, |life| life.highest())
     }
 
     /// Returns whether there is room for a life of an origin that states an earlier one. The origin may have been restarted, but
     /// made-up lives must not take the place of the stated one.
-    pub(super) fn has_room_after(&self, origin: P, stated: u64, life: u64, config: &GossipConfig) -> bool {
+    pub(crate) fn has_room_after(&self, origin: P, stated: u64, life: u64, config: &GossipConfig) -> bool {
         let later = self.lives.range((origin, stated.saturating_add(1))..=(origin, u64::MAX));
         life <= stated
             || self.lives.contains_key(&(origin, life))
@@ -194,14 +192,14 @@ impl<P: Copy + Ord> Seen<P> {
     }
 
     /// Returns the highest sequence below a marked one that is not marked, or 0.
-    pub(super) fn unmarked_below(&self, key: (P, u64), sequence: u64) -> u64 {
+    pub(crate) fn unmarked_below(&self, key: (P, u64), sequence: u64) -> u64 {
         let stretches = self.lives.get(&key).map_or(&[][..], |life| &life.stretches);
         let stretch = stretches.iter().find(|stretch| (stretch.first..=stretch.last).contains(&sequence));
         stretch.map_or(0, |stretch| stretch.first - 1)
     }
 
     /// Stores the rumors of a life up to this one as seen, except those that are postponed.
-    pub(super) fn pass(&mut self, key: (P, u64), sequence: u64, config: &GossipConfig) {
+    pub(crate) fn pass(&mut self, key: (P, u64), sequence: u64, config: &GossipConfig) {
         let has_room = self.changed.is_some() && self.lives.len() < config.origins;
         if has_room && !self.lives.contains_key(&key) && !self.superseded(key.0, key.1, config) {
             self.lives.insert(key, Box::new(Life { youngest: self.horizon, horizon: self.horizon, ..Life::default() }));
@@ -215,7 +213,7 @@ impl<P: Copy + Ord> Seen<P> {
     }
 
     /// Undoes that.
-    pub(super) fn revoke_pass(&mut self, key: (P, u64)) {
+    pub(crate) fn revoke_pass(&mut self, key: (P, u64)) {
         if let Some(changed) = &mut self.changed {
             changed.passed.remove(&key);
             changed.lives.insert(key);
@@ -223,13 +221,13 @@ impl<P: Copy + Ord> Seen<P> {
     }
 
     /// Returns whether a rumor of this birth may have been seen and forgotten.
-    pub(super) fn may_have_forgotten(&self, born: Birth, config: &GossipConfig) -> bool {
+    pub(crate) fn may_have_forgotten(&self, born: Birth, config: &GossipConfig) -> bool {
         is_beyond(self.horizon, born, config)
     }
 
     /// Iterates over the lives that matter, given the birth of their youngest rumor, starting after one of them, with the highest
     /// sequence of each.
-    pub(super) fn lives_after(
+    pub(crate) fn lives_after(
         &self,
         after: Bound<(P, u64)>,
         matters: impl Fn((P, u64), Birth) -> bool,
@@ -240,13 +238,13 @@ impl<P: Copy + Ord> Seen<P> {
     }
 
     /// Iterates over the opaque ids after one of them.
-    pub(super) fn opaque_after(&self, after: Bound<&Arc<str>>) -> impl Iterator<Item = &Arc<str>> {
+    pub(crate) fn opaque_after(&self, after: Bound<&Arc<str>>) -> impl Iterator<Item = &Arc<str>> {
         self.opaque.range::<Arc<str>, _>((after, Bound::Unbounded)).map(|(text, _)| text)
     }
 
     /// Marks all rumors that this node started in a former life. This ignores the bounds, because the node would
     /// otherwise perform its own rumors.
-    pub(super) fn mark_own(&mut self, me: P, incarnation: u64, watermark: u64, now: Birth, config: &GossipConfig) {
+    pub(crate) fn mark_own(&mut self, me: P, incarnation: u64, watermark: u64, now: Birth, config: &GossipConfig) {
         if self.lives.len() >= config.origins.max(1) {
             self.make_room(now, config);
         }
@@ -260,19 +258,19 @@ impl<P: Copy + Ord> Seen<P> {
     }
 
     /// Notes from now on what changes.
-    pub(super) fn note_changes(&mut self) {
+    pub(crate) fn note_changes(&mut self) {
         self.changed.get_or_insert_default();
     }
 
     /// Returns whether anything has changed since the last [`take_changes`](Self::take_changes).
-    pub(super) fn has_changes(&self) -> bool {
+    pub(crate) fn has_changes(&self) -> bool {
         let changed =
             |changed: &Changed<P>| changed.horizons || !changed.lives.is_empty() || !changed.opaque.is_empty();
         self.changed.as_deref().is_some_and(changed)
     }
 
     /// Notes that the history from before this node's entry counts as seen when it is stored.
-    pub(super) fn note_earlier(
+    pub(crate) fn note_earlier(
         &mut self,
         now: Birth,
         lives: impl Iterator<Item = (P, u64)>,
@@ -287,7 +285,7 @@ impl<P: Copy + Ord> Seen<P> {
     }
 
     /// Leaves a rumor that was just marked out of what is stored, also under its former id.
-    pub(super) fn postpone(&mut self, id: &Id<P>, former: Option<Id<P>>) {
+    pub(crate) fn postpone(&mut self, id: &Id<P>, former: Option<Id<P>>) {
         if let Some(changed) = &mut self.changed {
             changed.postponed.extend(former.clone().map(|former| (former, None)));
             changed.postponed.insert(id.clone(), former);
@@ -295,12 +293,12 @@ impl<P: Copy + Ord> Seen<P> {
     }
 
     /// Returns one of the rumors that are postponed.
-    pub(super) fn any_postponed(&self) -> Option<Id<P>> {
+    pub(crate) fn any_postponed(&self) -> Option<Id<P>> {
         self.changed.as_ref()?.postponed.keys().next().cloned()
     }
 
     /// Makes a rumor that was postponed part of what is stored.
-    pub(super) fn reserve(&mut self, id: &Id<P>) {
+    pub(crate) fn reserve(&mut self, id: &Id<P>) {
         let Some(changed) = &mut self.changed else { return };
         let Some(former) = changed.postponed.remove(id) else { return };
         match id {
@@ -314,7 +312,7 @@ impl<P: Copy + Ord> Seen<P> {
 
     /// Returns what has changed since the last call. `earlier` is the highest sequence of a life in the history from
     /// before this node's entry.
-    pub(super) fn take_changes(&mut self, epoch: i64, earlier: impl Fn(&(P, u64)) -> u64) -> Vec<SeenChange<P>> {
+    pub(crate) fn take_changes(&mut self, epoch: i64, earlier: impl Fn(&(P, u64)) -> u64) -> Vec<SeenChange<P>> {
         let Some(changed) = &mut self.changed else { return Vec::new() };
         let Changed { lives, opaque, horizons, entered, postponed, passed } = &mut **changed;
         let mut changes = Vec::new();
@@ -354,7 +352,7 @@ impl<P: Copy + Ord> Seen<P> {
     ///
     /// What was seen counts as born at the start of this process. How long ago that was is known only from a clock that may have
     /// been set ahead meanwhile: gaps would then close, and opaque ids be forgotten, while peers can still send the rumors.
-    pub(super) fn restore(&mut self, change: SeenChange<P>, epoch: i64) {
+    pub(crate) fn restore(&mut self, change: SeenChange<P>, epoch: i64) {
         let since = epoch.saturating_neg();
         match change {
             SeenChange::Life { origin, incarnation, seen: Some(seen) } => {
@@ -377,7 +375,7 @@ impl<P: Copy + Ord> Seen<P> {
         }
     }
 
-    pub(super) fn note_life(&mut self, key: (P, u64)) {
+    pub(crate) fn note_life(&mut self, key: (P, u64)) {
         if let Some(changed) = &mut self.changed {
             changed.lives.insert(key);
         }
@@ -390,14 +388,14 @@ impl<P: Copy + Ord> Seen<P> {
     }
 
     /// Returns about how much memory the set takes in bytes.
-    pub(super) fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         let (lives, stretches, _) = self.size();
         let texts: usize = self.opaque.keys().map(|text| text.len() + OPAQUE_BYTES).sum();
         lives * LIFE_BYTES + stretches * size_of::<Stretch>() + texts
     }
 
     /// Counts every rumor as seen that was born before `limit` and is not remembered.
-    pub(super) fn refuse_before(&mut self, limit: Birth) {
+    pub(crate) fn refuse_before(&mut self, limit: Birth) {
         self.horizon = self.horizon.max(limit);
         self.opaque_horizon = self.opaque_horizon.max(limit);
         self.note_horizons();
