@@ -40,20 +40,25 @@ use std::{ffi::OsString, io::Write, process::ExitCode, sync::LazyLock};
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
 
 use self::{
-    options::mistakes,
-    output::logging,
-    system::{first, memory, resolving},
-    verbs::{call, keys},
-};
-use self::{
     options::{
         args::NodeArgs,
+        mistakes,
         settings::{Given, Setting},
     },
-    output::{logging::LogArgs, outputs::Outputs},
+    output::{
+        logging::{self, LogArgs},
+        outputs::Outputs,
+    },
     reload::Settings,
-    system::ending::{Ended, fail},
-    verbs::client::{Failure, ended},
+    system::{
+        ending::{Ended, fail},
+        memory, resolving,
+    },
+    verbs::{
+        call,
+        client::{Failure, ended},
+        keys,
+    },
 };
 
 static VERSION: LazyLock<String> =
@@ -118,7 +123,7 @@ enum Command {
 fn main() -> ExitCode {
     chinwag::init();
     #[cfg(unix)]
-    if let Some(code) = first::reap() {
+    if let Some(code) = system::first::reap() {
         return code;
     }
     if let Some(code) = outside::guardian::serve() {

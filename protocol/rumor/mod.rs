@@ -105,14 +105,14 @@ mod transit;
 mod turn;
 mod verifying;
 
-pub use self::flow::intake::Intake;
-pub use self::flow::order::{Arrival, Order, Place, Step};
-pub use self::flow::window::{Progress, Window};
-pub use self::history::stored::{Remembered, SeenChange, SeenLife, SeenStretch};
-pub use self::push::arcs::{Handover, RingView};
 pub use config::GossipConfig;
+pub use flow::intake::Intake;
+pub use flow::order::{Arrival, Order, Place, Step};
+pub use flow::window::{Progress, Window};
 pub use gossip::{Gossip, Memory};
+pub use history::stored::{Remembered, SeenChange, SeenLife, SeenStretch};
 pub use message::{Answer, Content, Disbelief, History, Id, Page, Request, Rumor, Size, Stretch, Urgency};
+pub use push::arcs::{Handover, RingView};
 pub use receiving::MAX_OPAQUE_ID;
 pub use transit::Transits;
 
