@@ -4,7 +4,7 @@
 //! ```console           commands after `$ `, and what they print
 //! ```console again     the same, for a command that prints it after a moment: it is repeated until then
 //! ```js                typed at the prompt that `chinwag repl` has opened; the next ```text is what it prints
-//! ```rust,ignore       lines of a file in `examples/`, or of `board.rs` for the tutorial
+//! ```rust,ignore       lines of a file in `examples/`, or a whole file in `tutorial/`
 //! ```
 //!
 //! Order, log lines and long numbers do not count.
@@ -31,7 +31,7 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-fn read(file: &str) -> String {
+pub(crate) fn read(file: &str) -> String {
     fs::read_to_string(root().join(file)).unwrap_or_else(|why| panic!("{file}: {why}"))
 }
 
@@ -103,14 +103,6 @@ fn the_rust_of_the_book_is_that_of_the_examples() {
             assert!(examples.iter().any(|example| example.contains(&quote)), "{page}: no example has\n{quote}");
         }
     }
-}
-
-#[test]
-fn the_tutorial_shows_the_whole_program_that_its_test_runs() {
-    let text = read("docs/tutorial.md");
-    let shown = blocks(&text).into_iter().find(|block| block.kind == "rust,ignore").unwrap().text;
-    let (_comment, code) = include_str!("board.rs").split_once("\n\n").unwrap();
-    assert_eq!(shown, code.split_once("\n\n#[test]").unwrap().0);
 }
 
 /// The pages of the operating guide, in the order of the book. Their examples share one cluster.
@@ -215,13 +207,13 @@ fn http() {
 }
 
 /// A block of code: ```` ```KIND ````, and whether `again` follows.
-struct Block<'a> {
-    kind: &'a str,
+pub(crate) struct Block<'a> {
+    pub(crate) kind: &'a str,
     again: bool,
-    text: &'a str,
+    pub(crate) text: &'a str,
 }
 
-fn blocks(page: &str) -> Vec<Block<'_>> {
+pub(crate) fn blocks(page: &str) -> Vec<Block<'_>> {
     let parts = page.split("\n```").skip(1).step_by(2).filter_map(|part| part.split_once('\n'));
     let block = |(head, text)| {
         let kind = str::strip_suffix(head, " again");
@@ -240,9 +232,6 @@ fn run(page: &str) {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("book-{page}"));
     let _ = fs::remove_dir_all(&folder);
     fs::create_dir_all(&folder).unwrap();
-    if page == "tutorial" {
-        install_board(&folder.join("target/debug"));
-    }
     let text = text_of(page);
     let blocks = blocks(&text);
     let mut shell = Session::open(&["bash", "--norc"], &folder);
@@ -264,22 +253,13 @@ fn run(page: &str) {
                 let shown = blocks.get(index + 1).filter(|next| next.kind == "text").map_or("", |next| next.text);
                 prompt.as_mut().expect("the page has opened a prompt").prints(block.text, shown, false);
             }
+            "rust,ignore" if page == "tutorial" && block.text.contains("fn main()") => {
+                crate::tutorial::build(&folder, block.text);
+            }
             _ => {}
         }
     }
     fs::remove_dir_all(&folder).unwrap();
-}
-
-/// Stands in for the tutorial's `cargo build`: writes a script that runs its program, without the lines of the test harness.
-fn install_board(folder: &Path) {
-    let script = format!(
-        "#!/usr/bin/env bash\nexec {:?} --exact board::process --ignored --nocapture --quiet > >(grep --line-buffered -v running)\n",
-        std::env::current_exe().unwrap()
-    );
-    fs::create_dir_all(folder).unwrap();
-    fs::write(folder.join("board"), script).unwrap();
-    #[cfg(unix)]
-    fs::set_permissions(folder.join("board"), std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
 }
 
 /// Waits until a command in the background has written something to its file.

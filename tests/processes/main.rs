@@ -5,7 +5,6 @@ mod auction;
 mod auth;
 mod axum;
 mod backup;
-mod board;
 mod chaos;
 mod chat;
 mod clocks;
@@ -40,6 +39,7 @@ mod streams;
 #[path = "../support/mod.rs"]
 mod support;
 mod tables;
+mod tutorial;
 mod up;
 mod upgrade;
 mod verbs;

@@ -1,0 +1,22 @@
+//! The tutorial's `src/main.rs` in step 1.
+
+mod board;
+
+#[actix::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let node = board::node().port(8080).start().await?;
+    println!("{} listens on {}", node.sid(), node.addr());
+
+    node.stopped().await;
+    Ok(())
+}
+
+// The page ends here.
+
+#[test]
+#[ignore = "a process of the tutorial, which the test of that page starts"]
+fn process() {
+    if crate::support::process::is_unshared() {
+        main().unwrap();
+    }
+}

@@ -1,0 +1,29 @@
+//! The tutorial's `src/main.rs` in step 2.
+
+mod board;
+
+#[actix::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let port: u16 = std::env::var("PORT")?.parse()?;
+    let node = board::node().port(port).join("127.0.0.1:8080").join("127.0.0.1:8081").start().await?;
+    node.ready().await?;
+
+    let boards = node.group("town").actor_for::<board::CountNotes>("board");
+    let counts = boards.all().send(board::CountNotes).await?;
+    for (member, count) in &counts.values {
+        println!("notes on {member}: {count}");
+    }
+
+    node.stopped().await;
+    Ok(())
+}
+
+// The page ends here.
+
+#[test]
+#[ignore = "a process of the tutorial, which the test of that page starts"]
+fn process() {
+    if crate::support::process::is_unshared() {
+        main().unwrap();
+    }
+}
