@@ -1,4 +1,4 @@
-//! A test that fails on purpose, because a swarm finds its bug. The README shows it.
+//! A test that fails on purpose, because a swarm finds its bug. The README shows its report.
 //!
 //! ```text
 //! cargo test --example swarm
