@@ -37,7 +37,7 @@
 //!
 //! A node with a disk ([`Simulation::disk`]) remembers its state after a restart, as a node with a folder for it does.
 //!
-//! Each node has a task set of its own. The simulator kills a node by dropping the set, and pauses it by not polling the set. All messages
+//! Each node has a task set of its own. The simulator pauses a node by not polling the set, and kills it by never polling it again. All messages
 //! under way are on one agenda, so a message costs an entry and not a task. Nodes with the same view share it in memory.
 //!
 //! The simulation has limits. A message that takes no link is as fast when it is large as when it is small, and can be lost, repeated or
@@ -88,31 +88,29 @@ use chinwag_protocol::{
 };
 use futures_util::future::LocalBoxFuture;
 
-pub use self::machine::moment::Moment;
-pub use self::network::zones::Zones;
-pub use self::records::recorder::{Counts, Delivery, Reach};
-pub use self::records::recording::page;
-pub use self::records::trace::Tracing;
 pub use chinwag_protocol::overlay::Overlay;
 pub use disk::Disk;
 pub use error::{MAX_NODES, SimulationError};
 pub use latency::{Latency, LatencyError};
+pub use machine::moment::Moment;
 pub use net::Net;
+pub use network::zones::Zones;
+pub use records::recorder::{Counts, Delivery, Reach};
+pub use records::recording::page;
+pub use records::trace::Tracing;
 pub use skew::Skew;
 pub use swarm::Swarm;
 pub use testbed::Testbed;
 
-use self::machine::remains;
 use self::{
     checks::timeline::Timeline,
-    machine::{runtime::Runtime, shuffle::Shuffle},
-    network::address::address,
+    error::check_share,
+    machine::{remains, runtime::Runtime, shuffle::Shuffle},
+    net::{Inner, Overrides, Setup, Views},
+    network::{Conditions, Network, address::address},
     records::recorder::Recorder,
+    seeds::{NETWORK, OVERLAY, SHUFFLE, generator, seed_of},
 };
-use error::check_share;
-use net::{Inner, Overrides, Setup, Views};
-use network::{Conditions, Network};
-use seeds::{NETWORK, OVERLAY, SHUFFLE, generator, seed_of};
 
 /// The default name of the group that every node of a simulation is in.
 pub const GROUP: &str = "town";
