@@ -173,7 +173,13 @@ fn sum(nodes: usize, has_faults: bool) -> Vec<Cell> {
         net.tell(0, "it rains");
         assert!(net.until_all_heard("it rains", Duration::from_secs(60)).await);
         let dead: Vec<usize> = (1..nodes).step_by(100).filter(|_| has_faults).collect();
-        dead.iter().for_each(|node| if node % 200 == 1 { net.crash(*node) } else { net.vanish(*node) });
+        for node in &dead {
+            if node % 200 == 1 {
+                net.crash(*node)
+            } else {
+                net.vanish(*node)
+            };
+        }
         net.set_loss(if has_faults { 0.01 } else { 0.0 }).expect("a share");
         let (sent, town) = (net.now(), net.node(0).with_deadline(Duration::from_secs(3)).group(GROUP));
         let arguments = ([(); 0], Remote::new("job", "one").to_value(), serde_json::json!({"reduce": "sum"}));

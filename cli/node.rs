@@ -281,7 +281,7 @@ pub(super) fn configuration(mut args: NodeArgs) -> Result<Config, StartError> {
     for seed in args.join.iter().flatten() {
         config.join(seed)?;
     }
-    for file in args.join_file.iter() {
+    if let Some(file) = &args.join_file {
         config.join_file(file);
     }
     for name in args.join_srv.iter().flatten() {

@@ -55,7 +55,7 @@ pub(crate) async fn reload(
         }
         match node.read_secrets() {
             Ok(files) => {
-                for file in files.iter() {
+                for file in &files {
                     log::info!(target: "chinwag::node", "the secrets in {} have changed, and are used", file.display());
                 }
             }

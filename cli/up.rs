@@ -300,7 +300,7 @@ async fn run_group(
             "nodes": everyone, "heard": heard, "launch_ms": launch, "rumor_ms": rumor,
             "fanout": fanout.to_string(), "peers": peers, "tick_ms": TICK,
         });
-        for crossings in crossings {
+        if let Some(crossings) = crossings {
             figures["crossings"] = crossings.into();
         }
         out.line(figures);

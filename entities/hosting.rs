@@ -225,7 +225,7 @@ impl Part for Built {
     }
 
     fn report(&self, report: &mut PartReport) {
-        for host in self.host.get() {
+        if let Some(host) = self.host.get() {
             host.report(report);
         }
     }
@@ -385,7 +385,7 @@ impl Part for HostPart {
         self.setup.status.report(report);
         let failure = self.offered.borrow().clone().and_then(Result::err).map(|why| why.message);
         let mismatch = self.setup.sender.hosts().mismatch.as_ref().map(|mismatch| mismatch.why.clone());
-        for why in failure.or(mismatch) {
+        if let Some(why) = failure.or(mismatch) {
             report.trouble(why);
         }
     }

@@ -257,7 +257,7 @@ impl Outbox {
     /// Returns the lanes that are on their way.
     pub(crate) fn lanes(&self) -> impl Iterator<Item = Vec<&Rc<Letter>>> {
         let mut lanes = BTreeMap::<_, Vec<_>>::new();
-        for letter in self.queued.iter() {
+        for letter in &self.queued {
             lanes.entry(letter.receiver()).or_default().push(letter);
         }
         lanes.into_values().filter(|lane| !lane[0].is_paused)

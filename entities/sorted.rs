@@ -45,7 +45,7 @@ impl Items {
 
     fn push_value(&mut self, value: &(impl Serialize + ?Sized)) -> Result<()> {
         sorted_json(value).map(|text| {
-            for key in self.texts.last_mut() {
+            if let Some(key) = self.texts.last_mut() {
                 key.push_str(&text);
             }
         })

@@ -241,7 +241,9 @@ pub fn links(bytes: &[u8]) {
         }
     }
     let whole = Packed::blob(|head| [&head[..], bytes].concat()).as_blob();
-    whole.into_iter().for_each(|bytes| packed(&bytes.into()));
+    for bytes in whole.into_iter() {
+        packed(&bytes.into());
+    }
 }
 
 /// What is read from a packed message is read again after it has been packed.

@@ -89,7 +89,7 @@ impl Backlog {
         if held > self.most && bytes > own.bytes {
             gone = self.give_way(entry, own.client, held - self.most, bytes - own.bytes, now).ok_or(Full)?;
         }
-        for gone in gone.iter() {
+        for gone in &gone {
             self.close(*gone);
         }
         self.held = self.held - own.bytes + bytes;

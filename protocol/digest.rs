@@ -45,8 +45,8 @@ impl Digest {
         for (peer, entry) in entries {
             let part = part_of(&peer, parts);
             if let Some((hash, size)) = hashes.get_mut(part).zip(sizes.get_mut(part)) {
-                *hash = *hash ^ entry;
-                *size = *size + 1;
+                *hash ^= entry;
+                *size += 1;
             }
         }
         Digest { hashes, sizes }

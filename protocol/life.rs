@@ -374,7 +374,7 @@ mod tests {
         let now = Duration::ZERO;
         let moved = |answers: &[(u64, u64)]| {
             let mut own = Lives::new(BORN);
-            for (peer, clock) in answers.iter() {
+            for (peer, clock) in answers {
                 own.compare_clocks(now, *peer, BORN, Some(*clock));
             }
             assert!(own.witnesses.len() <= WITNESSES);

@@ -156,7 +156,7 @@ impl Overlay {
             Overlay::RandomRegular(degree) => random_regular(nodes, degree, chance)?,
         };
         let mut lists: Vec<Vec<u32>> = lists;
-        for list in lists.iter_mut() {
+        for list in &mut lists {
             list.sort_unstable();
         }
         Ok(Neighbours::Lists(lists))

@@ -82,7 +82,7 @@ impl Originals {
             numbers.into_iter().filter_map(|number| kept.remove(&number)).collect()
         };
         let mut quota = self.quota.borrow_mut();
-        for kept in dropped.iter() {
+        for kept in &dropped {
             quota.give_back(kept.account);
         }
     }

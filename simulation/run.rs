@@ -484,7 +484,7 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
         }
         Action::Resume { node } => net.resume(*node),
         Action::Slow { nodes, each } => {
-            for node in nodes.iter() {
+            for node in nodes {
                 net.slow(*node, Duration::from_millis(*each));
             }
         }

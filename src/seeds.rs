@@ -86,7 +86,7 @@ pub(crate) mod srv {
 
     fn resolver_of(server: SocketAddr) -> Result<TokioResolver, NetError> {
         let mut only = NameServerConfig::udp_and_tcp(server.ip());
-        for connection in only.connections.iter_mut() {
+        for connection in &mut only.connections {
             connection.port = server.port();
         }
         let config = ResolverConfig::from_parts(None, Vec::new(), vec![only]);

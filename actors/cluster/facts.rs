@@ -163,7 +163,7 @@ impl Facts {
                         Some(facts) => members.insert(nid, facts.clone()),
                         None => members.remove(&nid),
                     };
-                    for former in former.iter() {
+                    if let Some(former) = &former {
                         remember_keyed(keyed, former);
                     }
                     let [stated, former] = [facts, former.as_ref()].map(|facts| facts?.entries.get(ZONE));

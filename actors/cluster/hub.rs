@@ -291,7 +291,7 @@ impl Hubs {
 
     /// Notes that values may have changed.
     pub(crate) fn touch(&self) {
-        for unsaved in self.unsaved.iter() {
+        if let Some(unsaved) = &self.unsaved {
             unsaved.notify_one();
         }
     }

@@ -101,8 +101,8 @@ fn bad(why: impl ToString) -> CallError {
 /// Returns a value as it comes back from JSON, if it has such a form and fits into an answer with its record.
 fn as_json(packed: &Packed) -> Option<Value> {
     let mut limits = Limits::default();
-    limits.depth = limits.depth - 8;
-    limits.values = limits.values - 100;
+    limits.depth -= 8;
+    limits.values -= 100;
     let json = wire::encode_plain_within(&packed.to_value().ok()?, limits.written * 3 / 4).ok()?;
     wire::decode_plain(json.as_bytes(), &limits).ok()
 }

@@ -158,10 +158,8 @@ mod tests {
     }
 
     fn admission(outside: usize, relayed: usize) -> Admission {
-        let mut settings = Settings::default();
-        settings.calls_in_flight = outside;
-        settings.relayed_calls_in_flight = relayed;
-        settings.children = 4;
+        let settings =
+            Settings { calls_in_flight: outside, relayed_calls_in_flight: relayed, children: 4, ..Settings::default() };
         Admission::new(&settings, Clock::default())
     }
 

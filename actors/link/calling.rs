@@ -443,7 +443,7 @@ impl<N: Network> Running<N> {
                 let counter = pool.count.borrow().clone().map(|count| (count, to.key()));
                 drop(pool);
                 let count = |sent, received| {
-                    for (count, peer) in counter.iter() {
+                    if let Some((count, peer)) = &counter {
                         count(peer, sent, received);
                     }
                 };

@@ -266,8 +266,8 @@ impl Serving {
             }
             let began = *began.get_or_insert_with(Instant::now);
             let is_at_once = self.begin(read_request(&message, self.longest_deadline)?, host);
-            calls = calls + 1;
-            bytes = bytes + message.bytes.len();
+            calls += 1;
+            bytes += message.bytes.len();
             if calls >= CALLS_IN_A_TURN
                 || bytes >= BYTES_IN_A_TURN
                 || self.answers.frames.unsent() >= BATCH

@@ -319,7 +319,9 @@ fn links_beyond_those_that_are_kept_close_when_unused() {
         sleep(DAY).await;
         assert_eq!([1, 2, 3, 4, 5].map(|port| links.has(&peer(port))), [true, true, true, false, false]);
         // those that gossip needs take the places of others
-        [2, 6, 7].into_iter().for_each(|port| links.keep(&peer(port)));
+        for port in [2, 6, 7].into_iter() {
+            links.keep(&peer(port));
+        }
         sleep(DAY).await;
         assert_eq!([1, 2, 3, 6, 7].map(|port| links.has(&peer(port))), [false, true, false, true, true]);
         assert_eq!(*links.linked(), [2, 6, 7].map(|port| peer(port).key()).into_iter().collect());

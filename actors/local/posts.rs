@@ -193,7 +193,7 @@ impl Posts {
         let end = post.first.saturating_add(count as u64);
         // the inbox reports what becomes of each message
         self.inbox.add(accepted, None, move |_| {
-            for posts in posts.upgrade().iter() {
+            if let Some(posts) = &posts.upgrade() {
                 posts.note_passed(stream, end, bytes);
             }
         });

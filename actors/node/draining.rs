@@ -145,7 +145,7 @@ async fn ask_all(
         progress.waits_for(format!("the acknowledgement of {first}{more}"));
         let Some((answer, member)) = answers.next().await else { return };
         awaited.remove(&member.to_string());
-        for () in answer.iter() {
+        if answer.is_ok() {
             noted(&member);
         }
     }

@@ -38,7 +38,7 @@ impl NodeWiring {
 pub(super) async fn withdraw(wiring: &Arc<NodeWiring>, service: Text) -> Result<(), CallError> {
     let offered = wiring.offers.find(&service);
     let has_stopped = offered.as_ref().is_some_and(|offered| !offered.is_connected());
-    for offered in offered.iter() {
+    if let Some(offered) = &offered {
         offered.has_stopped.store(has_stopped, Ordering::Relaxed);
     }
     let why = if has_stopped { Down::Stopped } else { Down::Withdrawn };
@@ -52,7 +52,7 @@ pub(super) async fn withdraw(wiring: &Arc<NodeWiring>, service: Text) -> Result<
         return Ok(());
     }
     // these facts leave together
-    for _ in offered.iter() {
+    if offered.is_some() {
         wiring.facts.change_endings(wiring.me.key(), |endings| endings.add(&service, why));
     }
     for key in [keyed_key(&service), program_key(&service)] {

@@ -89,7 +89,7 @@ impl Part for SingletonsPart {
     }
 
     fn report(&self, report: &mut PartReport) {
-        for why in self.0.reports.idle() {
+        if let Some(why) = self.0.reports.idle() {
             report.trouble(why);
         }
     }
@@ -476,7 +476,7 @@ impl Candidate {
 /// Notes the answers to the roll call as they come. Never ends.
 async fn take_answers(questions: &mut Questions, roll_call: &mut RollCall<Nid>) {
     while let Some(answer) = questions.next().await {
-        for (member, asked) in answer {
+        if let Some((member, asked)) = answer {
             roll_call.answered(member, asked);
         }
     }

@@ -101,7 +101,7 @@ pub(crate) async fn spread_alone(caller: &Caller, gid: &Gid, message: impl Fn() 
     let node = wiring.clone();
     wiring.post(Box::pin(async move {
         let (service, method, _) = sample.calls();
-        for why in outcome_of(replies.await).err() {
+        if let Some(why) = outcome_of(replies.await).err() {
             report(&node, 1, service, method, &why);
         }
         drop(permit);

@@ -360,7 +360,7 @@ where
                 Err(why) if why.is_refusal() => return self.give_up(&why),
                 reply => {
                     self.with(Queue::drop_letter);
-                    for why in reply.err() {
+                    if let Some(why) = reply.err() {
                         self.report_lost(1, &method, &why);
                     }
                 }

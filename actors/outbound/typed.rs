@@ -163,7 +163,7 @@ fn enqueue_call(to: Destination<'_>, typed: Typed, mut replier: Replier) {
     match step {
         Either::Left((transport, typed, replier)) => transport.send(&target.node, typed, replier),
         Either::Right(new) => {
-            for index in new {
+            if let Some(index) = new {
                 Pump::start(to, index, here.carrying(index));
             }
         }
@@ -189,7 +189,7 @@ pub(crate) fn post(
         let room = queue.room(pacing);
         (queue.push(Item::Letter(outgoing)).then_some(index), room)
     });
-    for index in new {
+    if let Some(index) = new {
         Pump::start((wiring, target, outbox), index, here.carrying(index));
     }
     Ok(room)

@@ -223,7 +223,7 @@ impl Replier {
     /// Passes the answer on.
     pub fn reply(self, answer: Result<Bytes, CallError>) {
         drop(self.permit);
-        for observer in self.observer {
+        if let Some(observer) = self.observer {
             observer.see(&answer);
         }
         // an error means that the caller no longer waits

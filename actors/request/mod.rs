@@ -255,7 +255,7 @@ impl Letters<'_> {
     pub(crate) fn one_by_one(self, invoke: impl Fn(Request, Packed) -> Response<Packed>) -> Outcomes {
         let begin = |index: usize| {
             let mut request = Request::one_way(self.call.clone(), self.clock);
-            for cause in self.causes.of_letter(index) {
+            if let Some(cause) = self.causes.of_letter(index) {
                 cause.apply(&mut request.call.context);
             }
             // the code that reads a message is the application's, and may panic

@@ -49,7 +49,7 @@ impl Scripts {
 
     /// See [`Interpreter::close`].
     pub(crate) fn close(&self) {
-        for interpreter in self.interpreter.iter() {
+        if let Some(interpreter) = &self.interpreter {
             interpreter.close();
         }
     }

@@ -35,7 +35,7 @@ pub async fn run_without_node(
 ) -> Reply {
     let clock = setup.clock;
     let scripts = Scripts::new(make, setup);
-    for interpreter in scripts.interpreter.iter() {
+    if let Some(interpreter) = &scripts.interpreter {
         interpreter.attach(Rc::new(TransportOnly(transport.clone())));
     }
     let gid = "local".to_owned();

@@ -71,7 +71,7 @@ impl Group {
 impl NameInGroup<Values> {
     pub(super) fn of_values(group: &Group, name: Text) -> Arc<NameInGroup<Values>> {
         let place = NameInGroup::new(group, name, |wiring, gid| values::hub(wiring, gid, Saved::default()));
-        for hub in place.hub() {
+        if let Ok(hub) = place.hub() {
             hub.with(|values| values.is_used = true);
         }
         place
@@ -260,7 +260,7 @@ pub struct MapChanges<K, V>(Map<K, V>, u64);
 impl<K, V> Drop for MapChanges<K, V> {
     fn drop(&mut self) {
         let MapChanges(Map(place, _), id) = &*self;
-        for hub in place.hub() {
+        if let Ok(hub) = place.hub() {
             hub.remove(*id, |values| values.replica.unwatch(&place.name, *id));
         }
     }

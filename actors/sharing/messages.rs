@@ -89,7 +89,7 @@ impl<M: DeserializeOwned> Messages<M> {
     /// Says whether the reader is away for now, as a client that may connect again. Publishers do not wait for it meanwhile, and it gets
     /// a gap if it falls too far behind.
     pub fn set_away(&self, is_away: bool) {
-        for hub in self.0.place.hub() {
+        if let Ok(hub) = self.0.place.hub() {
             hub.with(|topics| topics.set_away(self.0.id, is_away));
         }
     }

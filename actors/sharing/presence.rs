@@ -129,7 +129,7 @@ pub struct PresenceChanges<S>(InTopic, PhantomData<fn() -> S>);
 impl<S: DeserializeOwned> PresenceChanges<S> {
     pub(super) fn new(place: Arc<NameInGroup<Topics>>) -> PresenceChanges<S> {
         let id = place.hub().map(|hub| hub.with(|topics| topics.watch(hub.now(), &place.name)));
-        for hub in place.hub() {
+        if let Ok(hub) = place.hub() {
             hub.work.notify_one();
         }
         PresenceChanges(InTopic { id: id.unwrap_or_default(), place }, PhantomData)

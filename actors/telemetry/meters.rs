@@ -54,7 +54,7 @@ impl TimeCounts {
     fn count_many(&self, count: u64, took: Duration) {
         let (micros, class) = classify(took);
         add(&self.micros, micros.saturating_mul(count));
-        for counter in self.classes.get(class) {
+        if let Some(counter) = self.classes.get(class) {
             add(counter, count);
         }
     }

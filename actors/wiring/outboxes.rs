@@ -402,7 +402,7 @@ impl Queue {
     /// Leaves the queue to the node's thread, because its own thread has ended with its requests.
     pub(crate) fn abandon(&mut self) {
         self.carrier = None;
-        for stream in self.stream.iter_mut() {
+        if let Some(stream) = &mut self.stream {
             stream.window.go_back();
         }
     }

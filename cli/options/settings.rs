@@ -190,7 +190,7 @@ fn called<'a>(declaration: &'a Command, arguments: &[OsString]) -> (&'a Command,
     let mut place = 1;
     while let Some(next) = arguments.get(place).and_then(|name| command.find_subcommand(name)) {
         command = next;
-        place = place + 1;
+        place += 1;
     }
     (command, place.min(arguments.len()))
 }

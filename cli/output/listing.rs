@@ -67,7 +67,7 @@ impl Listing {
     pub(crate) fn remove(&mut self, name: &str) {
         if let Some(index) = self.columns.iter().position(|(column, _)| *column == name) {
             self.columns.remove(index);
-            for (_, cells) in self.rows.iter_mut() {
+            for (_, cells) in &mut self.rows {
                 drop(cells.remove(index));
             }
         }

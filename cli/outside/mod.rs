@@ -120,7 +120,7 @@ pub(crate) fn offers(methods: &[Outside]) -> Result<Vec<AnyOffer>, String> {
     }
     let guardian = Arc::<Guardian>::default();
     let mut by_name: BTreeMap<&str, Vec<&Outside>> = BTreeMap::new();
-    for method in methods.iter() {
+    for method in methods {
         by_name.entry(&method.name).or_default().push(method);
     }
     let offer = |(name, methods): (&str, Vec<&Outside>)| {

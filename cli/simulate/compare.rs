@@ -55,7 +55,7 @@ pub(super) fn measure(args: &SimulateArgs, spread: &Spread) -> Result<ExitCode, 
     };
     let runs = each(args.runs.saturating_mul(cases.len() as u64), "runs", one, |run| matches!(run, Some(Err(_))));
     let mut runs = runs.into_iter().flatten().collect::<Result<Vec<Run>, SimulationError>>()?.into_iter();
-    for case in cases.iter_mut() {
+    for case in &mut cases {
         case.runs = runs.by_ref().take(args.runs as usize).collect();
     }
 

@@ -46,7 +46,7 @@ impl Protocol {
             }
             Protocol::NoZones => {
                 let mut spread = spread.clone();
-                for zones in spread.zones.iter_mut() {
+                if let Some(zones) = &mut spread.zones {
                     zones.stated = Some(0);
                 }
                 spread.run(run, false)

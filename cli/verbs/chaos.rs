@@ -323,7 +323,7 @@ impl Cluster {
         // Nodes without tags are numbered in the order of their SIDs. Those that have failed keep their numbers.
         if found.iter().all(|node| node.number.is_none()) {
             let all: BTreeSet<String> = found.iter().map(|node| node.sid.clone()).chain(absent).collect();
-            for node in found.iter_mut() {
+            for node in &mut found {
                 node.number = Some(all.iter().take_while(|sid| **sid != node.sid).count() as u64);
             }
         }
@@ -412,7 +412,7 @@ impl Cluster {
                 Ok(format!("each message takes {millis} ms longer"))
             }
             Fault::Heal => {
-                for node in self.nodes.iter_mut() {
+                for node in &mut self.nodes {
                     node.cut.clear();
                 }
                 self.set(|node| vec![("cut", cut(node)), ("loss", 0.into()), ("delay", 0.into())]).await?;

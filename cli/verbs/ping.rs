@@ -87,7 +87,7 @@ pub(super) async fn run(args: PingArgs) -> Result<(), Failure> {
             client.ask_member(&node, &remote, vec!["sid".into()]).await.map(drop)
         })
         .await;
-        for time in times.answered.iter_mut() {
+        for time in &mut times.answered {
             *time = (*time - own).max(0.0);
         }
         all.push(times);

@@ -229,7 +229,9 @@ impl Bench {
             return rows.iter().for_each(|row| println!("{}", serde_json::Value::Object(object(row))));
         }
         println!("\n| {} |\n|{}", columns.join(" | "), "---|".repeat(columns.len()));
-        rows.iter().for_each(|row| println!("| {} |", row.join(" | ")));
+        for row in rows {
+            println!("| {} |", row.join(" | "));
+        }
     }
 
     /// Measures one store with hosts in other processes, or with none and the client as the host. Returns the median of three turns.

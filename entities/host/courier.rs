@@ -97,7 +97,7 @@ async fn send(host: &Host, lane: &Lane, batch: &[Rc<Letter>]) -> Result<Reply, C
         }
     });
     let mut call = calls.next().unwrap_or_default();
-    for post in call.post.iter_mut() {
+    if let Some(post) = &mut call.post {
         post.more.extend(&mut calls);
     }
     Sender::of(&own.node, &own.gid, kind).exchange(call, LETTER_TIME, None).await

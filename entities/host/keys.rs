@@ -90,7 +90,7 @@ impl Keys {
     }
 
     pub(super) fn doubt(&mut self, key: &str) {
-        for slot in self.slots.get_mut(key) {
+        if let Some(slot) = self.slots.get_mut(key) {
             slot.is_doubted = true;
         }
     }

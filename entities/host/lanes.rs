@@ -88,7 +88,7 @@ impl Lanes {
     /// Gives the lanes of a key the messages of its committed row. Returns those that now need a task.
     pub(super) fn fill(self: &Rc<Lanes>, key: &Arc<str>, outbox: &Outbox, is_jammed: bool) -> Vec<Rc<Lane>> {
         // a lane whose messages have left the row must not go on sending them
-        for lane in self.of_sender(key).iter() {
+        for lane in &self.of_sender(key) {
             lane.set(Vec::new());
         }
         let fill = |letters: Vec<&Rc<Letter>>| {

@@ -127,7 +127,7 @@ impl Memory {
 
     fn with_late_commits(&mut self) -> &mut Memory {
         let landed: Vec<_> = self.late.extract_if(.., |(time, ..)| *time <= Instant::now()).collect();
-        for (_, kind, writes) in landed.iter() {
+        for (_, kind, writes) in &landed {
             drop(self.write(kind, writes));
         }
         self

@@ -143,7 +143,7 @@ impl Feeds {
         let Sender { node, gid, kind, .. } = &*self.sender;
         let offer = AnyOffer::from_fn(watcher_name(kind), [CHANGED], move |incoming| {
             if let Some((feeds, keys)) = feeds.upgrade().zip(incoming.message.deserialize::<Vec<String>>().ok()) {
-                for key in keys.iter() {
+                for key in &keys {
                     feeds.each_of(key, |feed| feed.stale.notify_one());
                 }
             }
@@ -181,7 +181,7 @@ impl Feeds {
                 }
                 // each feed finds out whether it can be served, and tells its watchers if not
                 Err(_) => {
-                    for key in keys.iter() {
+                    for key in &keys {
                         self.each_of(key, |feed| feed.stale.notify_one());
                     }
                     return;

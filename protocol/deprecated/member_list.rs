@@ -202,7 +202,7 @@ impl MemberList {
                 _ => continue,
             };
             // that an earlier life has left the group no longer counts
-            for removed in self.removed.get_mut(&nid) {
+            if let Some(removed) = self.removed.get_mut(&nid) {
                 removed.groups.retain(|of| of.gid != gid);
             }
             self.expect(&config, &removed, me, groups, swim);
@@ -414,7 +414,7 @@ impl MemberList {
             Some(Status::Left) => {
                 // it has said farewell after the verdict
                 let life = swim.incarnation_of(nid).map_or(0, |incarnation| incarnation.life);
-                for of in removed.groups.iter_mut() {
+                for of in &mut removed.groups {
                     of.left = of.left.or(Some(life));
                 }
                 true

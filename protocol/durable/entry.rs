@@ -195,6 +195,7 @@ impl Entry {
 }
 
 /// A valid entry of the state.
+#[allow(clippy::large_enum_variant, reason = "it is only returned, and never kept")]
 pub(super) enum ReadEntry {
     Known(Entry),
     OfLaterVersion,

@@ -174,7 +174,7 @@ pub fn apply(changes: &[Change], entries: &mut Entries) {
             Change::RemoveAll(beginning) => {
                 let doomed = entries.range(beginning.clone()..).take_while(|(key, _)| key.starts_with(beginning));
                 let doomed: Vec<String> = doomed.map(|(key, _)| key.clone()).collect();
-                for key in doomed.iter() {
+                for key in &doomed {
                     drop(entries.remove(key));
                 }
             }

@@ -228,7 +228,7 @@ impl Joining {
     /// Begins a round.
     pub fn begin_round(&mut self, now: Duration) {
         self.table.retain(now, |_, _| true);
-        self.rounds = self.rounds + 1;
+        self.rounds += 1;
         self.unsettled.round = Round { began: now, ..Round::default() };
     }
 

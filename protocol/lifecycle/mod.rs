@@ -301,7 +301,7 @@ impl Lifecycle {
             (Starting | CatchingUp | Ready, Input::Override) => {
                 self.enter(Ready, &mut out);
                 self.knows_members = true;
-                self.overrides = self.overrides + 1;
+                self.overrides += 1;
             }
             (Starting | CatchingUp | Ready, Input::Leave) => {
                 self.depart(Left, now, LEAVE_TIME, &mut out);
@@ -320,7 +320,7 @@ impl Lifecycle {
                 self.run_parts(Task::HandOverLast, &mut out);
             }
             (Draining, Input::Stop) => {
-                for departure in self.departure.iter_mut() {
+                if let Some(departure) = &mut self.departure {
                     departure.ends = departure.ends.min(now + STOP_TIME);
                 }
             }

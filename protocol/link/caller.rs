@@ -276,7 +276,7 @@ impl<T> CallerEnd<T> {
             let (id, reply) = read_answer(&message, self.frames.last_length())?;
             has_moved |= id != NOTICE || reply.as_ref().is_ok_and(|report| !report.is_empty());
             if self.renewal == Renewal::Asked(id) {
-                for pending in self.pending.iter_mut() {
+                for pending in &mut self.pending {
                     pending.is_ordered = false;
                 }
             }

@@ -301,14 +301,14 @@ impl Causes {
 
     /// Notes that the first letters of the post were removed.
     pub fn skip(&mut self, letters: usize) {
-        for (index, _) in self.0.iter_mut() {
+        for (index, _) in &mut self.0 {
             *index = index.saturating_sub(letters);
         }
     }
 
     /// Makes each letter one call deeper.
     pub fn deepen(&mut self) {
-        for (_, cause) in self.0.iter_mut() {
+        for (_, cause) in &mut self.0 {
             cause.depth = cause.depth.saturating_add(1);
         }
     }

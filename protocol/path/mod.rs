@@ -121,7 +121,7 @@ impl<P: PeerId> Paths<P> {
             Outcome::Silent if table.has_answered(peer, sent) || sent < table.resumed => {}
             Outcome::Silent => {
                 table.note_unanswered(peer, sent);
-                for stall in table.stall(peer, now) {
+                if let Some(stall) = table.stall(peer, now) {
                     stall.since = now;
                 }
             }

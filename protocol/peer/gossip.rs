@@ -314,7 +314,7 @@ impl Gossip {
     /// Returns the form on the wire. A passive node states nothing.
     pub(super) fn to_object(&self, from: Option<&NodeAddr>, stated: &Stated, arc: Option<&Handover>) -> Object {
         let mut stated = if stated.statement.is_passive() { Object::new() } else { object(stated) };
-        for arc in arc {
+        if let Some(arc) = arc {
             handover::add(&mut stated, arc);
         }
         let mut form =

@@ -156,7 +156,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub fn lower(&mut self, now: Duration, incarnation: u64) {
         if incarnation < self.incarnation {
             let own: Vec<_> = self.store.between(None, None).filter(|id| self.is_own(id)).cloned().collect();
-            for id in own.iter() {
+            for id in &own {
                 drop(self.store.remove(id));
             }
             self.continue_in(now, incarnation);

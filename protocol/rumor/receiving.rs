@@ -334,7 +334,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     pub(super) fn supply(&mut self, turn: &Turn<'_, P, M>, to: Option<P>, ids: &[Id<P>]) -> Answer<P, M> {
-        for id in ids.iter() {
+        for id in ids {
             self.note_if_own(turn, id);
         }
         let mut reissued = None;
@@ -430,7 +430,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Notes that nothing listens at the address of a peer, so that it is not asked again for what it has offered.
     #[doc(hidden)]
     pub fn forget_offerer(&mut self, peer: P) {
-        for traffic in self.traffic.iter_mut() {
+        if let Some(traffic) = &mut self.traffic {
             traffic.wants.forget_offerer(peer);
         }
     }

@@ -7,7 +7,7 @@ use crate::Chance;
 
 /// What one call of the machine knows of the world, and the outputs that it collects. The [`Context`] of the call
 /// without its type parameter, so that the machine is compiled once for all kinds of views.
-pub(super) struct Turn<'a, P, M> {
+pub(crate) struct Turn<'a, P, M> {
     pub(super) now: Duration,
     pub(super) view: &'a dyn View<P>,
     pub(super) fanout: usize,

@@ -92,8 +92,8 @@ impl<T> Bulletin<T> {
             if count > 0 && bytes + piece > MOST_BYTES {
                 break;
             }
-            count = count + 1;
-            bytes = bytes + piece;
+            count += 1;
+            bytes += piece;
         }
         self.bytes -= bytes;
         self.began = Some(now);

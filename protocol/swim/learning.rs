@@ -150,7 +150,7 @@ impl<P: PeerId> Swim<P> {
                 (standing, Some(before), life, at)
             }
             Err(_) if !self.has_room_for(claim) => {
-                self.turned_away = self.turned_away + 1;
+                self.turned_away += 1;
                 self.vouching.lacks_some = true;
                 return false;
             }

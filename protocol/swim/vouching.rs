@@ -61,7 +61,7 @@ impl<P: PeerId> Swim<P> {
         let (reported, most) = self.reported();
         if reported > most / 2 {
             let sample = self.draw(SAMPLE.min(self.config.asks as usize), chance, |member| !member.has_answered());
-            for peer in sample.iter() {
+            for peer in &sample {
                 self.probe(now, *peer, false);
             }
             self.vouching.sample = (sample, reported);

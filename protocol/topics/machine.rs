@@ -277,7 +277,7 @@ impl Topics {
 
     /// Finds out whether a member still is the process that it was.
     pub fn contact(&mut self, member: &Nid) {
-        for peer in self.peers.get_mut(member) {
+        if let Some(peer) = self.peers.get_mut(member) {
             peer.feed.contact();
         }
         self.busy.0.extend(self.peers.contains_key(member).then_some(*member));

@@ -191,7 +191,7 @@ impl Queues {
                 let message = if is_last { std::mem::replace(&mut message, Packed::NOTHING) } else { message.clone() };
                 queue.waiting.push_back((Delivery::Message(message), share));
                 queue.bytes = queue.bytes + ITEM_BYTES + length;
-                self.bytes = self.bytes + share;
+                self.bytes += share;
             } else {
                 queue.missed += 1;
                 queue.push_gap(Gap { publisher: Some(publisher), missed: Some(1) });
@@ -217,7 +217,7 @@ impl Queues {
             let left = queue.bytes - ITEM_BYTES - message.bytes().len();
             self.woken.extend((left < BEHIND / 2 && queue.bytes >= BEHIND / 2).then_some(0));
             queue.bytes = left;
-            self.bytes = self.bytes - share;
+            self.bytes -= share;
             self.of_node.set(self.bytes);
         }
         if queue.waiting.is_empty() {

@@ -76,7 +76,7 @@ enum Told {
 impl Replica {
     fn hashes_of_parts(&self) -> Vec<u64> {
         let mut hashes = vec![0; WIDTH];
-        for (index, bucket) in self.buckets.iter() {
+        for (index, bucket) in &self.buckets {
             hashes[usize::from(*index) / WIDTH] ^= bucket.hash;
         }
         hashes

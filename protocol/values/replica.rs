@@ -231,7 +231,7 @@ impl Replica {
         self.writer = writer;
         self.written = 0;
         self.seen = Seen::default();
-        for unsaved in self.unsaved.iter_mut() {
+        if let Some(unsaved) = &mut self.unsaved {
             *unsaved = Unsaved { is_cleared: true, ..Unsaved::default() };
         }
     }
@@ -384,7 +384,7 @@ impl Replica {
             return Err(why);
         }
         self.written = dot.number;
-        self.figures.writes = self.figures.writes + 1;
+        self.figures.writes += 1;
         self.apply(now, key.clone(), entry.clone());
         Ok((key, entry))
     }
@@ -463,7 +463,7 @@ impl Replica {
 
     pub(super) fn see(&mut self, seen: &Seen) {
         for (writer, ranges) in &seen.0 {
-            for (first, last) in ranges.iter() {
+            for (first, last) in ranges {
                 self.see_range(*writer, *first, *last);
             }
         }

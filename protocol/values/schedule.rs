@@ -93,7 +93,7 @@ impl Schedule {
 
     /// Notes that a node outside of the group has answered.
     pub fn note_witness(&mut self) {
-        for search in self.search.iter_mut() {
+        if let Some(search) = &mut self.search {
             search.has_witness = true;
         }
     }
@@ -128,10 +128,11 @@ impl Schedule {
 
     /// Says whether the node knows who the members are. Until it does, only a member that has caught up ends the search. Default: true.
     pub fn set_settled(&mut self, is_settled: bool) {
-        if !std::mem::replace(&mut self.is_settled, is_settled) && is_settled {
-            if let Some(search) = &mut self.search {
-                search.doubt_answers();
-            }
+        if !std::mem::replace(&mut self.is_settled, is_settled)
+            && is_settled
+            && let Some(search) = &mut self.search
+        {
+            search.doubt_answers();
         }
     }
 
@@ -267,7 +268,7 @@ impl Schedule {
     /// Notes the end of the comparison with a peer.
     pub fn ended(&mut self, now: Duration, peer: Nid, members: &Group, outcome: Outcome) {
         self.note(now, peer, outcome);
-        for search in self.search.iter_mut() {
+        if let Some(search) = &mut self.search {
             search.retain(members);
         }
     }

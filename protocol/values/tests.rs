@@ -73,7 +73,9 @@ fn a_wrong_stamp_raises_no_other_key_and_later_writes_to_its_own_key_still_win()
     const SECOND: u64 = 1_000_000;
     let [mut fast, mut one, mut other] = [1, 2, 3].map(|writer| Replica::new(writer, None));
     set(&mut fast, 3_600 * SECOND, 0, Some(0));
-    [&mut one, &mut other].into_iter().for_each(|replica| assert!(pull(replica, &fast, 9) > 0));
+    for replica in [&mut one, &mut other].into_iter() {
+        assert!(pull(replica, &fast, 9) > 0);
+    }
     assert_eq!(set(&mut one, SECOND, 1, Some(1)).1.stamp, SECOND);
 
     let write = |replica: &mut Replica, seconds: u64| {
@@ -105,7 +107,9 @@ fn search_together(size: u16, silent: usize) -> (usize, usize) {
     let members: Group = (1..=size).map(|port| NodeAddr::new("127.0.0.1", port)).collect();
     let mut schedules: BTreeMap<Nid, Schedule> =
         members.iter().skip(silent).map(|(_, member)| (member.nid, Schedule::default())).collect();
-    schedules.iter_mut().for_each(|(me, schedule)| schedule.set_members(me, &members));
+    for (me, schedule) in &mut schedules {
+        schedule.set_members(me, &members);
+    }
     let (mut questions, mut under_way) = (0, Vec::new());
     for step in 0..1_000 {
         let now = Duration::from_millis(2 * step);

@@ -112,7 +112,7 @@ proptest! {
         }
         for _ in 0..1_000 {
             pair.send(None);
-            [Event::Arrive(0, true), Event::Pass].iter().for_each(|event| pair.happen(event));
+            for event in &[Event::Arrive(0, true), Event::Pass] { pair.happen(event); }
         }
         let all = Vec::from_iter(0..pair.sender.end);
         prop_assert_eq!((&pair.passed, &pair.acknowledged), (&all, &all));
@@ -121,7 +121,7 @@ proptest! {
     #[test]
     fn a_stream_that_ends_knows_which_batches_the_receiver_has_and_lacks(events in events()) {
         let mut pair = Pair::default();
-        events.iter().for_each(|event| pair.happen(event));
+        for event in &events { pair.happen(event); }
         for (batch, fate) in pair.sender.into_batches() {
             let is_taken = batch.end <= pair.receiver.taken();
             prop_assert!(fate == Fate::Unknown || is_taken == (fate == Fate::Taken), "{batch:?} is {fate:?}");

@@ -178,7 +178,7 @@ pub(super) async fn handle_outputs(runner: Weak<Runner>, engine: u64, mut output
 /// shares the node's thread, and prints there, so that its run can be repeated.
 async fn print(console: Console, lines: Vec<(ConsoleLevel, String)>, is_inline: bool) {
     let print = move || {
-        for (level, line) in lines.iter() {
+        for (level, line) in &lines {
             console(*level, line);
         }
     };

@@ -99,7 +99,7 @@ impl EngineState {
         });
         let timers = self.timers.borrow_mut().remove_all_of(task);
         let mut quota = self.timer_quota.borrow_mut();
-        for _ in timers.iter() {
+        for _ in &timers {
             quota.give_back(task.account);
         }
         (timers, callbacks)

@@ -202,7 +202,7 @@ impl Cluster {
             Incident::Loss | Incident::Churn => nodes.div_ceil(100),
         };
         let mut is_affected = vec![false; nodes];
-        for node in drawn[..affected].iter() {
+        for node in &drawn[..affected] {
             is_affected[*node] = true;
         }
         let (is_lasting, false_removals, missed_events, told) = Default::default();

@@ -374,11 +374,11 @@ impl Pauses {
         loop {
             let mut paused = index::sample(&mut rng, net.len(), count).into_vec();
             paused.retain(|node| net.is_up(*node));
-            for node in paused.iter() {
+            for node in &paused {
                 net.pause(*node);
             }
             net.advance(self.length).await;
-            for node in paused.iter() {
+            for node in &paused {
                 net.resume(*node);
             }
             net.advance(self.every - self.length).await;

@@ -246,7 +246,7 @@ impl Network {
 
     /// Makes a node spend the time of so many messages, if it is slow.
     pub(super) fn work(&self, index: usize, messages: u32) {
-        for slot in self.slots.borrow().get(index) {
+        if let Some(slot) = self.slots.borrow().get(index) {
             slot.process.work(messages);
         }
     }
@@ -460,7 +460,7 @@ impl NodeTransport {
 
     /// Notes that the node keeps its link to a peer open, so that the peer notices its end.
     pub(super) fn note_kept(&self, to: &NodeAddr) {
-        for to in index(to) {
+        if let Some(to) = index(to) {
             self.network.kept.keep(self.index, to);
         }
     }

@@ -23,7 +23,7 @@ use super::outbound::Outbound;
 
 new_key_type! {
     /// The key of a call. It is never used again.
-    pub(super) struct Key;
+    pub(crate) struct Key;
 }
 
 /// The calls that are not over.

@@ -20,7 +20,6 @@ use super::{
     NodeTransport,
     address::index,
     encoding::{read_reply, write_call},
-    noting::Noted,
     outbound::{Outbound, answer_of_call, rumors_in},
 };
 
@@ -29,6 +28,7 @@ use super::{
 pub(crate) struct RealisticTransport(Rc<Links<NodeTransport>>);
 
 /// What has become of a message that should take a link.
+#[allow(clippy::large_enum_variant, reason = "it is only returned, and never kept")]
 enum OverLink {
     Replied(peer::Reply),
     /// It has left as a notice.
@@ -102,7 +102,7 @@ impl RealisticTransport {
                 self.plain().network.payloads.share(rumor);
             }
         }
-        for noted in noted {
+        if let Some(noted) = noted {
             noted.answered(&reply);
         }
         OverLink::Replied(reply)

@@ -122,7 +122,7 @@ impl Protocol for Plumtree {
         }
         // a round is two latencies long
         if self.rounds > 0 && self.rounds.is_multiple_of(TIMEOUT as u32 / 2) {
-            for peer in self.announcers.front() {
+            if let Some(peer) = self.announcers.front() {
                 node.ask(*peer);
             }
             self.announcers.rotate_left(1);

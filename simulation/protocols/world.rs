@@ -201,7 +201,7 @@ impl World {
 
     /// Notes that a node has the rumor for the first time.
     fn reach(&mut self, node: u32, hops: u32) {
-        for slot in self.arrivals.get_mut(node as usize) {
+        if let Some(slot) = self.arrivals.get_mut(node as usize) {
             *slot = Some(Arrival { at: self.now, hops });
         }
         self.run.reached += 1;

@@ -166,7 +166,7 @@ impl Action {
                 let (one, two) = away.split_at(rng.random_range(1..=away.len()));
                 let mut sides = vec![one.to_vec(), two.to_vec()];
                 sides.retain(|side| !side.is_empty());
-                for side in sides.iter_mut() {
+                for side in &mut sides {
                     side.sort_unstable();
                 }
                 Action::Partition { sides }
@@ -404,7 +404,7 @@ mod tests {
             links: vec![Link { from: 1, to: 0, latency: Some(Latency::Constant(90)), loss: Some(0.5) }],
         };
         // each halving of the times takes a run
-        for event in scenario.events.iter_mut() {
+        for event in &mut scenario.events {
             event.at /= sized(40, 1);
         }
         let found = scenario.run(false).unwrap().violations;

@@ -147,7 +147,7 @@ fn simpler(scenario: &Scenario) -> Vec<Change> {
         |smaller| smaller.clocks.clear(),
         |smaller| smaller.disks.clear(),
         |smaller| {
-            for disk in smaller.disks.iter_mut() {
+            for disk in &mut smaller.disks {
                 disk.write = Latency::Constant(1);
             }
         },
@@ -160,12 +160,12 @@ fn simpler(scenario: &Scenario) -> Vec<Change> {
     let mut changes: Vec<Change> = whole.into_iter().map(|change| -> Change { Box::new(change) }).collect();
     changes.push(Box::new(|smaller| {
         let first = smaller.events.iter().map(|event| event.at).min().unwrap_or_default();
-        for event in smaller.events.iter_mut() {
+        for event in &mut smaller.events {
             event.at -= first;
         }
     }));
     changes.push(Box::new(|smaller| {
-        for event in smaller.events.iter_mut() {
+        for event in &mut smaller.events {
             event.at /= 2;
         }
     }));
@@ -329,11 +329,11 @@ fn keep(scenario: &mut Scenario, wanted: impl Fn(usize) -> bool) {
         number(&mut link.to);
     }
     scenario.clocks.retain(|skew| kept.contains(&skew.node));
-    for skew in scenario.clocks.iter_mut() {
+    for skew in &mut scenario.clocks {
         number(&mut skew.node);
     }
     scenario.disks.retain(|disk| kept.contains(&disk.node));
-    for disk in scenario.disks.iter_mut() {
+    for disk in &mut scenario.disks {
         number(&mut disk.node);
     }
     let mut first = scenario.nodes;

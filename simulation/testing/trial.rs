@@ -62,7 +62,7 @@ impl Simulation {
             })
         });
         let mut trial = trial?;
-        for recording in trial.recording.iter_mut() {
+        if let Some(recording) = &mut trial.recording {
             recording.add(&findings);
         }
         Ok(Trial { findings, ..trial })

@@ -92,7 +92,7 @@ impl Handler<Piece> for Sink {
             };
             streams.disorder.borrow_mut().get_or_insert_with(what);
         }
-        *count = *count + 1;
+        *count += 1;
         *last = index;
         *last_at = now;
         if streams.quitting.borrow().contains(process) {

@@ -113,13 +113,13 @@ impl Links {
     fn make_room(&self) -> bool {
         let links: Vec<Rc<Link>> = self.links.borrow().values().filter_map(Weak::upgrade).collect();
         let mut of_clients: BTreeMap<Client, usize> = BTreeMap::new();
-        for link in links.iter() {
+        for link in &links {
             *of_clients.entry(link.client).or_default() += 1;
         }
         let mut waiting: Vec<&Rc<Link>> = links.iter().filter(|link| !link.has_calls()).collect();
         waiting.sort_by_key(|link| (std::cmp::Reverse(of_clients.get(&link.client)), link.since.get()));
         waiting.truncate((self.most / 16).max(1));
-        for link in waiting.iter() {
+        for link in &waiting {
             link.close();
         }
         !waiting.is_empty()

@@ -443,7 +443,7 @@ impl Unauthorized {
         if let Ok(value) = HeaderValue::from_str(format!("{SCHEME}{challenge}").trim_end()) {
             response.headers_mut().insert(WWW_AUTHENTICATE, value);
         }
-        for bearer in self.bearer {
+        if let Some(bearer) = self.bearer {
             response.headers_mut().append(WWW_AUTHENTICATE, bearer);
         }
         response
@@ -487,10 +487,8 @@ mod tests {
     #[test]
     fn each_switch_gives_callers_on_other_machines_one_right() {
         for (spawn, stop, code) in [(true, false, false), (false, true, false), (false, false, true)] {
-            let mut config = crate::Config::default();
-            config.remote_spawn = spawn;
-            config.remote_stop = stop;
-            config.remote_code = code;
+            let config =
+                crate::Config { remote_spawn: spawn, remote_stop: stop, remote_code: code, ..Default::default() };
             let open = Entry { keys: None, admitted: Vec::new(), remote: config.remote_rights() };
             let held = rights(&open, "192.0.2.1:9", None).unwrap();
             assert_eq!([Rights::SPAWN, Rights::STOP, Rights::CODE].map(|right| held.has(right)), [spawn, stop, code]);

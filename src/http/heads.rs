@@ -107,7 +107,7 @@ mod tests {
             (&[("PUT /\r\n", 0), ("\r\n[]G", 0)], 2, true),
         ] {
             let mut timer = HeadTimer::new();
-            for (text, line_end) in reads.iter() {
+            for (text, line_end) in reads {
                 timer.note_read(text.as_bytes(), *line_end, true);
             }
             timer.begin_request(BodyLength::Bytes(body));

@@ -141,7 +141,9 @@ fn a_call_is_repeated_over_a_new_connection_even_if_others_are_idle() {
             for stream in &mut streams {
                 request(stream, false);
             }
-            streams.iter_mut().for_each(|stream| answer(stream, ""));
+            for stream in &mut streams {
+                answer(stream, "");
+            }
             // the server closes a connection as soon as anything arrives on it, unless the client closes it first
             let closing = streams.into_iter().map(|mut stream| {
                 std::thread::spawn(move || {
@@ -152,7 +154,9 @@ fn a_call_is_repeated_over_a_new_connection_even_if_others_are_idle() {
             let (mut fresh, _) = listener.accept().unwrap();
             request(&mut fresh, false);
             answer(&mut fresh, "");
-            closing.into_iter().for_each(|thread| thread.join().unwrap());
+            for thread in closing.into_iter() {
+                thread.join().unwrap();
+            }
         });
         let transport = HttpTransport::new(Limits::default());
         let get = || transport.call(&there, call("status", "get"));

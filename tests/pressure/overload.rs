@@ -125,7 +125,9 @@ async fn calls_that_wait_for_the_thread_of_a_node_count_as_under_way() {
         }
         let holding = open(address, 1, &put("/local/busy/hold", "[]"));
         begun.wait();
-        waiting.iter_mut().for_each(|stream| stream.write_all(&read).unwrap());
+        for stream in &mut waiting {
+            stream.write_all(&read).unwrap();
+        }
         over.wait();
         drop(holding);
         waiting.iter_mut().map(read_answer).collect::<Vec<_>>()
@@ -397,7 +399,9 @@ async fn few_short_bodies_of_large_values_wait_to_be_decoded() {
     let node = with(|_| {}).await;
     let holes = r#"{"type":"array","value":{"0":{"type":"array","value":{"990000":{"type":"null","value":""}}}}}"#;
     let mut clients = open(node.server().address(), 200, b"");
-    clients.iter_mut().for_each(|client| client.write_all(&patient("/local/counter/read", holes, 60_000)).unwrap());
+    for client in &mut clients {
+        client.write_all(&patient("/local/counter/read", holes, 60_000)).unwrap();
+    }
     assert!(answers(&node).await);
     // on its own thread, the node would decode and answer one after another
     let is_refused = |client: &mut TcpStream| {

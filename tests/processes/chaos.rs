@@ -41,7 +41,9 @@ fn three_nodes() -> [Process; 3] {
     let first = start("number=0", &[]);
     let seed = first.node.to_string();
     let nodes = [first, start("number=1", &["--join", &seed]), start("number=2", &["--join", &seed])];
-    nodes.iter().for_each(|node| until_alive(&node.node, 3));
+    for node in &nodes {
+        until_alive(&node.node, 3);
+    }
     nodes
 }
 
@@ -76,11 +78,15 @@ fn nodes_are_cut_off_reunited_paused_and_killed() {
     until_alive(at[2], 2);
     // the first node does not reach the others, and the command does
     on(at[0], &["chaos", "heal", "--watch", "1ms"]);
-    at.iter().for_each(|node| until_alive(node, 3));
+    for node in &at {
+        until_alive(node, 3);
+    }
 
     let paused = on(at[0], &["chaos", "pause", "1", "--for", "1s", "--watch", "2s"]);
     assert!(paused.contains("pauses for 1s") && paused.contains("suspected"), "{paused}");
-    at.iter().for_each(|node| until_alive(node, 3));
+    for node in &at {
+        until_alive(node, 3);
+    }
 
     on(at[0], &["chaos", "kill", "1", "--watch", "1ms"]);
     assert!(!second.ended().success());

@@ -141,7 +141,9 @@ fn two_members_that_cannot_reach_each_other_are_named_until_the_link_has_healed(
     finds(&first, &at, &format!("{other_is} cannot reach {one_is}"), "firewalls");
     cut(pair[0], &[pair[1]]);
     finds(&first, &at, &format!("{one_is} and {other_is} cannot reach each other"), "firewalls");
-    pair.iter().for_each(|process| cut(process, &[]));
+    for process in &pair {
+        cut(process, &[]);
+    }
     is_well(&at);
 }
 
@@ -243,7 +245,9 @@ fn many_failed_members_are_summed_up_and_forgotten_by_one_command() {
     let others = [(); 10].map(|()| Process::start(&["--port", "0", "--probe-interval", "200", "--join", &at]));
     let listed = |status: &str| typed(&format!("members --connect {at}"), 200).out.matches(status).count();
     wait_for(|| (listed(" alive ") == 11).then_some(()).ok_or_else(|| "not all have joined".to_owned()));
-    others.iter().for_each(|other| other.signal("-KILL"));
+    for other in &others {
+        other.signal("-KILL");
+    }
     finds(&first, &at, "10 members have failed", "chinwag leave --failed");
     assert!(typed(&format!("leave --failed --older-than 1h --connect {at}"), 200).out.contains("forgotten 0"));
     assert!(typed(&format!("leave --failed --connect {at}"), 200).out.contains("forgotten 10"));

@@ -197,9 +197,13 @@ async fn a_browser_gets_the_error_of_a_host_as_an_event_and_then_the_answer() {
     let row = Row { state: Some("7".into()), calls: "{}".into(), ..Row::default() }.into();
     store.commit("note", &[Change { key: "a".into(), expected: None, row }]).await.unwrap();
     let mut streams = ["", browser].map(|headers| watch(&node, "read/watch?key=a", headers));
-    streams.iter_mut().for_each(|events| assert!(events.next()["error"].to_string().contains("cannot be read")));
+    for events in &mut streams {
+        assert!(events.next()["error"].to_string().contains("cannot be read"));
+    }
     node.group("shop").entity::<Note>("a").with_deadline(PATIENCE).delete().await.unwrap();
-    streams.iter_mut().for_each(|events| assert_eq!(events.next()["error"]["cause"], "empty"));
+    for events in &mut streams {
+        assert_eq!(events.next()["error"]["cause"], "empty");
+    }
     node.drain().await;
 }
 
@@ -282,7 +286,9 @@ async fn a_tool_can_send_a_message_in_the_name_of_an_entity_and_choose_the_numbe
     };
     let text = async || host.node.group("shop").entity::<Note>("ada").with_deadline(PATIENCE).send(Read).await.unwrap();
     // the host believes the number, so it takes the second call for a repetition
-    ["first", "second"].into_iter().for_each(|text| assert_eq!(forge(text, Value::Null), json!({"Answer": "null"})));
+    for text in ["first", "second"].into_iter() {
+        assert_eq!(forge(text, Value::Null), json!({"Answer": "null"}));
+    }
     assert_eq!(text().await.as_deref(), Ok("first"));
     // the refusal of an old message tells a number that the host takes
     let from_bob = |count: u64| forge("from bob", json!({"from": "shop/note/bob", "number": [1, count]}));

@@ -112,7 +112,9 @@ fn a_library_resumes_by_a_parameter_and_adds_its_own() {
 fn a_stream_ends_with_its_secret() {
     let (folder, [old, new]) = (Folder::new("streams"), ["the-former-secret-of-nodes", "the-present-secret-of-nodes"]);
     let [of_node, of_sub] = ["node", "sub"].map(|name| format!("{}/{name}.key", folder.path()));
-    [&of_node, &of_sub].iter().for_each(|file| fs::write(file, old).unwrap());
+    for file in &[&of_node, &of_sub] {
+        fs::write(file, old).unwrap();
+    }
     let mut command =
         crate::support::process::node_command(&["--port", "0", "--group", "chat", "--secret-file", &of_node]);
     // a node that a service manager runs reads its files again at SIGHUP

@@ -250,7 +250,9 @@ fn a_cluster_whose_clocks_are_all_ahead_stays_whole_when_they_are_corrected() {
             machine.start().await;
         }
         are_whole(&machines[..3], "at first").await;
-        machines.iter().for_each(|machine| machine.set_clock(0));
+        for machine in &machines {
+            machine.set_clock(0);
+        }
         are_whole(&machines[..3], case).await;
         machines[3].start().await;
         for machine in machines.iter_mut().take(if restarts { 2 } else { 0 }) {

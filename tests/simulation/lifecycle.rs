@@ -143,7 +143,9 @@ fn a_node_with_a_disk_becomes_ready_although_its_only_fellow_member_hangs() {
 fn a_read_is_refused_while_all_holders_are_silent_until_an_operator_declares_the_node_ready() {
     in_virtual_time(async |testbed| {
         let _nodes = cluster(&testbed, 2).await;
-        [1, 2].iter().for_each(|port| testbed.lose(&at(*port), "compare"));
+        for port in &[1, 2] {
+            testbed.lose(&at(*port), "compare");
+        }
         let newcomer = start(&testbed, 3, 1, &[1, 2]);
         let flags = newcomer.group("web").map::<String, bool>("flags");
         let refused = read(&newcomer).await.unwrap_err();
@@ -167,7 +169,9 @@ fn a_read_is_refused_while_all_holders_are_silent_until_an_operator_declares_the
 fn a_read_that_waits_for_a_silent_seed_is_refused_when_the_node_drains() {
     in_virtual_time(async |testbed| {
         let _nodes = cluster(&testbed, 2).await;
-        ["sync", "settled"].iter().for_each(|method| testbed.lose(&at(1), method));
+        for method in &["sync", "settled"] {
+            testbed.lose(&at(1), method);
+        }
         let newcomer = start(&testbed, 3, 1, &[1]);
         let draining = async {
             sleep(Duration::from_secs(3)).await;

@@ -125,7 +125,9 @@ fn rumors_keep_their_order_under_loss_and_after_a_restart() {
         }
         assert!(join_all(sending).await.iter().all(Result::is_ok));
         assert!(net.until(MINUTE, |_| sinks.iter().all(|sink| sink.count() >= 200)).await);
-        sinks.iter().for_each(|sink| assert!(sink.has_all(200), "{:?}", sink.got()));
+        for sink in &sinks {
+            assert!(sink.has_all(200), "{:?}", sink.got());
+        }
     });
 }
 

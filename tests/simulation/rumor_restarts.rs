@@ -156,7 +156,9 @@ fn a_rumor_that_waited_at_a_crash_is_performed_before_later_ones() {
 fn nodes_that_all_stop_with_a_backlog_perform_it_in_order_after_their_restart() {
     for is_bundled in [false, true] {
         with_sinks(with_disks(2), 2, async |net, sinks| {
-            sinks.iter().for_each(|sink| sink.pause(500));
+            for sink in &sinks {
+                sink.pause(500);
+            }
             if is_bundled {
                 let all = typed(&net, 0);
                 join_all((0..60).map(|number| all.gossip(Note(number, Vec::new())))).await;
@@ -177,7 +179,9 @@ fn nodes_that_all_stop_with_a_backlog_perform_it_in_order_after_their_restart() 
                 }
             }
             net.advance(MINUTE).await;
-            sinks.iter().for_each(|sink| assert!(sink.has_all(60), "{:?}", sink.got()));
+            for sink in &sinks {
+                assert!(sink.has_all(60), "{:?}", sink.got());
+            }
         });
     }
 }
@@ -193,7 +197,9 @@ fn a_node_that_stops_while_it_is_cut_off_spreads_its_rumors_after_its_restart() 
         }
         net.heal();
         net.advance(MINUTE).await;
-        sinks.iter().for_each(|sink| assert_eq!(sink.got(), [0]));
+        for sink in &sinks {
+            assert_eq!(sink.got(), [0]);
+        }
     });
 }
 

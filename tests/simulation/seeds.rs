@@ -62,7 +62,9 @@ fn a_seed_that_ends_and_starts_again_becomes_a_member_again() {
             until_together(&net, "g", &[1, 2], BOUND).await;
             net.advance(BOUND).await;
             // the seed has a cluster of its own before the others find it
-            [0, 3].into_iter().for_each(|node| start(&net, node, &[0]));
+            for node in [0, 3].into_iter() {
+                start(&net, node, &[0]);
+            }
             until_together(&net, "g", &[0, 1, 2, 3], BOUND).await;
         });
     }
@@ -212,7 +214,9 @@ async fn time_to_ready(node: &NodeHandle) -> Duration {
 
 /// Makes a node silent to newcomers.
 fn silence(network: &Testbed, port: u16) {
-    ["sync", "settled"].into_iter().for_each(|method| network.lose(&at(port), method));
+    for method in ["sync", "settled"].into_iter() {
+        network.lose(&at(port), method);
+    }
 }
 
 #[test]
@@ -223,7 +227,9 @@ fn silent_seeds_delay_a_newcomer_by_one_timeout_if_another_seed_is_settled() {
             assert!(time_to_ready(&start_seeded(&network, port, 1, seeds)).await < Duration::from_millis(50));
         }
         assert_eq!(network.receivers_of("settled"), vec![at(1); 3], "joining costs one question");
-        [1, 2].into_iter().for_each(|port| silence(&network, port));
+        for port in [1, 2].into_iter() {
+            silence(&network, port);
+        }
         let newcomer = start_seeded(&network, 5, 1, &[1, 2, 3]);
         assert!(time_to_ready(&newcomer).await < Duration::from_millis(2_100));
         assert!(sees(&newcomer, "web", at(3).nid()).await);

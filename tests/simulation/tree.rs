@@ -82,8 +82,12 @@ fn relays_that_are_dead_hang_or_die_cost_their_own_answers_under_loss_and_nobody
         let order = by_key(&net);
         let (crashed, vanished, dying) =
             (&order[..12], &order[100..103], Vec::from_iter(order[200..].iter().copied().step_by(7)));
-        crashed.iter().for_each(|node| net.crash(*node));
-        vanished.iter().for_each(|node| net.vanish(*node));
+        for node in crashed {
+            net.crash(*node);
+        }
+        for node in vanished {
+            net.vanish(*node);
+        }
         net.set_loss(0.01).unwrap();
         let ((sum, failed, _), ()) = tokio::join!(sum(&net, 400), async {
             net.advance(Duration::from_millis(200)).await;

@@ -125,13 +125,17 @@ fn a_replicated_write_waits_for_another_zone_while_the_view_has_one() {
         map(0).replicated().set("2", 2).await.unwrap();
         assert!([1, 3].into_iter().any(|node| map(node).get("2").unwrap() == Some(2)));
 
-        [1, 3].into_iter().for_each(|node| net.pause(node));
+        for node in [1, 3].into_iter() {
+            net.pause(node);
+        }
         let hurried = net.node(0).with_deadline(SECOND).group(GROUP).map::<String, u32>("map");
         let why = hurried.replicated().set("3", 3).await.unwrap_err();
         assert!(why.message.contains("another zone"), "{why}");
 
         // the zone is lost
-        [1, 3].into_iter().for_each(|node| net.vanish(node));
+        for node in [1, 3].into_iter() {
+            net.vanish(node);
+        }
         net.advance(MINUTE).await;
         map(0).replicated().set("4", 4).await.unwrap();
         assert_eq!(map(2).get("4").unwrap(), Some(4));
@@ -249,7 +253,9 @@ fn slow_handlers_of_all_zones_share_the_work_of_one_zones_callers() {
         let (mut zones, mut done) = (zones(3), 0);
         zones.stated = stated;
         with_sinks(Simulation::realistic(1).zones(zones), 6, async |net, all| {
-            all.iter().for_each(|sink| sink.pause(50));
+            for sink in all {
+                sink.pause(50);
+            }
             let (any, end) = (sinks(net, 0).any(), net.now() + 15 * SECOND);
             let caller = async |_| {
                 while net.now() < end {

@@ -60,7 +60,9 @@ fn unstable() -> BTreeSet<String> {
             }
         }
     }
-    PUBLIC.iter().for_each(|name| assert!(unstable.remove(*name), "{name} has a version 1, or is no dependency"));
+    for name in &PUBLIC {
+        assert!(unstable.remove(*name), "{name} has a version 1, or is no dependency");
+    }
     assert!(unstable.contains("log") && unstable.contains("rand"), "{unstable:?}");
     unstable
 }
@@ -210,7 +212,9 @@ fn public_signatures_name_no_type_of_an_unstable_crate() {
         }
         let public = items.iter().filter_map(public_type).collect();
         let mut named = Named { unstable: &unstable, imported: &imported, public: &public, found: Vec::new() };
-        items.iter().for_each(|item| named.item(item));
+        for item in &items {
+            named.item(item);
+        }
         assert!(named.found.is_empty(), "{} names {:?}", path.display(), named.found);
     }
 }

@@ -107,7 +107,7 @@ impl Gossip {
         }
         let own_outcome = own_sid.map(|sid| (sid, self.perform_own(&gid, group, id, &message, call, letters)));
         // an error means that the sender no longer waits
-        for started in started {
+        if let Some(started) = started {
             _ = started.send(());
         }
         // The reply is sent an eighth early, so that the caller gets it before its own deadline.

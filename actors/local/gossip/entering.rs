@@ -56,7 +56,7 @@ impl Handler<StatedHashes> for Gossip {
                 continue;
             }
             if self.shared.hash(&gid, self.state.now()) == hash {
-                for group in self.shared.groups.borrow_mut().get_mut(&gid) {
+                if let Some(group) = self.shared.groups.borrow_mut().get_mut(&gid) {
                     group.note_equal_hash();
                 }
                 continue;

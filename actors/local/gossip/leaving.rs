@@ -23,14 +23,14 @@ impl Gossip {
             saving.clone(),
             left.last().map_or(0, |left| left.number),
             Box::new(move |gid, id| {
-                for (shared, state) in of_reserve().iter() {
+                if let Some((shared, state)) = &of_reserve() {
                     shared.reserve(gid, id, state);
                 }
             }),
         );
         self.shared.backlog.get_or_init(|| Rc::new(backlog));
         saving.leave_with(move || {
-            for (shared, state) in both().iter() {
+            if let Some((shared, state)) = &both() {
                 leave(shared, state);
             }
         });

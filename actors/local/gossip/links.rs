@@ -32,7 +32,7 @@ impl Gossip {
                 *plan = LinkPlan { view: ring.digest(), looks, rest: None };
             }
             if plan.looks > 0 {
-                plan.looks = plan.looks - 1;
+                plan.looks -= 1;
                 has_more = true;
                 continue;
             }

@@ -146,7 +146,7 @@ impl Host for Rc<Functions> {
 
     fn unregister(&self, names: &[String]) {
         let mut table = self.table.borrow_mut();
-        for name in names.iter() {
+        for name in names {
             drop(table.remove(name));
         }
     }

@@ -137,7 +137,7 @@ impl RouteMethods {
         let table = Rc::new(table);
         table.borrow_mut().open_group(&Gid::local());
         let functions = Rc::new(Functions::new(state.clone(), caller.clone(), table.clone()));
-        for interpreter in state.scripts.interpreter.iter() {
+        if let Some(interpreter) = &state.scripts.interpreter {
             interpreter.attach(Rc::new(functions.clone()));
         }
         RouteMethods {

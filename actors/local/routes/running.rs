@@ -36,7 +36,7 @@ impl RouteMethods {
 
     fn end(&self, name: &str) {
         let close = self.closers.borrow_mut().remove(name);
-        for close in close.iter() {
+        if let Some(close) = &close {
             close();
         }
     }
@@ -82,7 +82,7 @@ impl Handler<AddGroup> for Routes {
         let state = &self.routes.state;
         let mut table = self.routes.table.borrow_mut();
         table.open_group(&gid);
-        for entry in state.groups.borrow().entry(&gid).iter() {
+        if let Ok(entry) = &state.groups.borrow().entry(&gid) {
             state.scripts.directory.configure(&entry.config);
         }
         for service in services.iter() {

@@ -45,7 +45,7 @@ async fn run(mut view: View<Topics>) {
             let sealed = envelope::seal(&view.hub.gid, &view.me, &request);
             let hub = Arc::downgrade(&view.hub);
             let moves = move || {
-                for hub in hub.upgrade() {
+                if let Some(hub) = hub.upgrade() {
                     hub.with(|topics| topics.moves(hub.now(), &to));
                 }
             };
@@ -79,7 +79,9 @@ async fn run(mut view: View<Topics>) {
                 let now = hub.now();
                 hub.with(|topics| {
                     for (to, token, answer) in [first].into_iter().chain(others) {
-                        answer.iter().for_each(|(_, cut)| topics.cut_off(to, cut));
+                        if let Ok((_, cut)) = &answer {
+                            topics.cut_off(to, cut);
+                        }
                         topics.answered(now, to, token, answer.map(|(answer, _)| answer));
                     }
                 });
@@ -94,7 +96,7 @@ async fn run(mut view: View<Topics>) {
                 view.hub.with(|topics| topics.set_members(view.hub.now(), view.keys()))
             }
             Some(Notice::Restarted(members)) => view.hub.with(|topics| {
-                for member in members.iter() {
+                for member in &members {
                     topics.contact(member);
                 }
             }),

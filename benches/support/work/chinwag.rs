@@ -451,12 +451,16 @@ impl Cluster {
         tokio::time::sleep(SETTLE).await;
         for row in (0..ROWS).cycle().take(ROWS * rumors) {
             let suspended = Vec::from_iter(turns.by_ref().take(counts[row]));
-            suspended.iter().for_each(|member| signals::send(member.id(), "-STOP"));
+            for member in &suspended {
+                signals::send(member.id(), "-STOP");
+            }
             tokio::time::sleep(Duration::from_millis(20)).await;
             let start = SystemTime::now();
             let continuing = async {
                 tokio::time::sleep(Duration::from_millis(700)).await;
-                suspended.iter().for_each(|member| signals::send(member.id(), "-CONT"));
+                for member in &suspended {
+                    signals::send(member.id(), "-CONT");
+                }
             };
             tokio::join!(notes.gossip(self.note()), continuing).0.unwrap();
             self.until_all_have(start).await;

@@ -75,7 +75,9 @@ pub fn answerer() {
         socket.set_nodelay(true).unwrap();
         while let Some(requests) = read::<Work>(&mut socket, &mut arrived).await {
             let results = join_all(requests.into_iter().map(|work| sink.clone().send(work))).await;
-            results.into_iter().for_each(|result| write(&mut answers, &result.unwrap()));
+            for result in results.into_iter() {
+                write(&mut answers, &result.unwrap());
+            }
             drop(socket.write_all(&answers).await);
             answers.clear();
         }

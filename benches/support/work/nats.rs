@@ -58,11 +58,15 @@ pub fn stream(subscribers: usize) -> f64 {
     let mut publisher = BufWriter::with_capacity(1 << 16, connect(&address, "").into_inner());
     let mut subscribers: Vec<Role> =
         (0..subscribers).map(|_| Role::start_with("subscriber", &[&address, &count.to_string()])).collect();
-    subscribers.iter_mut().for_each(|subscriber| assert!(subscriber.address().ip().is_loopback()));
+    for subscriber in &mut subscribers {
+        assert!(subscriber.address().ip().is_loopback());
+    }
     let (began, text) = (Instant::now(), "x".repeat(100));
     (0..count).for_each(|number| write!(publisher, "PUB a 108\r\n{number:08}{text}\r\n").unwrap());
     publisher.flush().unwrap();
-    subscribers.iter_mut().for_each(|subscriber| assert!(subscriber.address().ip().is_loopback()));
+    for subscriber in &mut subscribers {
+        assert!(subscriber.address().ip().is_loopback());
+    }
     count as f64 / began.elapsed().as_secs_f64()
 }
 
@@ -102,7 +106,9 @@ pub fn publish(subscribers: usize, count: u64, is_timed: bool) -> (u64, Vec<Had>
     let mut publisher = BufWriter::with_capacity(1 << 16, socket);
     let mut subscribers: Vec<Role> =
         (0..subscribers).map(|_| Role::start_with("decoder", &[&address, &count.to_string()])).collect();
-    subscribers.iter_mut().for_each(|subscriber| assert!(subscriber.address().ip().is_loopback()));
+    for subscriber in &mut subscribers {
+        assert!(subscriber.address().ip().is_loopback());
+    }
     let began = now();
     for number in 0..count {
         let message = Packed::new(&Said::new(number, is_timed)).unwrap();

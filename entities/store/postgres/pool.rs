@@ -222,7 +222,7 @@ impl Pool {
 
 impl Shared {
     fn close_idle(&self, time: Duration) {
-        for server in self.servers.iter() {
+        for server in &self.servers {
             lock(&server.idle).retain(|(_, since)| since.elapsed() < time);
         }
     }

@@ -26,7 +26,9 @@ fn make_certificates(folder: &Path) {
         "req -new -x509 -key db.key -subj /CN=localhost -out own.crt".to_owned(),
         "pkey -in db.key -aes256 -passout pass:word -out locked.key".to_owned(),
     ];
-    lines.iter().for_each(|line| openssl(folder, line));
+    for line in &lines {
+        openssl(folder, line);
+    }
 }
 
 #[tokio::test]

@@ -53,7 +53,9 @@ pub(crate) async fn check(url: &str) {
 
     // the thread of a kind may compute while its operations are under way, and does not poll them then
     let mut unpolled: Vec<_> = (0..4).map(|_| store.due("computes", None, 1)).collect();
-    unpolled.iter_mut().for_each(|operation| drop(operation.now_or_never()));
+    for operation in &mut unpolled {
+        drop(operation.now_or_never());
+    }
     tokio::time::timeout(Duration::from_secs(60), store.due("other", None, 1)).await.unwrap().unwrap();
     drop(unpolled);
 
@@ -316,7 +318,9 @@ async fn the_file_of_sqlite_is_whole_after_a_stop_and_a_backup_restores_it_also_
     assert_eq!(balance_in("copy.db").await, 2);
     assert!(row(&store, "ada").await.state.is_some(), "a store opens again when it is used");
 
-    ["crashed.db-wal", "crashed.db-shm"].into_iter().for_each(|name| fs::remove_file(path(name)).unwrap());
+    for name in ["crashed.db-wal", "crashed.db-shm"].into_iter() {
+        fs::remove_file(path(name)).unwrap();
+    }
     fs::copy(path("backup.db"), path("crashed.db")).unwrap();
     assert_eq!(balance_in("crashed.db").await, 1);
 }

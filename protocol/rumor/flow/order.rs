@@ -194,11 +194,11 @@ impl<P: Copy + Ord, T> Order<P, T> {
             held.since = now;
             held.denials = 0;
         }
-        self.count = self.count + 1;
-        self.bytes = self.bytes + arrival.bytes;
+        self.count += 1;
+        self.bytes += arrival.bytes;
         if let Some(replaced) = held.rumors.insert(key, arrival) {
-            self.count = self.count - 1;
-            self.bytes = self.bytes - replaced.bytes;
+            self.count -= 1;
+            self.bytes -= replaced.bytes;
         }
     }
 
@@ -299,7 +299,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
                 // the numbers also count the messages that this process is spared
                 previous = due;
                 first.get_mut().place.previous = due;
-                for done in known.iter_mut() {
+                if let Some(done) = &mut known {
                     done.number = None;
                 }
             }
@@ -331,8 +331,8 @@ impl<P: Copy + Ord, T> Order<P, T> {
                 past.pass((origin, life), done.lost);
             } else {
                 let Arrival { messages, bytes, rumor, .. } = first.remove();
-                self.count = self.count - 1;
-                self.bytes = self.bytes - bytes;
+                self.count -= 1;
+                self.bytes -= bytes;
                 held.since = now;
                 held.denials = 0;
                 if held.rumors.is_empty() {

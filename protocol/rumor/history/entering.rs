@@ -367,7 +367,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             known.until = until;
             known.merge(history, &self.config);
         }
-        for entry in self.entry.iter_mut() {
+        if let Some(entry) = &mut self.entry {
             entry.promised = entry.promised.min(now);
         }
         turn.out.push(Output::Entered);

@@ -305,7 +305,7 @@ impl<P: Copy + Ord> Seen<P> {
             Id::Numbered { origin, incarnation, .. } => self.note_life((*origin, *incarnation)),
             Id::Opaque(text) => drop(changed.opaque.insert(text.clone(), self.opaque.get(text).copied())),
         }
-        for former in former.iter() {
+        if let Some(former) = &former {
             self.reserve(former);
         }
     }

@@ -91,7 +91,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         let count = parts.len();
         for (peer, part) in parts {
-            for sent in self.push(turn, peer, id, true) {
+            if let Some(sent) = self.push(turn, peer, id, true) {
                 sent.arc = Some(part.clone());
             }
             self.watch_last(turn, ring);
@@ -133,7 +133,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     fn enqueue_arc(&mut self, id: &Id<P>, size: Size, arc: Handover, failed: Option<P>) {
-        for held in self.store.get_mut(id) {
+        if let Some(held) = self.store.get_mut(id) {
             held.waiting = true;
         }
         self.enqueue(Queue::Main, QueuedRumor { id: id.clone(), size, from: failed, arc: Some(arc) });
@@ -221,7 +221,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             if self.may_try(ring, id, member) {
                 let position = ring.members.position_of(member);
                 let sent = self.give(turn, ring, id, (member, arc.part(position, position)), true);
-                for sent in sent {
+                if let Some(sent) = sent {
                     sent.excused = None;
                 }
             }

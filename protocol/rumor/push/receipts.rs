@@ -171,10 +171,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 }
             }
         }
-        for next in next {
+        if let Some(next) = next {
             traffic.wake_in(now, next, turn.out);
         }
-        for push in slow.iter() {
+        for push in &slow {
             self.note_slow(turn, push);
         }
         for (token, sent, over) in late {

@@ -62,10 +62,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 if let Some(ring) = self.ring(turn).filter(|ring| is_near(ring) || has_arc && ring.linked.is_none()) {
                     self.watch_last(turn, &ring);
                 }
-                if self.ring(turn).is_some_and(|ring| ring.linked.is_none()) {
-                    for (to, id) in second {
-                        _ = self.send(turn, to, Sending::Pull([id].into()));
-                    }
+                if self.ring(turn).is_some_and(|ring| ring.linked.is_none())
+                    && let Some((to, id)) = second
+                {
+                    _ = self.send(turn, to, Sending::Pull([id].into()));
                 }
                 continue;
             }

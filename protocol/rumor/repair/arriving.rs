@@ -78,7 +78,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Notes that a long push is still under way. Its peer can tell how long it has taken only from a request that has
     /// [overtaken](crate::rumor::Transits) it, so a probe does that unless another request has.
     pub(crate) fn note_slow(&mut self, turn: &mut Turn<'_, P, M>, push: &Sent<P>) {
-        for id in push.what.id() {
+        if let Some(id) = push.what.id() {
             self.note_hop(turn.now, id, turn.now.saturating_sub(push.at));
         }
         if !self.paths().has_answered(push.to, push.at) {

@@ -204,7 +204,7 @@ mod tests {
         }
         let (_, asked) = wants.next(1, 64).unwrap();
         wants.forget_offerer(1);
-        for id in asked.iter() {
+        for id in &asked {
             wants.unanswered(id, 1, 1, Unanswered::Failed);
         }
         assert_eq!((wants.next(2, 64), wants.len()), (Some((2, vec![held])), 1));

@@ -79,7 +79,9 @@ fn a_slow_handler_of_a_first_peer_causes_no_second_arc() {
     let (mut driver, mut origin) = (linked(100), node(0));
     let offers = driver.unanswered(&mut origin, 100);
     assert!(offers.len() == 5 && offers.iter().all(|(sent, _)| is_offer(sent)));
-    offers.iter().for_each(|offer| driver.receipt(&mut origin, offer));
+    for offer in &offers {
+        driver.receipt(&mut origin, offer);
+    }
     assert_eq!(driver.wait(&mut origin, 1_700), []);
 }
 
@@ -104,7 +106,9 @@ fn a_sender_takes_the_place_of_a_silent_relay_and_only_offers_a_large_rumor_then
     let mut origin = node(0);
     let mut parts = driver.unanswered(&mut origin, LARGE);
     let ((_, silent, _), arc) = parts.remove(0);
-    parts.iter().for_each(|part| driver.receipt(&mut origin, part));
+    for part in &parts {
+        driver.receipt(&mut origin, part);
+    }
     assert_eq!(driver.wait(&mut origin, 15), []);
     let again = driver.wait(&mut origin, 100);
     assert!(again.len() == 5 && again.iter().all(|(sent, _)| is_offer(sent) && sent.1 != silent), "{again:?}");
@@ -162,7 +166,9 @@ fn receipts_that_are_all_late_make_a_node_wait_longer_and_send_nothing_twice() {
         let (_, out) = driver.hand(&mut relay, push, &arc);
         let parts = handed(&relay, &out);
         assert_eq!((parts.len(), driver.wait(&mut relay, load)), (5, Vec::new()), "after {load} ms");
-        parts.iter().for_each(|part| driver.receipt(&mut relay, part));
+        for part in &parts {
+            driver.receipt(&mut relay, part);
+        }
     }
 }
 
@@ -179,7 +185,9 @@ fn a_relay_is_replaced_after_few_round_trips_until_the_hedges_are_used_up() {
         parts.iter().skip((!all_answer).into()).for_each(|part| driver.receipt(&mut relay, part));
         assert_eq!(driver.wait(&mut relay, 15), []);
         let soon = driver.wait(&mut relay, 10);
-        soon.iter().for_each(|part| driver.receipt(&mut relay, part));
+        for part in &soon {
+            driver.receipt(&mut relay, part);
+        }
         if soon.is_empty() {
             driver.wait(&mut relay, 200).iter().for_each(|part| driver.receipt(&mut relay, part));
         }

@@ -133,7 +133,9 @@ fn a_forgery_that_hides_from_comparisons_displaces_nothing() {
     for lies in [vec![expiring(1)], vec![renamed.clone()], vec![forgery(1), renamed]] {
         for heals_first in [false, true] {
             let mut pair = Pair::divided();
-            lies.iter().for_each(|lie| pair.lie(lie.clone()));
+            for lie in &lies {
+                pair.lie(lie.clone());
+            }
             pair.is_divided = !heals_first;
             pair.wait(10);
             pair.start();

@@ -178,7 +178,9 @@ fn steps(driver: &Driver, (node, order): (&mut Node, &mut Order<u32, u64>)) -> V
 fn a_rumor_waits_for_those_that_the_former_process_has_left_out() {
     let (mut driver, mut former, mut order) = (Driver::of(2), storing(1), Order::default());
     (1..=5).for_each(|sequence| drop(receive(&mut driver, (&mut former, &mut order), 1, sequence)));
-    [2, 4].iter().for_each(|sequence| former.postpone(&numbered(7, 1, *sequence)));
+    for sequence in &[2, 4] {
+        former.postpone(&numbered(7, 1, *sequence));
+    }
     let (mut node, mut order) = (restart(1, former, true), Order::default());
     let steps = [6, 4, 2].map(|sequence| receive(&mut driver, (&mut node, &mut order), 1, sequence));
     assert_eq!(steps, [vec![], vec![], [2, 4, 6].map(Step::Perform).into()]);

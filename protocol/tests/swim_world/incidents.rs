@@ -43,7 +43,9 @@ pub(crate) fn go_through(incident: &str, n: u32, seed: u64, mut progress: impl F
         _ => n.div_ceil(100),
     } as usize);
     let mut is_affected = vec![false; n as usize];
-    affected.iter().for_each(|peer| is_affected[*peer as usize] = true);
+    for peer in &affected {
+        is_affected[*peer as usize] = true;
+    }
     let mut false_removals = 0;
     let mut run = |world: &mut World, time: Duration, is_lasting: bool| {
         for _ in 0..time.div_duration_f64(STEP).ceil() as u32 {
@@ -66,20 +68,32 @@ pub(crate) fn go_through(incident: &str, n: u32, seed: u64, mut progress: impl F
     match incident {
         "half" | "stretch" => affected.iter().for_each(|peer| world.silence(*peer)),
         "partition" => {
-            affected.iter().for_each(|peer| world.side(*peer, 1));
+            for peer in &affected {
+                world.side(*peer, 1);
+            }
             run(&mut world, MINUTE, true);
-            affected.iter().for_each(|peer| world.side(*peer, 0));
+            for peer in &affected {
+                world.side(*peer, 0);
+            }
         }
         "loss" => {
-            affected.iter().for_each(|peer| world.deafen(*peer, 0.8));
+            for peer in &affected {
+                world.deafen(*peer, 0.8);
+            }
             run(&mut world, MINUTE, true);
-            affected.iter().for_each(|peer| world.deafen(*peer, 0.0));
+            for peer in &affected {
+                world.deafen(*peer, 0.0);
+            }
         }
         "churn" => {
             for victims in affected.chunks(affected.len().div_ceil(20)) {
-                victims.iter().for_each(|peer| world.kill(*peer));
+                for peer in victims {
+                    world.kill(*peer);
+                }
                 run(&mut world, MINUTE / 20, false);
-                victims.iter().for_each(|peer| world.begin_restart(*peer, 0));
+                for peer in victims {
+                    world.begin_restart(*peer, 0);
+                }
             }
         }
         _ => {}

@@ -26,7 +26,7 @@ impl Topics {
         let round = ROUND.min(self.config.stall_time / 2).max(ROUND / 10);
         if has_statements && now >= self.round.1 + round {
             let next = self.peers.keys().find(|peer| Some(**peer) > self.round.0).or(self.peers.keys().next()).copied();
-            for member in next.iter() {
+            if let Some(member) = &next {
                 self.contact(member);
             }
             self.round = (next, now);
@@ -73,7 +73,7 @@ impl Topics {
 
     /// Notes that a slow link still carries the request to a member, which therefore is not silent.
     pub fn moves(&mut self, now: Duration, member: &Nid) {
-        for peer in self.peers.get_mut(member) {
+        if let Some(peer) = self.peers.get_mut(member) {
             peer.feed.moves(now);
         }
     }

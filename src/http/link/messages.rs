@@ -113,7 +113,7 @@ pub(super) fn write_masked(frames: &mut BytesMut, parts: &[&[u8]]) {
     }
     frames.put_slice(&mask);
     let start = frames.len();
-    for part in parts.iter() {
+    for part in parts {
         frames.put_slice(part);
     }
     let (words, rest) = frames[start..].as_chunks_mut();

@@ -166,7 +166,7 @@ impl Link {
     /// Tells the connection and a server that stops whether the link has calls under way.
     fn set_busy(&mut self, is_busy: bool) {
         if std::mem::replace(&mut self.is_busy, is_busy) != is_busy {
-            for asking in self.asking.iter() {
+            if let Some(asking) = &self.asking {
                 asking.set_busy(is_busy);
             }
             let under_way = &self.socket.caller.state.under_way;
