@@ -203,13 +203,15 @@ pub(super) fn false_gaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
             }
             let heard = net.heard(node).into_iter().filter(|heard| heard.life >= net.remembers(node));
             let heard: BTreeSet<_> = heard.map(|heard| heard.message).collect();
-            // a newcomer that finds no seed running has nobody to tell it which rumors predate it
+            // only a seed that runs from a newcomer's start until it is ready can tell it which rumors predate it
             let timeline = net.timeline();
             let began = net.remembers_since(node);
             let mut seeds = timeline.lives.iter().filter(|((seed, _), _)| timeline.seeds.contains(seed));
             let is_paused = |seed| timeline.faults(began, began).any(|span| span.fault == Fault::Pause(seed));
+            let first_life = timeline.lives.get(&(node, net.remembers(node)));
+            let entered = first_life.map(|life| life.ready).filter(|ready| *ready <= net.now()).unwrap_or(began);
             let is_told = timeline.seeds.is_empty()
-                || seeds.any(|((seed, _), life)| (life.ready..life.ended).contains(&began) && !is_paused(*seed));
+                || seeds.any(|((seed, _), life)| life.ready <= began && entered < life.ended && !is_paused(*seed));
             drop(timeline);
             let is_due =
                 |started: Duration| started >= began || history.exempts(Exemption::NewcomerWithoutSeed, !is_told);
