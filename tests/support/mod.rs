@@ -27,6 +27,15 @@ use std::{
 
 use chinwag::{CallError, ErrorKind, Node, NodeAddr, Service, Value, protocol::value::Object};
 
+// macOS allows a process 256 files at first, and the nodes of the tests that run together need more. The harness has no hook for this.
+#[cfg(unix)]
+ctor::declarative::ctor! {
+    #[ctor(unsafe)]
+    fn raise_file_limit() {
+        chinwag::tools::raise_file_limit();
+    }
+}
+
 /// The timeout of every wait. It is generous, so that a wait reaches it only when something is broken.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
