@@ -21,9 +21,9 @@ async fn all_nodes_hear(net: &Net, messages: &[String]) {
 }
 
 #[test]
-fn a_thousand_messages_of_one_node_reach_all_nodes() {
+fn a_burst_of_one_node_reaches_all_nodes() {
     let result = network(1, sized(4, 6)).loss(0.1).duplication(0.1).run(|net| async move {
-        let messages: Vec<String> = (0..1_000).map(|number| format!("message {number}")).collect();
+        let messages: Vec<String> = (0..sized(300, 1_000)).map(|number| format!("message {number}")).collect();
         for message in &messages {
             net.tell(3, message);
         }

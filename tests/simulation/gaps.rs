@@ -2,20 +2,36 @@
 
 use std::time::Duration;
 
-use chinwag::Remote;
+use chinwag::{Remote, Settings};
 use chinwag_simulation::{Disk, GROUP, Latency, Net, Simulation};
 
-use crate::sink::{Note, failures};
+use crate::{
+    sink::{Note, failures},
+    support::form::sized,
+};
 
 const SECOND: Duration = Duration::from_secs(1);
-const OUTAGE: Duration = Duration::from_secs(15 * 60);
 
 /// The only node with a disk.
 const ABSENT: usize = 3;
 
-/// Runs a test on four nodes with default settings.
+fn retention() -> Duration {
+    sized(60 * SECOND, Settings::default().retained_age)
+}
+
+fn outage() -> Duration {
+    retention().mul_f64(1.5)
+}
+
+/// Runs a test on four nodes.
 fn on_nodes(test: impl AsyncFnOnce(&Net)) {
-    let simulation = Simulation::realistic(1).nodes(4).with_membership().disk(Disk::new(ABSENT, Latency::Constant(2)));
+    let mut settings = Settings::default();
+    settings.retained_age = retention();
+    let simulation = Simulation::realistic(1)
+        .nodes(4)
+        .settings(settings)
+        .with_membership()
+        .disk(Disk::new(ABSENT, Latency::Constant(2)));
     let run = simulation.run(async |net| {
         net.advance(5 * SECOND).await;
         test(&net).await;
@@ -57,7 +73,7 @@ fn a_member_that_returns_reports_the_last_rumors_of_a_quiet_or_ended_origin_once
             send(net, 0, 3).await;
             send(net, 2, 2).await;
             net.vanish(2);
-            net.advance(OUTAGE).await;
+            net.advance(outage()).await;
             come_back(net);
             assert_eq!(gaps(net).await, [0, 0, 5], "way {way}");
             send(net, 0, 1).await;
@@ -73,7 +89,7 @@ fn all_members_report_the_rumor_of_an_origin_that_was_cut_off() {
     on_nodes(async |net| {
         net.partition([[2]]);
         send(net, 2, 1).await;
-        net.advance(OUTAGE).await;
+        net.advance(outage()).await;
         net.heal();
         assert_eq!(gaps(net).await, [1, 1, 0, 1]);
     });
@@ -84,7 +100,7 @@ fn a_rumor_after_a_long_pause_shows_that_the_one_before_it_is_lost() {
     on_nodes(async |net| {
         net.partition([[ABSENT]]);
         send(net, 0, 1).await;
-        net.advance(OUTAGE).await;
+        net.advance(outage()).await;
         send(net, 0, 1).await;
         net.heal();
         assert_eq!(gaps(net).await, [0, 0, 0, 1]);
@@ -96,7 +112,7 @@ fn positions_outlast_a_rolling_restart_and_are_no_gap_for_newcomers() {
     on_nodes(async |net| {
         net.sleep(ABSENT);
         send(net, 0, 2).await;
-        net.advance(OUTAGE).await;
+        net.advance(outage()).await;
         for node in 0..ABSENT {
             net.restart(node);
             net.advance(10 * SECOND).await;
@@ -117,9 +133,9 @@ fn a_member_that_is_added_again_has_missed_nothing_of_the_time_between() {
             if restarts_while_out {
                 net.restart(ABSENT);
             }
-            net.advance(OUTAGE).await;
+            net.advance(outage()).await;
             drop(town.groups().add(GROUP, net.addr(ABSENT)).await.unwrap());
-            net.advance(2 * OUTAGE).await;
+            net.advance(2 * outage()).await;
             send(net, 0, 1).await;
             assert_eq!(gaps(net).await, [0; 4]);
             net.restart(ABSENT);

@@ -277,7 +277,7 @@ fn a_node_that_is_paused_soon_after_its_restart_repeats_no_rumor_and_misses_no_n
         });
         run.unwrap() != ["new"]
     };
-    assert_eq!(Vec::from_iter(one_in(4, (0..160).step_by(4).chain((160..700).step_by(15))).filter(repeats)), [0; 0]);
+    assert_eq!(Vec::from_iter(one_in(12, (0..160).step_by(4).chain((160..700).step_by(15))).filter(repeats)), [0; 0]);
 }
 
 #[test]

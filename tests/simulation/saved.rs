@@ -4,12 +4,15 @@ use std::{fs, path::Path};
 
 use chinwag_simulation::scenario::Scenario;
 
+use crate::support::form::one_in;
+
 #[test]
 fn saved_scenarios_pass() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/simulation/scenarios");
-    let files = Vec::from_iter(fs::read_dir(folder).unwrap().map(|file| file.unwrap().path()));
+    let mut files = Vec::from_iter(fs::read_dir(folder).unwrap().map(|file| file.unwrap().path()));
     assert!(files.len() >= 2);
-    for file in files {
+    files.sort();
+    for file in one_in(6, files) {
         let scenario: Scenario = serde_json::from_str(&fs::read_to_string(&file).unwrap()).unwrap();
         assert_eq!(scenario.run(false).unwrap().violations, [], "{}", file.display());
     }

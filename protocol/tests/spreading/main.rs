@@ -85,8 +85,8 @@ fn arcs_pass_silent_nodes_and_loss_in_few_latencies() {
     for (share, ninetieth) in [(0.1, 24.0), (0.3, 45.0)] {
         for bytes in [200, 4096] {
             let most = Most { payloads: NO_BOUND, requests: NO_BOUND, median: NO_BOUND, ninetieth, ticks: NO_BOUND };
-            hold(&Scenario { dead: share, ..scenario(100, 0.0, bytes) }, 50, &most);
-            hold(&scenario(100, share, bytes), 200, &most);
+            hold(&Scenario { dead: share, ..scenario(100, 0.0, bytes) }, sized(10, 50), &most);
+            hold(&scenario(100, share, bytes), sized(30, 200), &most);
         }
     }
 }
