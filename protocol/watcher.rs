@@ -29,8 +29,8 @@ pub(crate) struct Watcher<K, V> {
 impl<K: Clone + Ord, V: Clone + PartialEq> Watcher<K, V> {
     /// Returns the watcher of a reader that has yet to learn these entries.
     pub(crate) fn new(entries: impl IntoIterator<Item = (K, V)>) -> Watcher<K, V> {
-        let (known, pending, order) = Default::default();
-        let mut watcher = Watcher { known, pending, order, places: 0 };
+        let mut watcher =
+            Watcher { known: Default::default(), pending: Default::default(), order: Default::default(), places: 0 };
         for (key, value) in entries {
             watcher.note(key, Some(value));
         }

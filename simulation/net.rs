@@ -82,15 +82,14 @@ pub(super) struct Setup {
 
 impl Default for Setup {
     fn default() -> Setup {
-        let (services, distributed, on_start, expected_panics) = Default::default();
         Setup {
             build: None,
-            services,
-            distributed,
-            on_start,
+            services: Default::default(),
+            distributed: Default::default(),
+            on_start: Default::default(),
             start_time: START_TIME,
             time_limit: None,
-            expected_panics,
+            expected_panics: Default::default(),
         }
     }
 }

@@ -134,21 +134,20 @@ impl Accepted {
     ) -> Accepted {
         let of_letters = letters.iter().flatten().map(|letter| size_of::<Letter>() + letter.message.bytes().len());
         let bytes = memory_bytes(&call.arguments) + of_letters.sum::<usize>();
-        let (causes, room, is_set_aside) = Default::default();
         let may_ship_code = letters.iter().flatten().any(|letter| may_ship_code(&call, &letter.message));
         let letters = letters.map(Arc::new);
         Accepted {
             call,
             letters,
             may_ship_code,
-            causes,
+            causes: Default::default(),
             origin,
             sender,
             rumor_of,
             bytes,
             arrived: Instant::now(),
-            room,
-            is_set_aside,
+            room: Default::default(),
+            is_set_aside: Default::default(),
         }
     }
 

@@ -132,7 +132,6 @@ impl<N: Network> Links<N> {
     /// `kept` says how many links stay open without a call, and for how long.
     pub fn new(network: N, longest: usize, id: u64, kept: (usize, Duration)) -> Links<N> {
         let last = Cell::new(Succession { caller: id, number: 0 });
-        let (links, recent, grace, refusals, count) = Default::default();
         let linked = RefCell::new(Rc::new(Ring::from_iter([])));
         Links(Rc::new(Pool {
             network,
@@ -140,13 +139,13 @@ impl<N: Network> Links<N> {
             kept,
             most: Cell::new(MOST_LINKS),
             began: Instant::now(),
-            links,
+            links: Default::default(),
             linked,
-            recent,
+            recent: Default::default(),
             last,
-            grace,
-            refusals,
-            count,
+            grace: Default::default(),
+            refusals: Default::default(),
+            count: Default::default(),
         }))
     }
 

@@ -62,8 +62,17 @@ pub(super) enum Unsent {
 impl<I> Link<I> {
     pub(super) fn new(to: NodeAddr, began: Instant, longest: usize, idle: Duration) -> Link<I> {
         let end = RefCell::new(CallerEnd::new(began.elapsed(), longest));
-        let (waiting, peer, needed, task) = Default::default();
-        Link { to, began, end, waiting, peer, health: Cell::new(Health::Good), idle: Cell::new(idle), needed, task }
+        Link {
+            to,
+            began,
+            end,
+            waiting: Default::default(),
+            peer: Default::default(),
+            health: Cell::new(Health::Good),
+            idle: Cell::new(idle),
+            needed: Default::default(),
+            task: Default::default(),
+        }
     }
 
     /// Sends something after all that waits.

@@ -153,20 +153,19 @@ impl std::fmt::Debug for Serving {
 impl Serving {
     /// Begins a link whose messages have at most `longest` bytes.
     pub fn new(longest: usize, longest_deadline: Duration, callers: Callers) -> Serving {
-        let (fresh, slow, handles, has_to_yield, succession, has_read, has_ended) = Default::default();
         let answers = Answers { frames: Frames::new(longest), receipts: None };
         Serving {
             answers,
             longest_deadline,
-            fresh,
-            slow,
-            handles,
-            has_to_yield,
+            fresh: Default::default(),
+            slow: Default::default(),
+            handles: Default::default(),
+            has_to_yield: Default::default(),
             callers,
-            succession,
-            has_read,
+            succession: Default::default(),
+            has_read: Default::default(),
             unreported: None,
-            has_ended,
+            has_ended: Default::default(),
         }
     }
 

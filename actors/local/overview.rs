@@ -36,7 +36,8 @@ pub(super) fn written(figures: &impl Serialize) -> Reply {
 /// All figures of the node.
 pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
     let mut members = BTreeMap::from([(status_name(Status::Alive).to_owned(), 1)]);
-    let (mut changes, mut seeds) = Default::default();
+    let mut changes = Default::default();
+    let mut seeds = Default::default();
     if let Some(membership) = &sources.membership {
         let membership = membership.borrow();
         for (_, status, _) in membership.swim().peers() {

@@ -72,8 +72,14 @@ struct Arrived {
 
 impl Posts {
     pub(super) fn new(state: Rc<NodeState>, inbox: Rc<Inbox>) -> Posts {
-        let (streams, held, followers, arrivals) = Default::default();
-        Posts { state, inbox, streams, held, followers, arrivals }
+        Posts {
+            state,
+            inbox,
+            streams: Default::default(),
+            held: Default::default(),
+            followers: Default::default(),
+            arrivals: Default::default(),
+        }
     }
 
     /// Takes the letters of a post, and answers with how far their stream has got.

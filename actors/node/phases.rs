@@ -85,8 +85,16 @@ impl Phases {
         stage.change(|machine| {
             *machine = Lifecycle::new(names).with_delay(state.settings.drain_delay.min(MAX_DEADLINE))
         });
-        let (acknowledged, turn, tasks) = Default::default();
-        Rc::new(Phases { state, wiring, stage, membership, parts, acknowledged, turn, tasks })
+        Rc::new(Phases {
+            state,
+            wiring,
+            stage,
+            membership,
+            parts,
+            acknowledged: Default::default(),
+            turn: Default::default(),
+            tasks: Default::default(),
+        })
     }
 
     /// Adds a part.

@@ -73,8 +73,13 @@ struct Service {
 impl Backlog {
     /// Creates the backlog of a node whose file has rumors up to this number.
     pub(crate) fn new(saving: Rc<Saving>, last_number: u64, reserve: Reserve) -> Backlog {
-        let (waiting, services) = Default::default();
-        Backlog { saving, reserve, waiting, last_number: Cell::new(last_number), services }
+        Backlog {
+            saving,
+            reserve,
+            waiting: Default::default(),
+            last_number: Cell::new(last_number),
+            services: Default::default(),
+        }
     }
 
     /// Returns a number that no rumor in the file has.

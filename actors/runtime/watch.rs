@@ -63,8 +63,13 @@ pub struct Sender<T>(Arc<Shared<T>>);
 impl<T> Sender<T> {
     /// Creates a channel without receivers.
     pub fn new(value: T) -> Sender<T> {
-        let (version, receivers, event) = Default::default();
-        Sender(Arc::new(Shared { value: RwLock::new(value), version, senders: 1.into(), receivers, event }))
+        Sender(Arc::new(Shared {
+            value: RwLock::new(value),
+            version: Default::default(),
+            senders: 1.into(),
+            receivers: Default::default(),
+            event: Default::default(),
+        }))
     }
 
     /// Returns the value.

@@ -271,8 +271,19 @@ impl Queue {
     fn new(bounds: CallBounds) -> Queue {
         let under_way = Limiter::new(bounds.under_way);
         let waiting = Limiter::new(bounds.waiting);
-        let (carrier, items, letters, bytes, is_pumped, stream, senders, taken, awaited) = Default::default();
-        Queue { carrier, items, letters, bytes, is_pumped, under_way, waiting, stream, senders, taken, awaited }
+        Queue {
+            carrier: Default::default(),
+            items: Default::default(),
+            letters: Default::default(),
+            bytes: Default::default(),
+            is_pumped: Default::default(),
+            under_way,
+            waiting,
+            stream: Default::default(),
+            senders: Default::default(),
+            taken: Default::default(),
+            awaited: Default::default(),
+        }
     }
 
     fn is_idle(&self) -> bool {

@@ -121,11 +121,17 @@ impl Lanes {
         if open.len() >= MAX_LANES / parts || self.bytes.get() >= MAX_BYTES / parts {
             return None;
         }
-        let (is_jammed, waiting, last, is_taken) = Default::default();
         let new = || Rc::new(Semaphore::new(FOR_ONE_RECEIVER));
         let turns = self.receivers.borrow_mut().entry(route.1.clone()).or_insert_with(new).clone();
-        let lane =
-            Rc::new(Lane { lanes: self.clone(), route: route.clone(), is_jammed, turns, waiting, last, is_taken });
+        let lane = Rc::new(Lane {
+            lanes: self.clone(),
+            route: route.clone(),
+            is_jammed: Default::default(),
+            turns,
+            waiting: Default::default(),
+            last: Default::default(),
+            is_taken: Default::default(),
+        });
         open.insert(route, Rc::downgrade(&lane));
         Some(lane)
     }

@@ -103,14 +103,13 @@ struct RefusedToken(Option<i64>);
 
 impl Activation {
     fn new(host: Rc<Host>, key: Arc<str>) -> Activation {
-        let (jobs, gate, publications, record) = Default::default();
         Activation {
             host,
             key,
-            jobs,
-            gate,
-            publications,
-            record,
+            jobs: Default::default(),
+            gate: Default::default(),
+            publications: Default::default(),
+            record: Default::default(),
             is_loaded: false,
             is_changed: false,
             has_new_state: false,

@@ -46,19 +46,18 @@ type Stored = (Arc<Row>, BTreeMap<i64, String>);
 impl MemoryStore {
     /// Creates an empty store that answers at once. Stores with different seeds count as different stores.
     pub fn new(seed: u64) -> MemoryStore {
-        let (ahead, latency, kinds, late) = Default::default();
         let id = mix(seed);
         let created = Instant::now();
         MemoryStore(Arc::new(Mutex::new(Memory {
             id,
             chance: id,
             created,
-            ahead,
-            latency,
+            ahead: Default::default(),
+            latency: Default::default(),
             is_away: false,
             doubt: 0.0,
-            kinds,
-            late,
+            kinds: Default::default(),
+            late: Default::default(),
         })))
     }
 

@@ -77,17 +77,16 @@ impl Joining {
     /// Creates the state of a node at its start.
     pub fn new(start: Start<NodeAddr>, remembers_members: bool) -> Joining {
         let settling = Settling::new(matches!(start, Start::Seeds { count: 1.., .. }), remembers_members);
-        let (unsettled, table, rounds, has_attempted, asked, seeds_lost, hurries) = Default::default();
         Joining {
             steps: Join::new(start),
             settling,
-            unsettled,
-            table,
-            rounds,
-            has_attempted,
-            asked,
-            seeds_lost,
-            hurries,
+            unsettled: Default::default(),
+            table: Default::default(),
+            rounds: Default::default(),
+            has_attempted: Default::default(),
+            asked: Default::default(),
+            seeds_lost: Default::default(),
+            hurries: Default::default(),
         }
     }
 

@@ -197,13 +197,12 @@ pub struct Lifecycle {
 impl Lifecycle {
     /// Returns the lifecycle of a node with these parts, which then needs [`Input::Start`].
     pub fn new(parts: Vec<Text>) -> Lifecycle {
-        let (running, kept) = Default::default();
         Lifecycle {
             phase: Phase::Starting,
             parts,
-            running,
+            running: Default::default(),
             departure: None,
-            kept,
+            kept: Default::default(),
             overrides: 0,
             knows_members: false,
             is_outside: false,

@@ -66,8 +66,17 @@ fn covers(said: &Update<Nid>, other: &Update<Nid>) -> bool {
 impl Collecting {
     /// Creates the state of a node whose messages of news have this interval.
     pub fn new(interval: Duration) -> Collecting {
-        let (unsent, entrusted, collector, gathered, due, last, flurry, taken) = Default::default();
-        Collecting { step: interval / 4, unsent, entrusted, collector, gathered, due, last, flurry, taken }
+        Collecting {
+            step: interval / 4,
+            unsent: Default::default(),
+            entrusted: Default::default(),
+            collector: Default::default(),
+            gathered: Default::default(),
+            due: Default::default(),
+            last: Default::default(),
+            flurry: Default::default(),
+            taken: Default::default(),
+        }
     }
 
     /// Returns whether collectors carry such news. That of a newcomer goes with its facts, and a farewell cannot wait.

@@ -166,9 +166,18 @@ pub struct Comparison {
 impl Comparison {
     /// Begins a comparison.
     pub fn begin(replica: &Replica) -> (Comparison, Question) {
-        let (seen, parts, buckets, brought, has_had_full_page) = Default::default();
         let question = Question(Asked::Summary(replica.hash(), replica.seen.hashes()));
-        (Comparison { writers: (replica.writer, None), seen, parts, buckets, brought, has_had_full_page }, question)
+        (
+            Comparison {
+                writers: (replica.writer, None),
+                seen: Default::default(),
+                parts: Default::default(),
+                buckets: Default::default(),
+                brought: Default::default(),
+                has_had_full_page: Default::default(),
+            },
+            question,
+        )
     }
 
     /// Takes the answer to the last question.

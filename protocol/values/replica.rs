@@ -182,18 +182,18 @@ pub struct Replica {
 impl Replica {
     /// Returns a replica with what was saved, if it is one that is saved. No other replica may ever have had this `writer`.
     pub fn new(writer: u64, saved: Option<Saved>) -> Replica {
-        let (buckets, seen, watchers, woken, figures) = Default::default();
+        let seen = Default::default();
         let mut replica = Replica {
             writer,
             written: 0,
             dropped: BTreeMap::new(),
-            buckets,
+            buckets: Default::default(),
             seen,
-            watchers,
+            watchers: Default::default(),
             last_id: 0,
-            woken,
+            woken: Default::default(),
             unsaved: None,
-            figures,
+            figures: Default::default(),
             sizes: BTreeMap::new(),
             of_node: Allowance::new(usize::MAX),
             removal_time: None,

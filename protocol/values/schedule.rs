@@ -48,19 +48,18 @@ pub struct Schedule {
 
 impl Default for Schedule {
     fn default() -> Schedule {
-        let (due, ended, pause, preferred, last, successor, asking, source, urging) = Default::default();
         let search = Some(Search::default());
         Schedule {
-            due,
-            ended,
-            pause,
-            preferred,
-            last,
+            due: Default::default(),
+            ended: Default::default(),
+            pause: Default::default(),
+            preferred: Default::default(),
+            last: Default::default(),
             near: None,
-            successor,
-            asking,
-            source,
-            urging,
+            successor: Default::default(),
+            asking: Default::default(),
+            source: Default::default(),
+            urging: Default::default(),
             search,
             is_settled: true,
             has_had_company: false,

@@ -205,8 +205,17 @@ impl Cluster {
         for node in &drawn[..affected] {
             is_affected[*node] = true;
         }
-        let (is_lasting, false_removals, missed_events, told) = Default::default();
-        Rc::new(Cluster { net, incident, keys, drawn, is_affected, is_lasting, false_removals, missed_events, told })
+        Rc::new(Cluster {
+            net,
+            incident,
+            keys,
+            drawn,
+            is_affected,
+            is_lasting: Default::default(),
+            false_removals: Default::default(),
+            missed_events: Default::default(),
+            told: Default::default(),
+        })
     }
 
     fn affected(&self) -> impl Iterator<Item = usize> {

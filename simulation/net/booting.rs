@@ -102,15 +102,14 @@ impl Net {
     #[allow(clippy::panic, reason = "a real node would not start")]
     fn blueprint(&self, index: usize) -> Blueprint {
         let Some(build) = &self.0.setup.build else {
-            let (services, distributed, parts) = Default::default();
             let settings = self.0.settings.clone();
             let offers = FirstOffers::new(Vec::new()).0;
             return Blueprint {
                 settings,
                 limits: Limits::default(),
-                services,
-                distributed,
-                parts,
+                services: Default::default(),
+                distributed: Default::default(),
+                parts: Default::default(),
                 offers,
                 keeps_state: false,
             };

@@ -223,7 +223,6 @@ impl Spread {
         let seed = self.seed.wrapping_add(run);
         let nodes = self.nodes;
         let origin = generator(seed, SCENARIO, 0).random_range(0..nodes) as u32;
-        let (curve, trace) = Default::default();
         let mut world = World {
             spread: self.clone(),
             neighbours: self.simulation(seed).check()?,
@@ -242,8 +241,8 @@ impl Spread {
                 payloads: 0,
                 crossings: 0,
                 last_hop: 0,
-                curve,
-                trace,
+                curve: Default::default(),
+                trace: Default::default(),
             },
         };
         let mut protocols = vec![Some(protocol.clone()); nodes];

@@ -127,8 +127,15 @@ pub(super) struct View {
 
 impl View {
     pub(super) fn new(node: NodeAddr) -> View {
-        let (members_by, methods_by) = Default::default();
-        View { node, members_by, methods_by, chosen: None, is_paused: false, calls: VecDeque::new(), lost: None }
+        View {
+            node,
+            members_by: Default::default(),
+            methods_by: Default::default(),
+            chosen: None,
+            is_paused: false,
+            calls: VecDeque::new(),
+            lost: None,
+        }
     }
 
     /// Notes the result of an interval.

@@ -160,8 +160,16 @@ impl Pool {
         let server = |target: Target| {
             let [slots, writers, purges] =
                 [target.connections, target.connections - 1, 1].map(Semaphore::new).map(Arc::new);
-            let (idle, answered, freed, line) = Default::default();
-            Server { target, slots, writers, purges, idle, answered, freed, line }
+            Server {
+                target,
+                slots,
+                writers,
+                purges,
+                idle: Default::default(),
+                answered: Default::default(),
+                freed: Default::default(),
+                line: Default::default(),
+            }
         };
         let servers = targets.into_iter().map(server).collect();
         let current = Default::default();

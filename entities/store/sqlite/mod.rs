@@ -142,8 +142,12 @@ impl Sqlite {
         let (version, id) = create_tables(&mut writer).map_err(StoreError::new)?;
         let version = check_version(version)?.into();
         let id = id as u64 ^ hash_of_place(file);
-        let (sharing, place) = Default::default();
-        let file = Arc::new(File { path: file.to_owned(), inode: inode_of(file), sharing, place });
+        let file = Arc::new(File {
+            path: file.to_owned(),
+            inode: inode_of(file),
+            sharing: Default::default(),
+            place: Default::default(),
+        });
         let reader = file.connect()?;
         Ok(Sqlite { id, version, file, reader: Arc::new(Some(reader).into()), writer: Arc::new(Some(writer).into()) })
     }

@@ -97,8 +97,15 @@ impl Asked {
 
 impl<P> Default for Window<P> {
     fn default() -> Self {
-        let (next, total, left_behind) = Default::default();
-        Window { next, last_start: Duration::ZERO, total, since: None, round: None, left_behind, own: None }
+        Window {
+            next: Default::default(),
+            last_start: Duration::ZERO,
+            total: Default::default(),
+            since: None,
+            round: None,
+            left_behind: Default::default(),
+            own: None,
+        }
     }
 }
 

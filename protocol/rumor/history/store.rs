@@ -279,8 +279,20 @@ impl<P: PeerId, M: Content> Held<P, M> {
     pub(crate) fn new(rumor: Rumor<P, M>, born: Birth, source: Source) -> Self {
         let Rumor { id: _, hop, age: _, urgency, replay, former, size, message } = rumor;
         let hash = OnceLock::new();
-        let (waiting, pushed_to, served) = Default::default();
-        Held { message, hop, born, urgency, replay, former, source, hash, size, waiting, pushed_to, served }
+        Held {
+            message,
+            hop,
+            born,
+            urgency,
+            replay,
+            former,
+            source,
+            hash,
+            size,
+            waiting: Default::default(),
+            pushed_to: Default::default(),
+            served: Default::default(),
+        }
     }
 }
 
