@@ -4,6 +4,8 @@
 //! scenario of a seed. The exception are the episodes of an operator's day, which take the place of all other kinds in half of the seeds.
 //! Edits do so in an eighth. The kind whose scenarios take minutes is drawn only on request.
 
+mod recipe;
+
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
 use chinwag_protocol::{overlay::Overlay, rumor::GossipConfig};
@@ -13,6 +15,7 @@ use rand::{
     seq::{IndexedRandom as _, SliceRandom as _, index},
 };
 
+use self::recipe::Recipe;
 use super::{
     Disk, Latency, SimulationError, Skew, Zones,
     scenario::{Action, Demand, Link, SETTLED, Scenario, ScenarioEvent},
@@ -139,11 +142,7 @@ pub const KINDS: [Kind; 15] = match Kind::ALL.first_chunk() {
 
 /// The kinds that are drawn by default: all but [`Kind::LargeJoins`], [`Kind::Arrivals`] and [`Kind::Departures`].
 pub fn usual() -> BTreeSet<Kind> {
-    Kind::ALL
-        .iter()
-        .copied()
-        .filter(|kind| !matches!(kind, Kind::LargeJoins | Kind::Arrivals | Kind::Departures))
-        .collect()
+    Kind::ALL.iter().copied().filter(|kind| kind.recipe().is_usual).collect()
 }
 
 impl Kind {
@@ -191,152 +190,83 @@ impl Kind {
         Kind::Departures,
     ];
 
-    fn name(self) -> &'static str {
+    fn recipe(self) -> Recipe {
+        let named = Recipe::named;
+        let has_seeds = |scenario: &Scenario| !scenario.seeds.is_empty();
         match self {
-            Kind::Silent => "silent",
-            Kind::Restarts => "restarts",
-            Kind::Clocks => "clocks",
-            Kind::Puts => "puts",
-            Kind::LatePuts => "late-puts",
-            Kind::Early => "early",
-            Kind::Returns => "returns",
-            Kind::Joins => "joins",
-            Kind::LargeJoins => "large-joins",
-            Kind::Clusters => "clusters",
-            Kind::Takeovers => "takeovers",
-            Kind::Merges => "merges",
-            Kind::Lies => "lies",
-            Kind::Disks => "disks",
-            Kind::Secrets => "secrets",
-            Kind::Applications => "applications",
-            Kind::Seeds => "seeds",
-            Kind::Sharing => "sharing",
-            Kind::Rolls => "rolls",
-            Kind::Drains => "drains",
-            Kind::Outages => "outages",
-            Kind::Leaves => "leaves",
-            Kind::Jumps => "jumps",
-            Kind::Cuts => "cuts",
-            Kind::Splits => "splits",
-            Kind::Slow => "slow",
-            Kind::Zones => "zones",
-            Kind::Lists => "lists",
-            Kind::Limits => "limits",
-            Kind::Retention => "retention",
-            Kind::Lags => "lags",
-            Kind::Losses => "losses",
-            Kind::Borders => "borders",
-            Kind::Streams => "streams",
-            Kind::Backlogs => "backlogs",
-            Kind::Edits => "edits",
-            Kind::Absences => "absences",
-            Kind::Storms => "storms",
-            Kind::Arrivals => "arrivals",
-            Kind::Departures => "departures",
+            Kind::Silent => named("silent").one_in(3, silent),
+            Kind::Restarts => named("restarts").one_in(3, restarts),
+            Kind::Clocks => named("clocks").one_in(3, clocks),
+            Kind::Puts => named("puts").one_in(3, early_puts),
+            Kind::LatePuts => named("late-puts").one_in(3, |scenario, rng| puts(scenario, WITHIN, rng)),
+            Kind::Early => named("early").one_in(3, early),
+            Kind::Returns => named("returns").one_in(1, |scenario, _| scenario.demands.extend([Demand::Groups])),
+            Kind::Joins => named("joins").one_in(4, joins),
+            // a hundred times as much work as any other kind
+            Kind::LargeJoins => named("large-joins").one_in(100, large_joins).on_request(),
+            Kind::Clusters => named("clusters").one_in(4, clusters),
+            Kind::Takeovers => named("takeovers").one_in(2, takeovers),
+            Kind::Merges => named("merges").one_in(2, merges),
+            Kind::Lies => named("lies").one_in(3, lies),
+            Kind::Disks => named("disks").one_in(3, disks),
+            Kind::Secrets => named("secrets").one_in(4, secrets),
+            Kind::Applications => named("applications").one_in(4, applications),
+            Kind::Seeds => named("seeds").one_in(4, seeds),
+            Kind::Sharing => named("sharing").one_in(3, sharing),
+            Kind::Rolls => named("rolls").episode(Day::roll),
+            Kind::Drains => named("drains").episode(Day::drain),
+            Kind::Outages => named("outages").episode(Day::outage),
+            Kind::Leaves => named("leaves").episode(Day::leave),
+            Kind::Jumps => named("jumps").episode(Day::wrong_clock),
+            Kind::Cuts => named("cuts").episode(Day::cut),
+            Kind::Splits => named("splits").episode(Day::split),
+            Kind::Slow => named("slow").one_in(4, slow),
+            Kind::Zones => named("zones").one_in(3, zones).only_if(|scenario| scenario.zones.is_none()).also_in_days(),
+            Kind::Lists => named("lists").one_in(5, lists).also_in_days(),
+            Kind::Limits => named("limits").one_in(2, limits).replacing_a_limit(),
+            Kind::Retention => named("retention").one_in(8, retention).also_in_days().replacing_a_limit(),
+            Kind::Lags => named("lags").episode(Day::lag).one_in(2, uneven_links).only_if(has_seeds),
+            Kind::Losses => named("losses").episode(Day::lose),
+            Kind::Borders => named("borders").episode(Day::sever),
+            Kind::Streams => named("streams").one_in(3, streams).only_if(has_seeds).with_streams(),
+            Kind::Backlogs => named("backlogs").one_in(5, backlogs).only_if(has_seeds).with_streams(),
+            // a scenario of its own
+            Kind::Edits => named("edits"),
+            Kind::Absences => named("absences").one_in(5, absences).only_if(has_seeds).with_streams(),
+            Kind::Storms => named("storms").episode(Day::storm),
+            Kind::Arrivals => named("arrivals").one_in(2, arrivals).also_in_days().on_request(),
+            Kind::Departures => named("departures").one_in(2, departures).also_in_days().on_request(),
         }
+    }
+
+    fn name(self) -> &'static str {
+        self.recipe().name
     }
 
     /// Returns how the kind is drawn, if it belongs to an operator's day.
     pub(super) fn episode(self) -> Option<Episode> {
-        Some(match self {
-            Kind::Rolls => Day::roll,
-            Kind::Drains => Day::drain,
-            Kind::Outages => Day::outage,
-            Kind::Leaves => Day::leave,
-            Kind::Jumps => Day::wrong_clock,
-            Kind::Cuts => Day::cut,
-            Kind::Splits => Day::split,
-            Kind::Lags => Day::lag,
-            Kind::Losses => Day::lose,
-            Kind::Borders => Day::sever,
-            Kind::Storms => Day::storm,
-            _ => return None,
-        })
+        self.recipe().episode
     }
 
     /// Whether a day can have the kind.
     pub(super) fn fits_day(self) -> bool {
-        self.episode().is_some()
-            || self.has_streams()
-            || matches!(self, Kind::Zones | Kind::Lists | Kind::Retention | Kind::Arrivals | Kind::Departures)
+        self.recipe().fits_day
     }
 
     /// Whether the kind has clients of its own, which test chinwag and no application.
     pub(super) fn has_streams(self) -> bool {
-        matches!(self, Kind::Streams | Kind::Backlogs | Kind::Absences)
+        self.recipe().has_streams
     }
 
     /// Whether the kind replaces a limit of the nodes.
     pub(super) fn is_limit(self) -> bool {
-        matches!(self, Kind::Limits | Kind::Retention)
-    }
-
-    /// The kind is drawn in one of this many scenarios that can have it.
-    fn one_in(self) -> u32 {
-        match self {
-            // a hundred times as much work as any other kind
-            Kind::LargeJoins => 100,
-            Kind::Silent | Kind::Restarts | Kind::Clocks | Kind::Puts | Kind::LatePuts | Kind::Early => 3,
-            Kind::Lies | Kind::Disks | Kind::Sharing | Kind::Zones | Kind::Streams => 3,
-            Kind::Joins | Kind::Clusters | Kind::Secrets | Kind::Applications | Kind::Seeds | Kind::Slow => 4,
-            Kind::Lists | Kind::Backlogs | Kind::Absences => 5,
-            Kind::Retention => 8,
-            Kind::Takeovers | Kind::Merges | Kind::Limits | Kind::Lags | Kind::Arrivals | Kind::Departures => 2,
-            _ => 1,
-        }
+        self.recipe().is_limit
     }
 
     /// Adds the kind to a scenario if the scenario's seed draws it.
     pub(super) fn draw(self, scenario: &mut Scenario) {
         let mut rng = generator(scenario.seed, SCENARIO, 16 + self as u32);
-        if rng.random_range(0..self.one_in()) != 0 {
-            return;
-        }
-        match self {
-            Kind::Applications => applications(scenario, &mut rng),
-            Kind::Seeds => seeds(scenario, &mut rng),
-            Kind::Sharing => sharing(scenario, &mut rng),
-            Kind::Silent => silent(scenario, &mut rng),
-            Kind::Restarts => restarts(scenario, &mut rng),
-            Kind::Clocks => clocks(scenario, &mut rng),
-            Kind::Puts => {
-                let first = scenario.events.first().map_or(WITHIN, |event| event.at);
-                match (scenario.watch, scenario.overlay) {
-                    (None, _) => puts(scenario, WITHIN, &mut rng),
-                    (Some(_), Overlay::Clique) => puts(scenario, first, &mut rng),
-                    (Some(_), _) => {}
-                }
-            }
-            Kind::LatePuts => puts(scenario, WITHIN, &mut rng),
-            Kind::Early => early(scenario, &mut rng),
-            Kind::Returns => scenario.demands.extend([Demand::Groups]),
-            Kind::Joins => joins(scenario, &mut rng),
-            Kind::LargeJoins => large_joins(scenario, &mut rng),
-            Kind::Clusters => clusters(scenario, &mut rng),
-            Kind::Takeovers => takeovers(scenario, &mut rng),
-            Kind::Merges => merges(scenario, &mut rng),
-            Kind::Lies => lies(scenario, &mut rng),
-            Kind::Disks => disks(scenario, &mut rng),
-            Kind::Secrets => secrets(scenario, &mut rng),
-            Kind::Slow => slow(scenario, &mut rng),
-            Kind::Zones if scenario.zones.is_none() => zones(scenario, &mut rng),
-            Kind::Retention => {
-                scenario.retained = Some(rng.random_range(if scenario.seeds.is_empty() { 1..=4 } else { 4..=16 }))
-            }
-            Kind::Lags if !scenario.seeds.is_empty() => uneven_links(scenario, &mut rng),
-            Kind::Streams if !scenario.seeds.is_empty() => streams(scenario, &mut rng),
-            Kind::Backlogs if !scenario.seeds.is_empty() => backlogs(scenario, &mut rng),
-            Kind::Absences if !scenario.seeds.is_empty() => absences(scenario, &mut rng),
-            Kind::Lists if !scenario.seeds.is_empty() || scenario.has_joins() => {
-                scenario.absent_seeds = rng.random_range(20..=60)
-            }
-            Kind::Arrivals => turnover(scenario, |node| Action::Arrive { node }, &mut rng),
-            Kind::Departures => turnover(scenario, |node| Action::Depart { node }, &mut rng),
-            Kind::Limits => limits(scenario, &mut rng),
-            // a day is a scenario of its own, and so are edits
-            _ => {}
-        }
-        scenario.events.sort_by_key(|event| event.at);
+        self.recipe().draw(scenario, &mut rng);
     }
 }
 
@@ -388,6 +318,33 @@ fn some(of: &[usize], rng: &mut ChaCha8Rng) -> Vec<usize> {
         index::sample(rng, of.len(), count).into_iter().filter_map(|at| of.get(at).copied()).collect();
     drawn.sort_unstable();
     drawn
+}
+
+fn early_puts(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
+    let first = scenario.events.first().map_or(WITHIN, |event| event.at);
+    match (scenario.watch, scenario.overlay) {
+        (None, _) => puts(scenario, WITHIN, rng),
+        (Some(_), Overlay::Clique) => puts(scenario, first, rng),
+        (Some(_), _) => {}
+    }
+}
+
+fn retention(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
+    scenario.retained = Some(rng.random_range(if scenario.seeds.is_empty() { 1..=4 } else { 4..=16 }));
+}
+
+fn lists(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
+    if !scenario.seeds.is_empty() || scenario.has_joins() {
+        scenario.absent_seeds = rng.random_range(20..=60);
+    }
+}
+
+fn arrivals(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
+    turnover(scenario, |node| Action::Arrive { node }, rng);
+}
+
+fn departures(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
+    turnover(scenario, |node| Action::Depart { node }, rng);
 }
 
 fn silent(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
