@@ -194,9 +194,9 @@ impl<E: Entity> Keys<E> {
         while !has_ended && keys.len() < self.size {
             let page: Page = self.hosts.call(Envelope::new(KEYS, KEYS, &query)).await?;
             keys.extend(page.keys);
-            // large steps get past the rows of deleted entities sooner
             has_ended = page.next.is_none();
             query.after = page.next;
+            // large steps get past the rows of deleted entities sooner
             query.most = None;
         }
         self.has_ended = has_ended && keys.len() <= self.size;

@@ -241,7 +241,7 @@ pub fn links(bytes: &[u8]) {
         }
     }
     let whole = Packed::blob(|head| [&head[..], bytes].concat()).as_blob();
-    for bytes in whole.into_iter() {
+    if let Some(bytes) = whole {
         packed(&bytes.into());
     }
 }

@@ -28,8 +28,8 @@ impl Heritage {
             [("inZone", membership.zone.as_ref().map_or("", |zone| zone.as_str())), ("cluster", &membership.cluster)];
         self.keys = names.into_iter().filter(|(_, name)| !name.is_empty()).collect();
         self.arguments.extend(switches(config));
-        // the other times of failure detection follow this one
         let mut usual = Config::default();
+        // the other times of failure detection follow this one
         let interval = membership.detection.probe_interval;
         usual.settings.membership.detection = SwimConfig::paced(interval);
         usual.settings.membership.detection.probe_interval = SwimConfig::default().probe_interval;

@@ -319,7 +319,7 @@ fn links_beyond_those_that_are_kept_close_when_unused() {
         sleep(DAY).await;
         assert_eq!([1, 2, 3, 4, 5].map(|port| links.has(&peer(port))), [true, true, true, false, false]);
         // those that gossip needs take the places of others
-        for port in [2, 6, 7].into_iter() {
+        for port in [2, 6, 7] {
             links.keep(&peer(port));
         }
         sleep(DAY).await;

@@ -101,7 +101,7 @@ pub(crate) async fn spread_alone(caller: &Caller, gid: &Gid, message: impl Fn() 
     let node = wiring.clone();
     wiring.post(Box::pin(async move {
         let (service, method, _) = sample.calls();
-        if let Some(why) = outcome_of(replies.await).err() {
+        if let Err(why) = outcome_of(replies.await) {
             report(&node, 1, service, method, &why);
         }
         drop(permit);

@@ -93,8 +93,8 @@ pub(super) async fn race<T, F: Future<Output = Option<T>>>(
     around: impl Fn() -> F,
     goes_on: bool,
 ) -> Result<T, CallError> {
-    // this is boxed and begun late, because most requests need none of it
     let mut direct = pin!(direct);
+    // this is boxed and begun late, because most requests need none of it
     let around = || Box::pin(around());
     tokio::select! {
         biased;

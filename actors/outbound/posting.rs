@@ -360,7 +360,7 @@ where
                 Err(why) if why.is_refusal() => return self.give_up(&why),
                 reply => {
                     self.with(Queue::drop_letter);
-                    if let Some(why) = reply.err() {
+                    if let Err(why) = reply {
                         self.report_lost(1, &method, &why);
                     }
                 }

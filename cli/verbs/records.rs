@@ -38,8 +38,8 @@ impl Record<'_> {
 /// Returns the records of a file, once all of them are valid and no sealed export in it is incomplete. `needs_seal` refuses a file
 /// that has none.
 pub(super) fn check(text: &str, mut needs_seal: bool) -> Result<Vec<Record<'_>>, Fault> {
-    // the line of the open seal, and the number of records before it
     let mut records = Vec::new();
+    // the line of the open seal, and the number of records before it
     let mut seal = None::<(usize, usize)>;
     let cut_off =
         |(line, _)| (line, "the sealed export that begins here has no last line, so it is cut off".to_owned());

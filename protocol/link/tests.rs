@@ -104,7 +104,7 @@ fn a_call_arrives_with_its_context_within_the_rules_of_http() {
 #[test]
 fn a_message_that_is_too_long_is_refused_alone() {
     let mut caller = CallerEnd::new(NOW, 0);
-    for length in [500_000, 1].into_iter() {
+    for length in [500_000, 1] {
         caller.call(NOW, Some(Lane::of("a")), parcel("a", length, 0), ());
     }
     assert!(matches!(requests(&mut caller, 100_000)[..], [Request::Call(1, Err(_)), Request::Call(2, Ok(_))]));

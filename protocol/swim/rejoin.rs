@@ -114,8 +114,8 @@ impl<P: PeerId> Swim<P> {
 fn take<P: PeerId>(draw: Draw, failed: &mut Vec<&Member<P>>, chance: &mut Chance) -> Option<P> {
     let last = failed.len().checked_sub(1)?;
     let mut preferring = |key: fn(&Member<P>) -> i128| {
-        // equal peers have equal chances
         let rank = last.min(chance.random::<u32>().trailing_zeros() as usize);
+        // equal peers have equal chances
         let salt = chance.random::<u64>();
         failed.select_nth_unstable_by_key(rank, |member| (Reverse(key(member)), mix(member.peer.bits() ^ salt)));
         rank

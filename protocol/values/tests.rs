@@ -73,7 +73,7 @@ fn a_wrong_stamp_raises_no_other_key_and_later_writes_to_its_own_key_still_win()
     const SECOND: u64 = 1_000_000;
     let [mut fast, mut one, mut other] = [1, 2, 3].map(|writer| Replica::new(writer, None));
     set(&mut fast, 3_600 * SECOND, 0, Some(0));
-    for replica in [&mut one, &mut other].into_iter() {
+    for replica in [&mut one, &mut other] {
         assert!(pull(replica, &fast, 9) > 0);
     }
     assert_eq!(set(&mut one, SECOND, 1, Some(1)).1.stamp, SECOND);

@@ -377,8 +377,8 @@ fn elements(message: Message, most: usize, limits: &Limits) -> Result<Vec<Value>
         values.truncate(most);
         return Ok(values);
     }
-    // settling has bounded what all references of the message cost, in proportion to its length
     let bytes = limits.bytes;
+    // settling has bounded what all references of the message cost, in proportion to its length
     let steps = AMPLE.max(limits.bytes.saturating_mul(8));
     let mut bounds = Bounds { depth: limits.depth, values: limits.values, bytes, steps };
     let mut values = Vec::with_capacity(array.len().min(most));

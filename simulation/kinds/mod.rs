@@ -646,8 +646,8 @@ fn clusters(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
 
 fn takeovers(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     let (Some(second), Some(period)) = (second_cluster(scenario), scenario.watch) else { return };
-    // a takeover waits until both clusters have an id
     let node = rng.random_range(0..scenario.nodes);
+    // a takeover waits until both clusters have an id
     let at = period * SETTLED + moment(rng);
     scenario.events.push(ScenarioEvent { at, what: Action::Crash { node } });
     let later = at + rng.random_range(0..2 * WITHIN);

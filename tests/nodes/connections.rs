@@ -154,7 +154,7 @@ fn a_call_is_repeated_over_a_new_connection_even_if_others_are_idle() {
             let (mut fresh, _) = listener.accept().unwrap();
             request(&mut fresh, false);
             answer(&mut fresh, "");
-            for thread in closing.into_iter() {
+            for thread in closing {
                 thread.join().unwrap();
             }
         });

@@ -286,7 +286,7 @@ async fn a_tool_can_send_a_message_in_the_name_of_an_entity_and_choose_the_numbe
     };
     let text = async || host.node.group("shop").entity::<Note>("ada").with_deadline(PATIENCE).send(Read).await.unwrap();
     // the host believes the number, so it takes the second call for a repetition
-    for text in ["first", "second"].into_iter() {
+    for text in ["first", "second"] {
         assert_eq!(forge(text, Value::Null), json!({"Answer": "null"}));
     }
     assert_eq!(text().await.as_deref(), Ok("first"));

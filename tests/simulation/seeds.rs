@@ -62,7 +62,7 @@ fn a_seed_that_ends_and_starts_again_becomes_a_member_again() {
             until_together(&net, "g", &[1, 2], BOUND).await;
             net.advance(BOUND).await;
             // the seed has a cluster of its own before the others find it
-            for node in [0, 3].into_iter() {
+            for node in [0, 3] {
                 start(&net, node, &[0]);
             }
             until_together(&net, "g", &[0, 1, 2, 3], BOUND).await;
@@ -214,7 +214,7 @@ async fn time_to_ready(node: &NodeHandle) -> Duration {
 
 /// Makes a node silent to newcomers.
 fn silence(network: &Testbed, port: u16) {
-    for method in ["sync", "settled"].into_iter() {
+    for method in ["sync", "settled"] {
         network.lose(&at(port), method);
     }
 }
@@ -227,7 +227,7 @@ fn silent_seeds_delay_a_newcomer_by_one_timeout_if_another_seed_is_settled() {
             assert!(time_to_ready(&start_seeded(&network, port, 1, seeds)).await < Duration::from_millis(50));
         }
         assert_eq!(network.receivers_of("settled"), vec![at(1); 3], "joining costs one question");
-        for port in [1, 2].into_iter() {
+        for port in [1, 2] {
             silence(&network, port);
         }
         let newcomer = start_seeded(&network, 5, 1, &[1, 2, 3]);

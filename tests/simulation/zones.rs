@@ -125,7 +125,7 @@ fn a_replicated_write_waits_for_another_zone_while_the_view_has_one() {
         map(0).replicated().set("2", 2).await.unwrap();
         assert!([1, 3].into_iter().any(|node| map(node).get("2").unwrap() == Some(2)));
 
-        for node in [1, 3].into_iter() {
+        for node in [1, 3] {
             net.pause(node);
         }
         let hurried = net.node(0).with_deadline(SECOND).group(GROUP).map::<String, u32>("map");
@@ -133,7 +133,7 @@ fn a_replicated_write_waits_for_another_zone_while_the_view_has_one() {
         assert!(why.message.contains("another zone"), "{why}");
 
         // the zone is lost
-        for node in [1, 3].into_iter() {
+        for node in [1, 3] {
             net.vanish(node);
         }
         net.advance(MINUTE).await;

@@ -75,7 +75,7 @@ pub fn answerer() {
         socket.set_nodelay(true).unwrap();
         while let Some(requests) = read::<Work>(&mut socket, &mut arrived).await {
             let results = join_all(requests.into_iter().map(|work| sink.clone().send(work))).await;
-            for result in results.into_iter() {
+            for result in results {
                 write(&mut answers, &result.unwrap());
             }
             drop(socket.write_all(&answers).await);

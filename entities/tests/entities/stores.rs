@@ -318,7 +318,7 @@ async fn the_file_of_sqlite_is_whole_after_a_stop_and_a_backup_restores_it_also_
     assert_eq!(balance_in("copy.db").await, 2);
     assert!(row(&store, "ada").await.state.is_some(), "a store opens again when it is used");
 
-    for name in ["crashed.db-wal", "crashed.db-shm"].into_iter() {
+    for name in ["crashed.db-wal", "crashed.db-shm"] {
         fs::remove_file(path(name)).unwrap();
     }
     fs::copy(path("backup.db"), path("crashed.db")).unwrap();

@@ -253,7 +253,9 @@ mod tests {
         ) {
             let (ring, linked, unfit) = (Ring::from_iter(members), linked.map(Ring::from_iter), Vec::from_iter(unfit));
             let mut arc = Handover { first: ends.0, last: ends.1, skipped: Vec::new(), view: 0, repeats: 0 };
-            for member in skipped.into_iter() { arc.skip(member.bits()); }
+            for member in skipped {
+                arc.skip(member.bits());
+            }
             let view = RingView { members: &ring, linked: linked.as_ref(), silent: &BTreeSet::new() };
             let parts = arc.split(&view, 0, fanout, joins, &unfit, &mut Chance::new(seed));
             let fit = arc.members(&ring).filter(|member| !unfit.contains(member)).count();
