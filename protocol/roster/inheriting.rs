@@ -64,7 +64,9 @@ impl Roster {
         self.founding_put().is_some_and(|base| {
             let has_restarted =
                 declarations.of(nid).is_some_and(|declaration| declaration.has_started_after(base.stamp));
-            (!self.private.mentions(nid) || has_restarted && self.private.seats(nid))
+            // a clean stop takes a node's seat, and its next start can declare the group
+            let has_returned = has_restarted && (self.private.seats(nid) || self.lists(nid, declarations));
+            (!self.private.mentions(nid) || has_returned)
                 && self.shares(nid, declarations)
                 && base.nodes().any(|member| !self.shares(&member, declarations))
         })
