@@ -326,7 +326,7 @@ impl<'a> Replay<'a> {
         }
         if call.on == Audience::Group {
             for node in self.nodes().filter(|node| !confirmed.contains(node) && !call.change.named().contains(node)) {
-                if self.is_outsider_with_view(node) {
+                if self.is_outsider_with_view(node) || self.may_have_missed_last_put(node) {
                     order.doubt_on(node, Allowance::Unrelated);
                 }
             }
@@ -378,6 +378,12 @@ impl<'a> Replay<'a> {
             && self.intent.orders.iter().any(|order| order.extent == Extent::Shared && order.change.is_put())
             && self.intent.orders.iter().filter(naming).all(|order| order.extent == Extent::Local)
             && self.intent.listing(node, node) != Listing::Out
+    }
+
+    /// Whether nothing may lead from the members of the last shared put to this former member. Their later edits then miss it, too.
+    fn may_have_missed_last_put(&self, node: usize) -> bool {
+        let last = self.intent.orders.iter().rfind(|order| order.extent == Extent::Shared && order.change.is_put());
+        last.is_some_and(|put| put.binds[node] == Binds::Maybe(Allowance::Unrelated)) && !self.intent.is_member(node)
     }
 
     /// Doubts the local edits of a node that may get the whole group anew.
