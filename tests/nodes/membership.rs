@@ -127,10 +127,11 @@ async fn a_killed_node_is_removed_and_every_subscriber_receives_one_failed_event
         until("it is gone", async || !sees(node, "g", nid).await && !sees(node, "all", nid).await).await;
     }
     for events in &events {
+        let changed = || events.0.lock().unwrap().iter().filter(|event| event.name() == "groupChanged").count();
+        until("the events of the groups have followed", async || changed() >= 2).await;
         assert_eq!(events.about(nid).last(), Some(&"failed"));
         assert_eq!(events.about(nid).iter().filter(|name| **name == "failed").count(), 1);
-        let changed = events.0.lock().unwrap().iter().filter(|event| event.name() == "groupChanged").count();
-        assert_eq!(changed, 2, "g and all");
+        assert_eq!(changed(), 2, "g and all");
     }
     assert_eq!(nodes[0].groups().get("g").await.unwrap().len(), 3);
     stop(nodes).await;
