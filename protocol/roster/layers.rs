@@ -1,6 +1,9 @@
 //! [`Roster`]: the two layers of one group, read together.
 
-use std::{cell::OnceCell, collections::BTreeSet};
+use std::{
+    cell::OnceCell,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use super::{
     declarations::{Declaration, Declarations},
@@ -35,6 +38,8 @@ pub(super) struct Roster {
     pub is_stored: bool,
     /// The nodes that a private edit has removed while they were away. They may think that they are still in the group.
     pub barred: BTreeSet<Nid>,
+    /// The private marks that come from farewells, until members compare this roster.
+    pub retirements: BTreeMap<Nid, Stamp>,
     /// The version of the machine at the last change.
     pub version: u64,
 }
@@ -50,6 +55,7 @@ impl Roster {
             shown: None,
             is_stored: false,
             barred: BTreeSet::new(),
+            retirements: BTreeMap::new(),
             version: 0,
         }
     }

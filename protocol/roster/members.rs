@@ -223,6 +223,14 @@ impl Rosters {
             });
             for gid in Vec::from_iter(seating.map(|roster| roster.gid.clone())) {
                 self.write(&gid, side, Layer::of_mark(*nid, Mark::out(stamp)), groups);
+                if side == Side::Private {
+                    let roster = self.roster_mut(&gid);
+                    roster.retirements.insert(*nid, stamp);
+                    // the marks are bounded, and so these are
+                    if roster.retirements.len() > roster.private.marks.len() {
+                        roster.retirements.retain(|nid, _| roster.private.marks.contains_key(nid));
+                    }
+                }
             }
         }
     }
