@@ -1,6 +1,9 @@
 //! [`NameInGroup`]: a topic, a map or a counter of a group, as every handle knows it.
 
-use std::{fmt, sync::Arc};
+use std::{
+    fmt, mem,
+    sync::{Arc, Mutex},
+};
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
@@ -19,11 +22,16 @@ use crate::{
     wiring::{caller::Caller, node_wiring::NodeWiring, reading::reading},
 };
 
+/// The largest buffer that a handle keeps for its next message. A guess: beyond it, copying costs more than allocating.
+const MAX_SPARE_BYTES: usize = 1 << 10;
+
 pub(super) struct NameInGroup<M> {
     pub caller: Caller,
     pub name: Text,
     /// Whether writes wait until another member holds them.
     pub is_replicated: bool,
+    /// The memory of the last message.
+    spare: Mutex<Vec<u8>>,
     /// An error if the name of the group is not valid.
     hub: Result<Arc<Hub<M>>, CallError>,
 }
@@ -52,6 +60,7 @@ impl<M: Machine> NameInGroup<M> {
             caller,
             name,
             is_replicated: false,
+            spare: Mutex::default(),
         })
     }
 
@@ -60,6 +69,7 @@ impl<M: Machine> NameInGroup<M> {
             caller: self.caller.clone(),
             name: self.name.clone(),
             is_replicated: true,
+            spare: Mutex::default(),
             hub: self.hub.clone(),
         })
     }
@@ -79,7 +89,18 @@ impl<M: Machine> NameInGroup<M> {
     }
 
     pub(super) fn bytes_of<T: Serialize>(&self, value: &T) -> Result<Vec<u8>, CallError> {
-        Packed::write(value).map_err(|why| CallError::new(ErrorKind::BadArgument, format!("a value for {self}: {why}")))
+        let spare = self.spare.try_lock().map(|mut spare| mem::take(&mut *spare)).unwrap_or_default();
+        Packed::write_reusing(spare, value)
+            .map_err(|why| CallError::new(ErrorKind::BadArgument, format!("a value for {self}: {why}")))
+    }
+
+    /// Keeps what [`bytes_of`](Self::bytes_of) has returned for its next call.
+    pub(super) fn recycle(&self, buffer: Vec<u8>) {
+        if buffer.capacity() <= MAX_SPARE_BYTES
+            && let Ok(mut spare) = self.spare.try_lock()
+        {
+            *spare = buffer;
+        }
     }
 
     pub(super) fn read<T: DeserializeOwned>(&self, value: &Packed) -> Result<T, CallError> {

@@ -141,6 +141,7 @@ impl Publication {
         let latest = place.caller.time_to_answer().map_or(Duration::MAX, |left| hub.now() + left / 2);
         let is_first = hub.until(|topics, now| topics.publish_checked(now, &place.name, &message, latest)).await?;
         hub.work.notify_one();
+        place.recycle(message);
         if is_first {
             hub.until(|topics, now| Ok(topics.has_introduced(now, &place.name).then_some(()))).await?;
         }

@@ -80,6 +80,15 @@ impl Packed {
         write::after(&[], message)
     }
 
+    /// Does what [`write`](Packed::write) does, in the memory of a buffer that is no longer needed.
+    ///
+    /// # Errors
+    /// As [`new`](Packed::new).
+    #[doc(hidden)]
+    pub fn write_reusing<T: Serialize + ?Sized>(buffer: Vec<u8>, message: &T) -> Result<Vec<u8>, ConversionError> {
+        write::reusing(buffer, &[], message)
+    }
+
     /// Takes what [`write`](Packed::write) has returned.
     #[doc(hidden)]
     pub fn from_vec(bytes: Vec<u8>) -> Packed {

@@ -31,8 +31,18 @@ const BREAK: u8 = 0xff;
 
 /// Returns `head`, followed by a value.
 pub(super) fn after<T: Serialize + ?Sized>(head: &[u8], value: &T) -> Result<Vec<u8>, ConversionError> {
+    reusing(Vec::new(), head, value)
+}
+
+/// Does the same in the memory of a buffer, if that has any.
+pub(super) fn reusing<T: Serialize + ?Sized>(
+    mut buffer: Vec<u8>,
+    head: &[u8],
+    value: &T,
+) -> Result<Vec<u8>, ConversionError> {
+    buffer.clear();
     // a guess: most messages fit, so that they are not copied while they grow
-    let mut writer = Writer(Vec::with_capacity(192));
+    let mut writer = Writer(if buffer.capacity() == 0 { Vec::with_capacity(192) } else { buffer });
     writer.0.extend_from_slice(head);
     value.serialize(&mut writer)?;
     Ok(writer.0)
