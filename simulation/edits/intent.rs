@@ -184,6 +184,14 @@ impl Intent {
     pub(crate) fn has_local_edits(&self, viewer: usize) -> bool {
         (0..self.declarations.len()).any(|member| self.is_local(viewer, member))
             || self.last(viewer, NOBODY).iter().any(|order| order.is_own_on(viewer))
+            || self.may_keep_local_put(viewer)
+    }
+
+    /// Whether a node may be left with a local put, because an unrelated group of that name has taken some of its members.
+    fn may_keep_local_put(&self, viewer: usize) -> bool {
+        let last = self.last(viewer, NOBODY);
+        last.iter().any(|order| order.extent == Extent::Uniform)
+            && last.iter().any(|order| order.binds[viewer] == Binds::Maybe(Allowance::Unrelated))
     }
 
     /// Returns the order that is certainly the last about a member on a node.

@@ -16,7 +16,8 @@ fn drawn(seed: u64) -> Scenario {
 
 #[test]
 fn edited_groups_end_as_their_operator_has_said() {
-    for seed in 1..=sized(2, 300) {
+    // in the last one, an outsider puts a group that has the name and one member of a locally put group
+    for seed in (1..=sized(2, 300)).chain([76_185]) {
         assert_eq!(drawn(seed).run(false).unwrap().violations, [], "seed {seed}");
     }
 }
