@@ -8,7 +8,7 @@
 //! calls of methods, whose `impl` can be in any file.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, HashSet},
     fs,
     path::{Path, PathBuf},
 };
@@ -245,11 +245,30 @@ fn cycles<'a>(edges: &BTreeMap<&'a Path, BTreeSet<&'a Path>>) -> Vec<Vec<&'a Pat
         }
         reached
     };
-    let reach: BTreeMap<&Path, BTreeSet<&Path>> = edges.keys().map(|file| (*file, reached(file))).collect();
+    // a file that imports none of the remaining ones is in no cycle
+    let mut remaining: HashSet<&Path> = edges.keys().copied().collect();
+    loop {
+        let count = remaining.len();
+        for (file, imports) in edges {
+            if remaining.contains(file) && !imports.iter().any(|import| remaining.contains(import)) {
+                remaining.remove(file);
+            }
+        }
+        if remaining.len() == count {
+            break;
+        }
+    }
+    let reach: BTreeMap<&Path, BTreeSet<&Path>> = remaining.into_iter().map(|file| (file, reached(file))).collect();
     let mut cycles: Vec<Vec<&Path>> = Vec::new();
     for (file, reached) in &reach {
         if reached.contains(file) && !cycles.iter().flatten().any(|known| known == file) {
-            cycles.push(reached.iter().filter(|other| reach[*other].contains(file)).copied().collect());
+            cycles.push(
+                reached
+                    .iter()
+                    .filter(|other| reach.get(*other).is_some_and(|reached| reached.contains(file)))
+                    .copied()
+                    .collect(),
+            );
         }
     }
     cycles

@@ -67,29 +67,37 @@ fn unstable() -> BTreeSet<String> {
     unstable
 }
 
-/// The items of all libraries, by file. Tests inside of files are not among them.
-fn files() -> Vec<(PathBuf, Vec<Item>)> {
+/// The items of the libraries, by file. Only the files whose text is wanted are parsed.
+fn files(is_wanted: impl Fn(&str) -> bool) -> Vec<(PathBuf, Vec<Item>)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut found = Vec::new();
     for library in LIBRARIES {
         sources(&root.join(library), &mut found);
     }
     assert!(found.len() > 100, "{} files", found.len());
-    let parse = |path: PathBuf| (path.clone(), syn::parse_file(&fs::read_to_string(path).unwrap()).unwrap().items);
-    found.into_iter().map(parse).collect()
+    let parse = |path: PathBuf| {
+        let text = fs::read_to_string(&path).unwrap();
+        is_wanted(&text).then(|| (path, syn::parse_file(&text).unwrap().items))
+    };
+    found.into_iter().filter_map(parse).collect()
+}
+
+fn is_configuration(name: &str) -> bool {
+    name.ends_with("Config") || name.ends_with("Settings") || CONFIGURATIONS.contains(&name)
 }
 
 #[test]
 fn public_settings_can_gain_fields() {
     let mut checked = 0;
-    for (path, items) in files() {
+    let declares_one = |text: &str| {
+        text.split("pub struct ").filter_map(|rest| rest.split([' ', '<', '(']).next()).any(is_configuration)
+    };
+    for (path, items) in files(declares_one) {
         for item in items {
             let Item::Struct(item) = item else { continue };
             let name = item.ident.to_string();
-            let configures =
-                ["Config", "Settings"].iter().any(|end| name.ends_with(end)) || CONFIGURATIONS.contains(&name.as_str());
             let has_public_fields = item.fields.iter().any(|field| matches!(field.vis, Visibility::Public(_)));
-            if !configures || !has_public_fields || !matches!(item.vis, Visibility::Public(_)) {
+            if !is_configuration(&name) || !has_public_fields || !matches!(item.vis, Visibility::Public(_)) {
                 continue;
             }
             let open = item.attrs.iter().any(|attribute| attribute.path().is_ident("non_exhaustive"));
@@ -200,7 +208,8 @@ impl Named<'_> {
 #[test]
 fn public_signatures_name_no_type_of_an_unstable_crate() {
     let unstable = unstable();
-    for (path, items) in files() {
+    let mentions_one = |text: &str| unstable.iter().any(|name| text.contains(&format!("{name}::")));
+    for (path, items) in files(mentions_one) {
         let mut imported = BTreeSet::new();
         for item in &items {
             if let Item::Use(item) = item
