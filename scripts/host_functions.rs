@@ -19,6 +19,7 @@ use uuid::Uuid;
 use super::{
     convert::{self, text_into_js},
     errors::engine_restarted,
+    messages::Output,
     prelude,
     properties::{self, Key, Property},
     realm::RealmName,
@@ -102,9 +103,12 @@ const HOST_FUNCTIONS: [(&str, HostFunction); 20] = [
     }),
     ("print", print),
     ("memoryUsage", |state, ctx, _| {
+        let used = state.meter.memory.used();
+        let peak = state.meter.memory.peak();
+        (state.emit)(Output::MemoryRead { used, peak });
         let usage = JsObject::new(ctx.clone())?;
-        usage.set("heapTotal", state.meter.memory.peak() as f64)?;
-        usage.set("heapUsed", state.meter.memory.used() as f64)?;
+        usage.set("heapTotal", peak as f64)?;
+        usage.set("heapUsed", used as f64)?;
         Ok(usage.into_value())
     }),
     ("sha256", |_, ctx, arguments| text_into_js(ctx, &Nid::of_json(&argument_text(ctx, arguments, 0)?).to_string())),

@@ -155,6 +155,8 @@ pub(super) enum Output {
     Replaced,
     /// The engine ends, because code does not return. `culprit` is the invocation whose code it is.
     Stuck { culprit: u64, why: String },
+    /// Reports the bytes that a script has read from `process.memoryUsage`, so that the node's figures cover them from its next call on.
+    MemoryRead { used: usize, peak: usize },
 }
 
 impl Output {

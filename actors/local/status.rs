@@ -79,7 +79,9 @@ impl Status {
         let heap = |pick: fn(Heap) -> u64| {
             let unknown =
                 || CallError::new(ErrorKind::Unsupported, "this platform does not report the size of the heap");
-            value((state.heap)().map(pick).ok_or_else(unknown)?)
+            let of_node = (state.heap)().ok_or_else(unknown)?;
+            let of_engine = state.scripts.interpreter.as_ref().and_then(|interpreter| interpreter.separate_heap());
+            value(pick(of_node) + of_engine.map_or(0, pick))
         };
         // a configuration may have used these keys before the node did
         let is_free = |key| state.me.extra(key).is_none();

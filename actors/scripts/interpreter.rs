@@ -11,7 +11,7 @@ use chinwag_protocol::{
 
 use super::{directory::Directory, host::Host, shipped::ShippedService};
 use crate::{
-    platform::launcher::EngineStarter,
+    platform::launcher::{EngineStarter, Heap},
     request::{Origin, ReplyFuture, script::Script},
     runtime::clock::Clock,
     settings::scripts::ScriptSettings,
@@ -39,6 +39,12 @@ pub trait Interpreter {
 
     /// Returns how many bytes the engine held after its last turn.
     fn memory(&self) -> usize;
+
+    /// Returns the heap of the engine, if that runs in another process than the node.
+    #[doc(hidden)]
+    fn separate_heap(&self) -> Option<Heap> {
+        None
+    }
 
     /// Returns what shipped code did so far.
     fn counts(&self) -> ScriptCounts;

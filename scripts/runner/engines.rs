@@ -123,6 +123,7 @@ impl Runner {
         self.lose_state();
         self.pending.set(0);
         self.memory.set(0);
+        self.peak_memory.set(0);
         let current = self.turn.borrow_mut().take();
         let blamed = culprit.as_ref().map(|(id, _)| *id);
         // an engine that ends does not report what its code has used

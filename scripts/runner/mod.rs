@@ -12,7 +12,7 @@ use std::{
 };
 
 use chinwag_actors::{
-    launcher::EngineStarter,
+    launcher::{EngineStarter, Heap},
     metrics::ScriptCounts,
     request::{Origin, ReplyFuture, Sender, ready},
     scripts::{Directory, Ended, Host, Interpreter, Job, ScriptSettings, Setup, Variables},
@@ -71,8 +71,10 @@ struct Runner {
     used: Cell<u64>,
     /// How many timers and calls of shipped code are pending.
     pending: Cell<usize>,
-    /// How many bytes the engine held after its last turn.
+    /// How many bytes the engine held at its last report.
     memory: Cell<usize>,
+    /// The most bytes that it had held when a script last asked.
+    peak_memory: Cell<usize>,
     services: RefCell<Services>,
     /// The functions that the node no longer keeps.
     dropped: Ended,
@@ -155,6 +157,7 @@ pub fn interpreter(setup: Setup) -> Rc<dyn Interpreter> {
         used: Cell::new(0),
         pending: Cell::new(0),
         memory: Cell::new(0),
+        peak_memory: Cell::new(0),
         services: RefCell::default(),
         dropped: Ended::default(),
         senders: RefCell::default(),
@@ -223,6 +226,12 @@ impl Interpreter for Runner {
                 changed.await;
             }
         })
+    }
+
+    fn separate_heap(&self) -> Option<Heap> {
+        let has_process = matches!(self.engine.borrow().as_ref()?.driver, Driver::Process(_));
+        let used = self.memory.get();
+        has_process.then(|| Heap::new(self.peak_memory.get().max(used) as u64, used as u64))
     }
 
     fn memory(&self) -> usize {

@@ -76,6 +76,10 @@ impl Runner {
                     host.unregister(&names);
                 }
             }
+            Output::MemoryRead { used, peak } => {
+                self.memory.set(used);
+                self.peak_memory.set(peak);
+            }
             Output::TurnEnded { used, pending, memory, keeps_state } => {
                 self.pending.set(pending as usize);
                 self.memory.set(memory);

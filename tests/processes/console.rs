@@ -279,6 +279,19 @@ fn a_script_has_its_arguments_and_its_memory_and_shipped_code_has_neither() {
 }
 
 #[test]
+fn the_heap_of_a_node_includes_that_of_its_script() {
+    if !crate::support::needs::has_heap_figures() {
+        return;
+    }
+    let script = "globalThis.block = new Uint8Array(8e6);
+                  for (const [key, bytes] of Object.entries(process.memoryUsage())) {
+                    distribution.local.status.get(key, (error, value) => console.log(error, value >= bytes));
+                  }";
+    let (output, _) = run_file_with(script, &["--port", "0"]);
+    assert_eq!(text(&output.stdout), "null true\nnull true\n", "{output:?}");
+}
+
+#[test]
 fn a_script_runs_until_nothing_is_pending() {
     for (script, code, stdout, stderr) in [
         ("console.log('a', 1, {b: [2]})", 0, "a 1 { b: [ 2 ] }\n", ""),
