@@ -108,11 +108,10 @@ fn ends_in_a_number(name: &str) -> bool {
     let name = name.strip_suffix('.').unwrap_or(name);
     let last = name.rsplit('.').next().unwrap_or_default();
     let hexadecimal = last.strip_prefix("0x").or_else(|| last.strip_prefix("0X"));
-    !last.is_empty()
-        && hexadecimal.map_or_else(
-            || last.bytes().all(|byte| byte.is_ascii_digit()),
-            |digits| digits.bytes().all(|byte| byte.is_ascii_hexdigit()),
-        )
+    match hexadecimal {
+        Some(digits) => digits.bytes().all(|byte| byte.is_ascii_hexdigit()),
+        None => !last.is_empty() && last.bytes().all(|byte| byte.is_ascii_digit()),
+    }
 }
 
 /// Returns the host of an authority (`HOST` or `HOST:PORT`, as in an HTTP `Host` header), an IPv6 address without its
@@ -130,8 +129,8 @@ pub fn of_authority(authority: &str) -> Option<&str> {
         None => authority.split_at(authority.find(':').unwrap_or(authority.len())),
     };
     // RFC 3986 allows an empty port
-    let port = rest.is_empty() || rest.strip_prefix(':').is_some_and(|port| port.is_empty() || is_port(port));
-    (port && is_host(host)).then_some(host)
+    let is_rest_valid = rest.is_empty() || rest.strip_prefix(':').is_some_and(|port| port.is_empty() || is_port(port));
+    (is_rest_valid && is_host(host)).then_some(host)
 }
 
 /// Returns whether a text is a port that consists of digits.

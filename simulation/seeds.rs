@@ -2,7 +2,7 @@
 
 use rand::{RngExt as _, SeedableRng as _, rngs::ChaCha8Rng};
 
-/// A node's own generator has the node's number as its purpose, and that of its disk this much more.
+/// The first purpose of the disks. Node `n` has the purpose `n`, and its disk has `DISKS + n`.
 pub(super) const DISKS: u64 = 1 << 32;
 
 pub(super) const NETWORK: u64 = u64::MAX;
@@ -24,7 +24,7 @@ pub(super) fn generator(seed: u64, purpose: u64, life: u32) -> ChaCha8Rng {
     ChaCha8Rng::from_seed(seed_of(seed, purpose, life))
 }
 
-/// Draws one of some values, of which there is at least one.
-pub(super) fn pick<T: Copy>(of: &[T], rng: &mut ChaCha8Rng) -> T {
-    of[rng.random_range(0..of.len())]
+/// Draws one of the values. Panics if there are none.
+pub(super) fn pick<T: Copy>(values: &[T], rng: &mut ChaCha8Rng) -> T {
+    values[rng.random_range(0..values.len())]
 }

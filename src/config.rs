@@ -82,12 +82,12 @@ pub struct Config {
     /// The address at which other nodes reach the node, or `None` for the address that it binds.
     pub advertise: Option<NodeAddr>,
     /// Further host names under which the node answers, such as that of a load balancer. It refuses other names, because a web page
-    /// could point one at it. No text sets them.
+    /// could point one at it. [`Config::parse`] never sets them.
     pub allowed_hosts: Vec<String>,
-    /// The origins of other sites whose pages may make calls and read streams, such as `https://app.example`. No text sets them.
+    /// The origins of other sites whose pages may make calls and read streams, such as `https://app.example`. [`Config::parse`] never sets them.
     pub allowed_origins: Vec<String>,
-    /// A second port, on which a node with a server of its own answers `/healthz` and `/readyz` without TLS, and nothing else. No text
-    /// sets it.
+    /// A second port, on which a node with a server of its own answers `/healthz` and `/readyz` without TLS, and nothing else. [`Config::parse`]
+    /// never sets it.
     pub health_port: Option<u16>,
     /// Whether the node may bind an address that other machines can reach, although anyone who reaches it can run calls.
     pub insecure: bool,
@@ -111,15 +111,15 @@ pub struct Config {
     /// The function to call once the node listens, as source text.
     pub on_start: Option<Value>,
     /// The folder in which the node keeps what it must not forget: its life, members, groups and tags, and the gossip that it has
-    /// performed. Without one, a restarted node begins as a new one. No text sets it.
+    /// performed. Without one, a restarted node begins as a new one. [`Config::parse`] never sets it.
     pub data_dir: Option<PathBuf>,
-    /// The folder in which the service `store` keeps values. Without one there is no such service. No text sets it, because
+    /// The folder in which the service `store` keeps values. Without one there is no such service. [`Config::parse`] never sets it, because
     /// other nodes write the configurations of nodes that they spawn.
     pub store: Option<PathBuf>,
-    /// The files for mutual TLS, or `None` for plain connections. No text sets them, for the same reason.
+    /// The files for mutual TLS, or `None` for plain connections. [`Config::parse`] never sets them, as with `store`.
     #[cfg(feature = "tls")]
     pub tls: Option<TlsFiles>,
-    /// Whether the node serves a dashboard at `/`. No text sets it, for the same reason.
+    /// Whether the node serves a dashboard at `/`. [`Config::parse`] never sets it, as with `store`.
     #[cfg(feature = "dashboard")]
     pub dashboard: DashboardMode,
     /// All other keys, unchanged.
@@ -151,17 +151,17 @@ impl Config {
     /// assert_eq!(config.port, Some(8081));
     /// ```
     pub fn parse(text: &str) -> Result<Config, ConfigError> {
-        let not_typed = match wire::decode(text.as_bytes(), &Limits::default()) {
+        let wire_error = match wire::decode(text.as_bytes(), &Limits::default()) {
             Ok(value) => return Config::from_value(&value),
             Err(why) => why,
         };
-        let unreadable = |why: String| ConfigError::Unreadable { text: shown(text), why };
+        let unreadable = |why: String| ConfigError::Unreadable { text: excerpt(text), why };
         let value =
             wire::decode_plain(text.as_bytes(), &Limits::default()).map_err(|why| unreadable(why.to_string()))?;
         let typed =
             |object: &Object| object.len() == 2 && object.get("type").is_some() && object.get("value").is_some();
         if value.as_object().is_some_and(typed) {
-            return Err(unreadable(not_typed.to_string()));
+            return Err(unreadable(wire_error.to_string()));
         }
         Config::from_known_keys(&value)
     }
@@ -180,7 +180,7 @@ impl Config {
     pub fn from_known_keys(value: &Value) -> Result<Config, ConfigError> {
         let mut keys = value.as_object().into_iter().flat_map(Object::keys);
         match keys.find(|key| !Config::KEYS.contains(key)) {
-            Some(key) => Err(ConfigError::UnknownKey { key: shown(key) }),
+            Some(key) => Err(ConfigError::UnknownKey { key: excerpt(key) }),
             None => Config::from_value(value),
         }
     }
@@ -206,7 +206,7 @@ impl Config {
                     let ip = value.as_str().ok_or_else(|| ConfigError::Ip(value.type_name().to_owned()))?;
                     config.ip = Some(ip.to_owned());
                 }
-                "port" => config.port = Some(port(value)?),
+                "port" => config.port = Some(parse_port(value)?),
                 "advertise" if value.is_nullish() => {}
                 "advertise" => {
                     let read = value.as_str().map_or_else(|| NodeAddr::from_value(value), NodeAddr::parse_lenient);
@@ -217,9 +217,9 @@ impl Config {
                     Value::Function(_) | Value::String(_) => config.on_start = Some(value.clone()),
                     other => return Err(ConfigError::OnStart(other.type_name())),
                 },
-                "membership" => config.settings.membership.on = switch(value)?,
-                "join" => each(value, |seed| config.join(seed))?,
-                "groups" => each(value, |gid| config.group(gid))?,
+                "membership" => config.settings.membership.on = parse_switch(value)?,
+                "join" => for_each_text(value, |seed| config.join(seed))?,
+                "groups" => for_each_text(value, |gid| config.group(gid))?,
                 "tags" => {
                     let tags = value.as_object().ok_or(ConfigError::Tags(value.type_name()))?;
                     tags.iter().try_for_each(|(name, value)| config.tag(name, value.clone()))?;
@@ -228,7 +228,7 @@ impl Config {
                     let name = value.as_str().ok_or(ConfigError::NotText(value.type_name()))?;
                     config.cluster(name)?;
                 }
-                // programs keep what they like under `zone`
+                // the key is not `zone`, which programs may use for their own data
                 "inZone" if value.is_nullish() => {}
                 "inZone" => config.zone(value.as_str().ok_or(ConfigError::NotText(value.type_name()))?)?,
                 _ => {
@@ -256,7 +256,7 @@ impl Config {
         if let Some(name) = ["dnssrv+", "dnssrvnoa+"].iter().find_map(|scheme| seed.trim().strip_prefix(scheme)) {
             return self.join_srv(name);
         }
-        let read = Seed::parse_lenient(seed).map_err(|why| ConfigError::Seed(shown(seed), why.to_string()))?;
+        let read = Seed::parse_lenient(seed).map_err(|why| ConfigError::Seed(excerpt(seed), why.to_string()))?;
         self.settings.membership.seeds.push(read);
         Ok(())
     }
@@ -283,7 +283,7 @@ impl Config {
     /// ```
     #[cfg(feature = "srv")]
     pub fn join_srv(&mut self, name: &str) -> Result<(), ConfigError> {
-        let seed = crate::seeds::srv::seed(name).map_err(|why| ConfigError::Srv(shown(name), why))?;
+        let seed = crate::seeds::srv::seed(name).map_err(|why| ConfigError::Srv(excerpt(name), why))?;
         self.settings.membership.seeds.push(seed);
         Ok(())
     }
@@ -301,13 +301,13 @@ impl Config {
     /// ```
     pub fn cluster(&mut self, name: &str) -> Result<(), ConfigError> {
         if name.len() > MAX_CLUSTER_BYTES || name.chars().any(char::is_control) {
-            return Err(ConfigError::Cluster(shown(name)));
+            return Err(ConfigError::Cluster(excerpt(name)));
         }
         self.settings.membership.cluster = name.to_owned();
         Ok(())
     }
 
-    /// Sets the zone that the node is in. An empty name stands for none, as a template writes it that has no value.
+    /// Sets the zone that the node is in. An empty name stands for none, because a template expands an unset variable to that.
     ///
     /// # Errors
     /// [`ConfigError::Zone`] if the name is longer than 64 bytes or has control characters.
@@ -337,7 +337,7 @@ impl Config {
     /// # Ok::<(), chinwag::ConfigError>(())
     /// ```
     pub fn group(&mut self, gid: &str) -> Result<(), ConfigError> {
-        let refused = || ConfigError::Group(shown(gid));
+        let refused = || ConfigError::Group(excerpt(gid));
         let read = Gid::new(gid).map_err(|_| refused())?;
         if read.is_local() || read.is_all() || read.is_entry_of_distribution() {
             return Err(refused());
@@ -367,7 +367,7 @@ impl Config {
     pub fn tag(&mut self, name: &str, value: impl Into<Value>) -> Result<(), ConfigError> {
         let tags = &mut self.settings.membership.tags;
         let value = value.into();
-        // the node counts in the same way
+        // a scratch store applies the same size limits as the running node
         let mut store = FactStore::new(&NodeAddr::new(Config::DEFAULT_IP, Config::DEFAULT_PORT), 1);
         let before = tags.iter().filter(|(other, _)| *other != name).map(|(name, value)| (name.as_str(), value));
         for (name, value) in before.chain([(name, &value)]) {
@@ -409,23 +409,23 @@ fn shown_port(port: u16) -> String {
     if port == 0 { "PORT".to_owned() } else { port.to_string() }
 }
 
-fn shown(text: &str) -> String {
+fn excerpt(text: &str) -> String {
     text.chars().take(80).collect()
 }
 
 /// Reads a switch: a boolean from a program, or `on` or `off` from a person.
-fn switch(value: &Value) -> Result<bool, ConfigError> {
+fn parse_switch(value: &Value) -> Result<bool, ConfigError> {
     match value {
         Value::Boolean(on) => Ok(*on),
         Value::String(text) if text == "on" => Ok(true),
         Value::String(text) if text == "off" => Ok(false),
-        Value::String(text) => Err(ConfigError::Switch(format!("{:?}", shown(text)))),
+        Value::String(text) => Err(ConfigError::Switch(format!("{:?}", excerpt(text)))),
         other => Err(ConfigError::Switch(other.type_name().to_owned())),
     }
 }
 
 /// Calls a function with a text, or with each text of an array.
-fn each(value: &Value, mut take: impl FnMut(&str) -> Result<(), ConfigError>) -> Result<(), ConfigError> {
+fn for_each_text(value: &Value, mut take: impl FnMut(&str) -> Result<(), ConfigError>) -> Result<(), ConfigError> {
     match value {
         Value::String(text) => take(text),
         Value::Array(texts) => texts.iter().try_for_each(|text| {
@@ -436,10 +436,10 @@ fn each(value: &Value, mut take: impl FnMut(&str) -> Result<(), ConfigError>) ->
     }
 }
 
-fn port(value: &Value) -> Result<u16, ConfigError> {
+fn parse_port(value: &Value) -> Result<u16, ConfigError> {
     let stated = || match value {
         Value::Number(number) => number.to_string(),
-        Value::String(text) => format!("{:?}", shown(text)),
+        Value::String(text) => format!("{:?}", excerpt(text)),
         other => other.type_name().to_owned(),
     };
     // some launchers write the port as text

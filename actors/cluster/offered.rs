@@ -120,6 +120,7 @@ pub(crate) struct Offered {
     pub is_monitored: AtomicBool,
     restarts: AtomicUsize,
     under_way: AtomicUsize,
+    /// How many callers have given up since the actor last answered.
     abandoned: AtomicUsize,
 }
 
@@ -134,10 +135,11 @@ pub(crate) struct Method {
     pub name: Text,
     /// Performs a call, which holds the message as a value.
     pub perform: Perform<Values>,
-    /// The same for a packed message.
+    /// Performs a call whose message is packed.
     pub perform_packed: Perform<Packed>,
-    /// The same for several one-way messages.
+    /// Performs a batch of one-way messages.
     pub perform_letters: Option<PerformLetters>,
+    /// Begins a single one-way message, if the actor runs on another thread and takes it now.
     pub perform_lone: Option<PerformLone>,
     /// The JSON schemas of the message and its result, `{message, result}`, if the offer states them.
     pub schema: Option<Value>,
@@ -162,16 +164,20 @@ impl Invoke for Arc<Offered> {
     }
 
     fn invoke_lone(&self, method: &str, message: &Packed) -> Option<LoneOutcome> {
-        self.method(method)?.perform_lone.as_ref().filter(|_| !Span::is_enabled())?(message)
+        let perform = self.method(method)?.perform_lone.as_ref()?;
+        if Span::is_enabled() { None } else { perform(message) }
     }
 
     fn invoke_letters(&self, letters: Letters<'_>) -> Outcomes {
         let method = self.method(&letters.call.method);
         // a span needs the context of each letter
-        let together = method.and_then(|method| method.perform_letters.as_ref()).filter(|_| !Span::is_enabled());
-        together
-            .and_then(|perform| perform(&letters))
-            .unwrap_or_else(|| letters.one_by_one(|request, message| self.invoke_packed(request, message)))
+        if let Some(perform) = method.and_then(|method| method.perform_letters.as_ref())
+            && !Span::is_enabled()
+            && let Some(outcomes) = perform(&letters)
+        {
+            return outcomes;
+        }
+        letters.one_by_one(|request, message| self.invoke_packed(request, message))
     }
 }
 
@@ -217,15 +223,15 @@ impl Offered {
         self: &Arc<Offered>,
         request: Request,
         form: F,
-        of: fn(&Method) -> &Perform<F>,
+        performer_of: fn(&Method) -> &Perform<F>,
     ) -> Response<F::Answer> {
         let Some(method) = self.method(&request.call.method) else {
             return Response::Now(Err(unknown_method(&request.call.service, &request.call.method)));
         };
         match self.enter(request.is_one_way) {
-            Ok(place) => {
+            Ok(seat) => {
                 let span = Span::of(&request.call);
-                span.around(|| of(method)(request, form, place))
+                span.around(|| performer_of(method)(request, form, seat))
             }
             Err(error) => Response::Now(Err(error)),
         }
@@ -276,16 +282,16 @@ impl Offered {
         self.withdrawn.send_replace(true);
     }
 
-    /// Takes a place among the messages that the actor has yet to answer. Nobody abandons a one-way message.
+    /// Takes a seat among the messages that the actor has yet to answer. Nobody abandons a one-way message.
     fn enter(self: &Arc<Offered>, is_one_way: bool) -> Result<MailboxSeat, CallError> {
         let others = self.under_way.fetch_add(1, Ordering::Relaxed);
-        let place = MailboxSeat { offered: self.clone(), was_sent: true };
+        let seat = MailboxSeat { offered: self.clone(), is_unanswered: true };
         if self.abandoned.load(Ordering::Relaxed) >= MAX_ABANDONED && others > 0 && !is_one_way {
-            place.refused();
+            seat.refused();
             let message = format!("{} has left {MAX_ABANDONED} messages unanswered", self.name);
             return Err(CallError::new(ErrorKind::Busy, message));
         }
-        Ok(place)
+        Ok(seat)
     }
 }
 
@@ -295,30 +301,30 @@ impl fmt::Debug for Offered {
     }
 }
 
-/// The place of a message among those that an actor has yet to answer. If it is dropped before the answer, the caller has given up,
+/// The seat of a message among those that an actor has yet to answer. If it is dropped before the answer, the caller has given up,
 /// and the message may still take memory in the mailbox.
 pub(crate) struct MailboxSeat {
     offered: Arc<Offered>,
-    was_sent: bool,
+    is_unanswered: bool,
 }
 
 impl MailboxSeat {
-    /// Gives the place back, because the actor has answered. It had then taken all earlier messages out of its mailbox.
+    /// Gives the seat back, because the actor has answered. It had then taken all earlier messages out of its mailbox.
     pub(crate) fn answered(mut self) {
-        self.was_sent = false;
+        self.is_unanswered = false;
         self.offered.abandoned.store(0, Ordering::Relaxed);
     }
 
-    /// Gives the place back, because the message was not sent to the actor.
+    /// Gives the seat back, because the message was not sent to the actor.
     pub(crate) fn refused(mut self) {
-        self.was_sent = false;
+        self.is_unanswered = false;
     }
 }
 
 impl Drop for MailboxSeat {
     fn drop(&mut self) {
         self.offered.under_way.fetch_sub(1, Ordering::Relaxed);
-        if self.was_sent {
+        if self.is_unanswered {
             self.offered.abandoned.fetch_add(1, Ordering::Relaxed);
         }
     }

@@ -9,7 +9,7 @@ use super::place::NameInGroup;
 use crate::{cluster::hub::Values, handle::Group};
 
 /// How many shares of a counter are removed at a time. A guess: they then travel in one bundle.
-const AT_ONCE: usize = 256;
+const MAX_CONCURRENT_REMOVALS: usize = 256;
 
 /// A counter of a group, on which all members converge. Returned by [`Group::counter`]. What a node has added stays when the node is gone.
 ///
@@ -67,7 +67,7 @@ impl Counter {
                 hub.with(|values| Vec::from_iter(values.replica.shares(&place.name).map(|(key, _)| key.clone())));
             let remove = |key| place.write(|replica, now, time_of_day| replica.remove(now, time_of_day, key));
             let removals = Vec::from_iter(keys.into_iter().map(remove));
-            stream::iter(removals).buffer_unordered(AT_ONCE).try_collect().await
+            stream::iter(removals).buffer_unordered(MAX_CONCURRENT_REMOVALS).try_collect().await
         }
     }
 
@@ -82,7 +82,7 @@ impl Counter {
         self.0.has_caught_up()
     }
 
-    /// Waits until it does, within the handle's deadline.
+    /// Waits until [`has_caught_up`](Counter::has_caught_up) is true, within the handle's deadline.
     ///
     /// # Errors
     /// As [`Map::caught_up`](super::Map::caught_up).

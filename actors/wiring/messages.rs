@@ -44,6 +44,24 @@ pub(crate) struct StartService(pub &'static str);
 #[rtype(result = "Reply")]
 pub(crate) struct Dispatch(pub Source, pub Request);
 
+/// Calls that cross from another thread together. The result has the answers that were there at once.
+#[derive(Debug, Message)]
+#[rtype(result = "Vec<(oneshot::Sender<Reply>, Reply)>")]
+pub(crate) struct Cross(pub Vec<Crossed>);
+
+/// Puts a call whose first argument is a typed message into the pipeline.
+#[derive(Debug, Message)]
+#[rtype(result = "Result<Packed, CallError>")]
+pub(crate) struct DispatchPacked(pub Source, pub Request, pub Packed);
+
+/// A call that crosses, and where its answer goes.
+#[derive(Debug)]
+pub(crate) struct Crossed {
+    /// The time that the request takes to reach the node's thread counts against its timeout.
+    pub request: Request,
+    pub answer: oneshot::Sender<Reply>,
+}
+
 /// Calls a function that arrived as text: a stub of this project is called directly, any other function by the script engine.
 #[derive(Debug, Message)]
 #[rtype(result = "Reply")]
@@ -188,7 +206,7 @@ pub(crate) struct OwnGroups;
 #[rtype(result = "Result<Entry, CallError>")]
 pub(crate) struct Configuration(pub Gid);
 
-/// Stamps an edit that this node is about to make on the members of a group, or on those of the put itself.
+/// Stamps an edit that this node is about to send to the members of `among`, or else to the members that the put lists.
 #[derive(Debug, Message)]
 #[rtype(result = "StampedEdit")]
 pub(crate) struct StampEdit {
@@ -212,7 +230,7 @@ pub(crate) struct StampAgain {
     pub after: u64,
 }
 
-/// Adds a node to `all` that has called this node or answered it.
+/// Reports a node that has called this node or answered it, so that it is added to `all`.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 pub(crate) struct Meet(pub NodeAddr);
@@ -329,24 +347,6 @@ pub(crate) struct GroupChanged {
 pub(crate) struct Greet {
     pub child: NodeAddr,
     pub timeout: Duration,
-}
-
-/// Calls that cross from another thread together. The result has the answers that were there at once.
-#[derive(Debug, Message)]
-#[rtype(result = "Vec<(oneshot::Sender<Reply>, Reply)>")]
-pub(crate) struct Cross(pub Vec<Crossed>);
-
-/// Puts a call whose first argument is a typed message into the pipeline.
-#[derive(Debug, Message)]
-#[rtype(result = "Result<Packed, CallError>")]
-pub(crate) struct DispatchPacked(pub Source, pub Request, pub Packed);
-
-/// A call that crosses, and where its answer goes.
-#[derive(Debug)]
-pub(crate) struct Crossed {
-    /// Its time runs while it crosses.
-    pub request: Request,
-    pub answer: oneshot::Sender<Reply>,
 }
 
 /// Subscribes a client to the events of the membership.

@@ -12,7 +12,7 @@ pub(super) enum Ask {
     Interrupt,
 }
 
-/// The reader's side. When it is gone, there are no more lines.
+/// Sends the requests of the line reader. The input ends when the last clone is dropped.
 #[derive(Clone)]
 pub(super) struct Questions(mpsc::UnboundedSender<Ask>);
 
@@ -32,11 +32,11 @@ impl Questions {
 
     /// Returns the names that can follow a dotted path.
     pub(super) fn names(&self, path: &str) -> Vec<String> {
-        let (tell, told) = std::sync::mpsc::channel();
-        if self.0.send(Ask::Names(path.to_owned(), tell)).is_err() {
+        let (reply, names) = std::sync::mpsc::channel();
+        if self.0.send(Ask::Names(path.to_owned(), reply)).is_err() {
             return Vec::new();
         }
-        told.recv().unwrap_or_default()
+        names.recv().unwrap_or_default()
     }
 
     /// Stops the code that runs.

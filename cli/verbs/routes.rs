@@ -60,7 +60,7 @@ pub(super) struct PutArgs {
     /// Name of the service
     service: String,
     /// Name of a method and its function
-    #[arg(value_name = "METHOD=FUNCTION", required = true, value_parser = method)]
+    #[arg(value_name = "METHOD=FUNCTION", required = true, value_parser = parse_method)]
     methods: Vec<(String, String)>,
     /// Put it on every member of this group instead
     #[arg(long, value_name = "GID")]
@@ -84,7 +84,7 @@ pub(super) struct RemArgs {
     connect: ConnectArgs,
 }
 
-fn method(text: &str) -> Result<(String, String), String> {
+fn parse_method(text: &str) -> Result<(String, String), String> {
     let (name, function) = text.split_once('=').ok_or("expected METHOD=FUNCTION, such as 'double=(x) => 2 * x'")?;
     Ok((name.trim().to_owned(), function.trim().to_owned()))
 }
@@ -138,11 +138,12 @@ pub(super) async fn remove(args: RemArgs) -> Result<(), Failure> {
     change("rem", vec![service.as_str().into()], &format!("have removed the service {service}"), group, connect).await
 }
 
-/// Changes a service of the connected node, or of every member of a group.
+/// Changes a service of the connected node, or of every member of a group. `outcome` is the report in the plural, such as
+/// "have the service math".
 async fn change(
     method: &str,
     arguments: Vec<Value>,
-    what: &str,
+    outcome: &str,
     group: Option<Gid>,
     connect: ConnectArgs,
 ) -> Result<(), Failure> {
@@ -153,12 +154,12 @@ async fn change(
         return if json {
             print_json(&serde_json::json!({"done": 1, "members": 1}))
         } else {
-            print(&format!("{} {}", client.node, what.replacen("have", "has", 1)))
+            print(&format!("{} {}", client.node, outcome.replacen("have", "has", 1)))
         };
     };
     let targets = cluster::targets(&client, &gid).await?;
     let remote = Remote::new("routes", method);
-    MemberAnswers::of(cluster::ask_each(&client, targets, &remote, &arguments)).await.report(what, json)
+    MemberAnswers::of(cluster::ask_each(&client, targets, &remote, &arguments)).await.report(outcome, json)
 }
 
 async fn list(connect: ConnectArgs) -> Result<(), Failure> {

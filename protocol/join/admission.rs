@@ -14,7 +14,7 @@ use crate::{
 pub const STRANGER: &str = "Stranger";
 
 /// How the refusal of a clock ends. Nodes of earlier releases mark that error in no other way.
-const AN_HOUR: &str = "at most an hour is accepted";
+const CLOCK_ERROR_SUFFIX: &str = "at most an hour is accepted";
 
 /// The node through which another one wants to join.
 #[derive(Clone, Copy, Debug)]
@@ -29,23 +29,25 @@ pub struct Host<'a> {
     pub swim: &'a Swim<Nid>,
 }
 
-/// Checks whether a newcomer may join that has made a statement and has named a cluster. `merges` says whether it asks for a merge.
+/// Checks whether a newcomer may join. `stated` is what it says of itself, `name` is the name of its cluster, and `merges` says
+/// whether it asks for a merge.
 ///
 /// # Errors
-/// What the newcomer is told.
+/// The refusal to send to the newcomer.
 pub fn check_newcomer(
-    Host { node: me, cluster, started, swim }: Host<'_>,
+    host: Host<'_>,
     now: Duration,
     newcomer: &NodeAddr,
     (stated, name): (&Statement, &str),
     merges: bool,
 ) -> Result<(), CallError> {
+    let Host { node: me, cluster, started, swim } = host;
     let unreachable = |why: String| CallError::new(ErrorKind::Unreachable, why);
     if name != cluster {
         return Err(other_name(me, cluster, name));
     }
     if newcomer.is_same_node(me) {
-        // another process can state the same address, and has another life
+        // the life lets the newcomer tell whether it has reached itself or another process that states the same address
         let life = Value::Object([("life", started as f64)].into_iter().collect());
         return Err(unreachable(format!("{newcomer} is this node itself")).caused_by(life));
     }
@@ -62,7 +64,7 @@ pub fn check_newcomer(
     let latest = if known.is_some_and(|known| known.life > limits.claimed) { limits.stated } else { limits.claimed };
     if stated.incarnation.life > latest {
         let seconds = stated.incarnation.life.saturating_sub(limits.claimed) / 1_000 + LIFE_AHEAD.as_secs();
-        let why = format!("the clock of {newcomer} is {seconds} s ahead of this node's; {AN_HOUR}");
+        let why = format!("the clock of {newcomer} is {seconds} s ahead of this node's; {CLOCK_ERROR_SUFFIX}");
         return Err(CallError::new(ErrorKind::BadArgument, why));
     }
     if known.is_none() && swim.is_full() {
@@ -90,5 +92,5 @@ pub fn other_cluster(me: &NodeAddr) -> CallError {
 
 /// Returns whether a newcomer was refused because its clock is ahead.
 pub fn is_clock_ahead(error: &CallError) -> bool {
-    error.kind == ErrorKind::BadArgument && error.message.ends_with(AN_HOUR)
+    error.kind == ErrorKind::BadArgument && error.message.ends_with(CLOCK_ERROR_SUFFIX)
 }

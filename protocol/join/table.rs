@@ -14,7 +14,7 @@ use crate::{
 pub const SAMPLE: usize = 2 * MAX_CANDIDATES;
 
 /// For how long a row holds. A guess: a seed that still matters has been asked again several times by then.
-const LIFE: Duration = Duration::from_secs(60);
+const ROW_LIFETIME: Duration = Duration::from_secs(60);
 
 /// The most rows that are shown, the gravest first.
 const MAX_SHOWN: usize = 64;
@@ -95,10 +95,10 @@ pub enum Lead {
 
 impl Lead {
     /// One address has one row, however the node has come to it.
-    fn key(&self) -> Key {
+    fn key(&self) -> RowKey {
         match self {
-            Lead::Name(name) => (false, name.clone()),
-            Lead::Address(node, _) | Lead::Member(node) => (true, node.to_string()),
+            Lead::Name(name) => RowKey { is_address: false, text: name.clone() },
+            Lead::Address(node, _) | Lead::Member(node) => RowKey { is_address: true, text: node.to_string() },
         }
     }
 }
@@ -106,12 +106,16 @@ impl Lead {
 impl fmt::Display for Lead {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kind = if matches!(self, Lead::Member(_)) { "member" } else { "seed" };
-        write!(f, "the {kind} {}", self.key().1)
+        write!(f, "the {kind} {}", self.key().text)
     }
 }
 
-/// Whether the text is an address, and the text.
-type Key = (bool, String);
+/// Identifies a row. Names sort before addresses.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct RowKey {
+    is_address: bool,
+    text: String,
+}
 
 #[derive(Debug)]
 pub(super) struct Row {
@@ -154,7 +158,7 @@ impl Row {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Table(BTreeMap<Key, Row>);
+pub(super) struct Table(BTreeMap<RowKey, Row>);
 
 impl Table {
     /// Returns the row of a lead that is asked, or answers, at `now`.
@@ -182,18 +186,20 @@ impl Table {
 
     /// Keeps the rows of seeds with some states, unless they are outdated.
     pub(super) fn retain(&mut self, now: Duration, keeps: impl Fn(&Lead, SeedState) -> bool) {
-        self.0.retain(|_, row| now < row.at + LIFE && keeps(&row.lead, row.state));
+        self.0.retain(|_, row| now < row.at + ROW_LIFETIME && keeps(&row.lead, row.state));
         crate::release_if_empty(&mut self.0);
     }
 
     pub(super) fn shown(&self, now: Duration) -> Vec<SeedRow> {
-        let mut rows = Vec::from_iter(self.0.values().filter(|row| now < row.at + LIFE));
+        let mut rows = Vec::from_iter(self.0.values().filter(|row| now < row.at + ROW_LIFETIME));
         rows.sort_by_key(|row| Reverse(row.state));
         rows.into_iter().take(MAX_SHOWN).map(Row::shown).collect()
     }
 
-    /// Returns the gravest row of a round. A network may drop IPv6 or IPv4: nothing comes back in that family, and nodes answer in the
-    /// other. Such addresses do not count if their name has as many of the other family, because they are then those of the same hosts.
+    /// Returns the gravest row of a round, ignoring the addresses of an IP family that the network drops.
+    ///
+    /// For example, the IPv6 addresses of a name are ignored if nothing came back over IPv6, a node answered over IPv4, and the name
+    /// has at least as many IPv4 addresses. Both families then lead to the same hosts.
     pub(super) fn gravest(&self, round: u32) -> Option<&Row> {
         let rows = || self.0.values().filter(|row| row.round == round);
         let mut addresses = BTreeMap::<_, usize>::new();

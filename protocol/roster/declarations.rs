@@ -12,7 +12,8 @@ use crate::{
 
 const START_MARKER: &str = "@started-in-life-";
 
-/// Returns the name by which a node that has taken another life says in which one its process started, so that this is no new start.
+/// Returns a pseudo group name that encodes the life in which a process started. A node that takes a later life while it runs
+/// sends this marker, so that its peers do not mistake the new life for a restart.
 ///
 /// The name stands among the groups that the node only remembers. Every release passes these on, and ignores a name that is not also
 /// among the node's groups.
@@ -25,11 +26,11 @@ pub fn start_marker(life: u64) -> Option<Gid> {
 pub(super) struct Declaration {
     pub nid: Nid,
     pub node: NodeAddr,
-    /// The life that says so.
+    /// The life in which the node made this declaration.
     pub life: u64,
     /// The life in which its process started.
     pub started: u64,
-    /// In the order of their names.
+    /// The groups of the node, sorted by name.
     pub groups: Vec<Gid>,
     /// If the node continues an earlier life, those of `groups` that it only remembers, in the same order.
     pub remembered: Option<Vec<Gid>>,
@@ -42,8 +43,16 @@ impl Declaration {
         let Known { nid, node, life, groups, remembered } = known;
         let marked = |name: &Gid| name.as_str().strip_prefix(START_MARKER)?.parse().ok();
         let started = remembered.iter().flatten().find_map(marked).unwrap_or(life);
-        let groups = sorted(groups?);
-        Some(Declaration { nid, node, life, started, groups, remembered: remembered.map(sorted), is_partial: false })
+        let groups = normalized(groups?);
+        Some(Declaration {
+            nid,
+            node,
+            life,
+            started,
+            groups,
+            remembered: remembered.map(normalized),
+            is_partial: false,
+        })
     }
 
     /// Creates the part of a declaration that names one group.
@@ -60,6 +69,7 @@ impl Declaration {
     }
 
     pub(super) fn has_started_after(&self, edit: Stamp) -> bool {
+        // a life is in milliseconds, and a stamp in microseconds
         self.started > edit.time / 1_000
     }
 
@@ -71,7 +81,8 @@ impl Declaration {
         self.remembered.as_ref().is_some_and(|remembered| remembered.binary_search(gid).is_ok())
     }
 
-    /// Returns whether the node has certainly started without a group. An earlier release shortens a long list.
+    /// Returns whether the node has certainly started without a group. A list of exactly `peer::MAX_GROUPS` names proves
+    /// nothing, because earlier releases cut longer lists to that length.
     pub(super) fn lacks(&self, gid: &Gid) -> bool {
         !self.is_partial && self.groups.len() != crate::peer::MAX_GROUPS && self.groups.binary_search(gid).is_err()
     }
@@ -83,15 +94,15 @@ impl Declaration {
         let continues = self.remembered.is_some() || other.remembered.is_some();
         Declaration {
             started: self.started.min(other.started),
-            groups: sorted([&self.groups[..], &other.groups].concat()),
-            remembered: continues.then(|| sorted(remembered)),
+            groups: normalized([&self.groups[..], &other.groups].concat()),
+            remembered: continues.then(|| normalized(remembered)),
             is_partial: self.is_partial && other.is_partial,
             ..self
         }
     }
 }
 
-fn sorted(mut names: Vec<Gid>) -> Vec<Gid> {
+fn normalized(mut names: Vec<Gid>) -> Vec<Gid> {
     names.sort();
     names.dedup();
     names.truncate(crate::group::MAX_GROUPS);

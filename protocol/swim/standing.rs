@@ -87,12 +87,14 @@ impl<P: PartialEq> Update<P> {
 
 /// Returns whether `new` replaces `old`. This is the whole precedence of the protocol.
 ///
-/// A later incarnation supersedes everything, even a verdict. At the same incarnation, suspicion supersedes life, a
+/// A later incarnation supersedes everything, even a verdict. At the same incarnation, suspicion supersedes `Alive`, a
 /// verdict supersedes suspicion, and a farewell supersedes all, because only the peer itself says farewell.
 pub fn supersedes(new: (Incarnation, Claim), old: (Incarnation, Claim)) -> bool {
     use Claim::{Alive, Dead, Left, Suspect};
     use std::cmp::Ordering::{Equal, Greater, Less};
-    match (new.0.cmp(&old.0), old.1, new.1) {
+    let (new_incarnation, new_claim) = new;
+    let (old_incarnation, old_claim) = old;
+    match (new_incarnation.cmp(&old_incarnation), old_claim, new_claim) {
         (Greater, Alive | Suspect | Dead | Left, Alive | Suspect | Dead | Left) => true,
         (Less, Alive | Suspect | Dead | Left, Alive | Suspect | Dead | Left) => false,
         (Equal, Alive, Alive) => false,

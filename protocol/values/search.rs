@@ -1,4 +1,4 @@
-//! [`Search`]: whom a new replica asks, until it has what came before it.
+//! [`Search`]: which members a new replica asks for the values that were written before it started.
 //!
 //! One member that has caught up is enough. If there is none, as in a new group, somebody has to ask every member, because any of them could
 //! hold values. The lowest member on the ring that answers does that, and the others wait for it. This takes O(n) questions in all.
@@ -46,10 +46,10 @@ pub(super) struct Search {
     /// Whether any node has answered, which shows that this node is not the one that is cut off.
     pub has_witness: bool,
     /// Whether a member was removed that had not answered.
-    has_lost: bool,
+    has_lost_silent_member: bool,
     /// How many members may be asked without a pause.
     credit: usize,
-    /// Whether another member is to be asked beside the leader.
+    /// Whether another member is to be asked beside the leader, which is the lowest member on the ring that has answered.
     doubts_leader: bool,
 }
 
@@ -76,9 +76,8 @@ impl Search {
 
     /// Forgets the nodes that are no members.
     pub(super) fn retain(&mut self, members: &Group) {
-        let gone: Vec<Outcome> =
-            self.outcomes.iter().filter(|(nid, _)| !members.contains(nid)).map(|(_, outcome)| *outcome).collect();
-        self.has_lost |= gone.contains(&Outcome::Silent);
+        self.has_lost_silent_member |=
+            self.outcomes.iter().any(|(nid, outcome)| *outcome == Outcome::Silent && !members.contains(nid));
         self.outcomes.retain(|nid, _| members.contains(nid));
     }
 
@@ -89,17 +88,23 @@ impl Search {
             self.doubt_answers();
         }
         // the round widens with each answer
-        self.credit += if former.is_none() { 2 } else { 0 };
+        if former.is_none() {
+            self.credit += 2;
+        }
     }
 
-    /// Returns whether nothing is left to ask of so many other members.
+    /// Returns whether the search is complete. `peers` is the number of other members.
     pub(super) fn is_over(&self, peers: usize) -> bool {
-        let is_unknown = |outcome: &Outcome| *outcome == Outcome::Silent || outcome.is_failure() && !self.has_witness;
+        let is_unknown = |outcome: &Outcome| match outcome {
+            Outcome::Silent => true,
+            Outcome::Refused => !self.has_witness,
+            Outcome::Pulled { .. } | Outcome::Absent => false,
+        };
         if self.is_brief {
             self.outcomes.len() >= peers.min(MAX_ASKED)
         } else {
             self.outcomes.len() >= peers
-                && (self.has_witness || !self.has_lost)
+                && (self.has_witness || !self.has_lost_silent_member)
                 && !self.outcomes.values().any(is_unknown)
         }
     }
@@ -109,7 +114,8 @@ impl Search {
         self.outcomes.iter().filter(|(_, outcome)| outcome.is_failure()).map(|(member, _)| member)
     }
 
-    /// Returns the next member to ask, other than those that are being asked. `is_due` says that a pause has passed.
+    /// Returns the next member to ask, other than those that are being asked. `is_due` says that a pause has passed, and
+    /// `draw` is a random number.
     pub(super) fn next(
         &mut self,
         (me, members): (&Nid, &Group),
@@ -143,10 +149,10 @@ impl Search {
             }
             None if unasked.is_some() => unasked,
             None => {
-                let free = |member: &&Nid| !asking.contains(member) && is_due;
-                let mut again: Vec<&Nid> = self.silent().filter(free).collect();
+                let may_retry = |member: &&Nid| !asking.contains(member) && is_due;
+                let mut again: Vec<&Nid> = self.silent().filter(may_retry).collect();
                 if again.is_empty() {
-                    again = self.outcomes.keys().filter(|member| is_behind(member)).filter(free).collect();
+                    again = self.outcomes.keys().filter(|member| is_behind(member)).filter(may_retry).collect();
                 }
                 again.get((draw % again.len().max(1) as u64) as usize).map(|member| **member)
             }

@@ -62,8 +62,9 @@ pub(crate) struct Process {
     /// Whether the driver is running its tasks at this moment.
     is_driven: Cell<bool>,
     ending: Cell<Option<Ending>>,
-    /// The processor time of a message, and of those that have arrived since the tasks last ran.
+    /// The processor time that one message takes.
     cost: Cell<Duration>,
+    /// The processor time of the messages that have arrived since the tasks last ran.
     owed: Cell<Duration>,
     driver: RefCell<Option<Waker>>,
 }
@@ -94,13 +95,19 @@ impl Process {
 
     /// Runs a task of the node. Returns `None` if the process has ended. The handle fails if the process ends first.
     pub(crate) fn spawn<T: 'static>(&self, task: impl Future<Output = T> + 'static) -> Option<JoinHandle<T>> {
-        let tasks = self.tasks.borrow().clone().filter(|_| self.ending.get().is_none())?;
+        if self.ending.get().is_some() {
+            return None;
+        }
+        let tasks = self.tasks.borrow().clone()?;
         Some(tasks.spawn_local(task))
     }
 
     /// Runs the task that reads a link. Its messages can then come before the timers of the same instant, too.
     pub(crate) fn spawn_reader(self: &Rc<Self>, reader: impl Future<Output = ()> + 'static) {
-        let Some(readers) = &*self.readers.borrow() else { return drop(self.spawn(reader)) };
+        let Some(readers) = &*self.readers.borrow() else {
+            self.spawn(reader);
+            return;
+        };
         let process = Rc::downgrade(self);
         readers.spawn_local(async move {
             let mut reader = pin!(reader);
@@ -128,12 +135,12 @@ impl Process {
         self.wake();
     }
 
-    /// Makes each message take so much time from now on.
+    /// Makes each message take `cost` of processor time from now on.
     pub(crate) fn slow_down(&self, cost: Duration) {
         self.cost.set(cost);
     }
 
-    /// Counts the work of so many messages.
+    /// Charges the process for the processor time of `messages` messages.
     pub(crate) fn work(&self, messages: u32) {
         self.owed.set(self.owed.get() + self.cost.get() * messages);
     }
@@ -144,7 +151,9 @@ impl Process {
 
     /// Ends all tasks at once. If the caller is one of them, they end when those that are ready have had their turn.
     pub(crate) fn end(self: &Rc<Self>, ending: Ending) {
-        self.ending.set(self.ending.get().or(Some(ending)));
+        if self.ending.get().is_none() {
+            self.ending.set(Some(ending));
+        }
         if !self.is_driven.get() {
             let own = [self.tasks.take(), self.readers.take()];
             self.enter(|| {
@@ -169,7 +178,10 @@ impl Process {
     }
 
     fn poll_own(&self, tasks: &Tasks, context: &mut Context<'_>) {
-        let Some(tasks) = tasks.borrow().clone().filter(|_| self.ending.get().is_none()) else { return };
+        if self.ending.get().is_some() {
+            return;
+        }
+        let Some(tasks) = tasks.borrow().clone() else { return };
         let _ = pin!(tasks.run_until(pending::<()>())).poll(context);
     }
 

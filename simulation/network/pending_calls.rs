@@ -1,7 +1,7 @@
 //! Calls that are under way, each with its answer.
 //!
 //! ```text
-//! open ──> the call is under way ──enter──> the node performs it ──answer──> the answer is under way ──deliver──┐
+//! open ──> the call is under way ──enter──> the node performs it ──answer──> the answer is under way ──arrived──┐
 //!              │ lost                                                            │ lost                          │
 //!              └───────────────────────────> over: the caller waits until it expires <──────────────────────────┘
 //! ```
@@ -56,7 +56,7 @@ pub(crate) struct CallInfo {
 /// The part of a call that is under way.
 enum InFlight {
     Call(Outbound),
-    /// The node performs the call.
+    /// The receiver performs the call, or the answer is being handed to the caller.
     WithNode,
     /// The answer. The answer to a call is [performed](chinwag_protocol::peer::Answer::Performed).
     Reply(Box<Reply>),
@@ -85,8 +85,10 @@ impl PendingCalls {
         (key, ReplyFuture { calls: self.clone(), key })
     }
 
-    /// Changes a call that is not over. The caller drops what this returns: dropping a waker can drop a task, and that
-    /// task may wait for a call in this table.
+    /// Changes a call, and removes it if it is then over. Returns `None` if it was over already.
+    ///
+    /// The closure must return what it replaces, so that this is dropped outside the borrow of the table. Dropping a waker can
+    /// drop a task, whose [`ReplyFuture`] borrows the table again.
     fn change<T>(&self, key: Key, change: impl FnOnce(&mut PendingCall) -> T) -> Option<T> {
         let mut calls = self.0.borrow_mut();
         let call = calls.get_mut(key)?;
@@ -152,7 +154,7 @@ impl PendingCalls {
     pub(crate) fn settle(&self, key: Key, reply: Box<Reply>) {
         let before = self.change(key, |call| match call.caller {
             Caller::Waiting(_) => std::mem::replace(&mut call.caller, Caller::Answered(reply)),
-            // the previous answer is dropped below
+            // nobody waits for this reply, so it is returned, to be dropped outside the borrow of the table
             Caller::Answered(_) | Caller::Gone => Caller::Answered(reply),
         });
         if let Some(Caller::Waiting(Some(waker))) = before {

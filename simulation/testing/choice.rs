@@ -10,6 +10,8 @@ use crate::{SimulationError, scenario::Scenario};
 pub(super) const SEEDS: &str = "CHINWAG_SEEDS";
 pub(super) const SCENARIO: &str = "CHINWAG_SCENARIO";
 
+const BYTE_ORDER_MARK: char = '\u{feff}';
+
 pub(super) struct Choice {
     /// There is at least one seed.
     seeds: Vec<RangeInclusive<u64>>,
@@ -24,12 +26,10 @@ impl Choice {
         let variable = |name| env::var_os(name).filter(|value| !value.to_string_lossy().trim().is_empty());
         let wrong = |name, why| SimulationError::Argument(format!("{name}: {why}"));
         if let Some(path) = variable(SCENARIO) {
-            let read = fs::read_to_string(&path).map_err(|why| why.to_string());
-            let saved = read.and_then(|text| {
-                serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|why| why.to_string())
-            });
-            let saved: Scenario =
-                saved.map_err(|why| wrong(SCENARIO, format!("cannot read {}: {why}", path.display())))?;
+            let unreadable = |why: String| wrong(SCENARIO, format!("cannot read {}: {why}", path.display()));
+            let text = fs::read_to_string(&path).map_err(|why| unreadable(why.to_string()))?;
+            let json = text.trim_start_matches(BYTE_ORDER_MARK);
+            let saved: Scenario = serde_json::from_str(json).map_err(|why| unreadable(why.to_string()))?;
             return Ok(Choice { seeds: vec![saved.seed..=saved.seed], saved: Some(saved), is_partial: true });
         }
         let seeds = match variable(SEEDS) {
@@ -54,7 +54,11 @@ fn parse(text: &str) -> Result<Vec<RangeInclusive<u64>>, String> {
     let range = |item: &str| match item.split_once("..") {
         None => number(item).map(|seed| seed..=seed),
         Some((first, end)) => {
-            Some(number(first)?..=end.strip_prefix('=').map_or_else(|| number(end)?.checked_sub(1), number)?)
+            let last = match end.strip_prefix('=') {
+                Some(last) => number(last)?,
+                None => number(end)?.checked_sub(1)?,
+            };
+            Some(number(first)?..=last)
         }
     };
     let expected =

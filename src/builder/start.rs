@@ -43,7 +43,7 @@ impl Builder {
         self.start_boxed().await
     }
 
-    /// Each program compiles the `async fn`s that it awaits, and all that these await. Behind a box, the start is compiled once, here.
+    /// Boxes the future, so that it is compiled once, in this crate. An `async fn` is compiled in every program that awaits it.
     fn start_boxed(self) -> BoxFuture<'static, Result<Node, StartError>> {
         Box::pin(self.start_with(Report::new(NodeHandle::connection_closed)))
     }
@@ -71,14 +71,14 @@ impl Builder {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn start_on_worker(self) -> Result<WorkerNode, StartError> {
-        let (setup, mounted, _, offers) = self.setup(Report::new(NodeHandle::connection_closed))?;
+        let Prepared { setup, mounted, offers, .. } = self.prepare(Report::new(NodeHandle::connection_closed))?;
         guest::start_on_worker(setup, mounted.ok_or(StartError::NotMounted)?, offers).await
     }
 
     /// Starts a node that calls `report` when a connection that a peer kept open has ended.
     async fn start_with(self, report: Report) -> Result<Node, StartError> {
         let has_parts = !self.parts.is_empty();
-        let (setup, mounted, on_start, offers) = self.setup(report)?;
+        let Prepared { setup, mounted, on_start, offers } = self.prepare(report)?;
         crate::files::warn_of_low_limit();
         let membership = setup.config.settings.membership.clone();
         let is_alone = membership.seeds.is_empty() && membership.min_members <= 1 && setup.config.data_dir.is_none();
@@ -102,8 +102,8 @@ impl Builder {
         Ok(node)
     }
 
-    /// Checks what was set as text.
-    fn setup(self, report: Report) -> Result<Prepared, StartError> {
+    /// Parses the settings that were given as text, and adds them to the configuration.
+    fn prepare(self, report: Report) -> Result<Prepared, StartError> {
         let Builder {
             mut config, services, distributed, offers, children, seed, on_start, seeds, groups, tags, ..
         } = self;
@@ -129,18 +129,24 @@ impl Builder {
         let mounted = self.mounted.map(|address| address.parse().map_err(ConfigError::Mounted)).transpose()?;
         let (offers, offering) = FirstOffers::new(offers);
         let parts = offering.into_iter().chain(self.parts).collect();
-        Ok((Setup { config, services, distributed, parts, children, seed, report }, mounted, on_start, offers))
+        let setup = Setup { config, services, distributed, parts, children, seed, report };
+        Ok(Prepared { setup, mounted, on_start, offers })
     }
 }
 
-/// What a node is started with: its settings, the address at which an application serves it, the closure for its server, and the
-/// actors that it offers.
-type Prepared = (Setup, Option<NodeAddr>, Option<OnStart>, FirstOffers);
+/// What a node is started with.
+struct Prepared {
+    setup: Setup,
+    /// The address at which an application serves the node, or `None` if the node has its own server.
+    mounted: Option<NodeAddr>,
+    on_start: Option<OnStart>,
+    offers: FirstOffers,
+}
 
 #[doc(hidden)]
 impl Describe for Builder {
     fn describe(self) -> Result<Blueprint, String> {
-        let (setup, _, _, offers) = self.setup(Report::new(|_, _| {})).map_err(|why| why.to_string())?;
+        let Prepared { setup, offers, .. } = self.prepare(Report::new(|_, _| {})).map_err(|why| why.to_string())?;
         let Setup { config, services, distributed, parts, .. } = setup;
         let keeps_state = config.data_dir.is_some();
         Ok(Blueprint {

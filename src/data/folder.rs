@@ -13,11 +13,11 @@ use chinwag_protocol::{
 
 use crate::replace::{create_folder, replace_file};
 
-/// How long the file may become, as a multiple of its length without what was replaced.
-const GROWTH: u64 = 3;
+/// The file is compacted when it reaches this multiple of its length after the last compaction.
+const MAX_GROWTH: u64 = 3;
 
-/// How long the file may become in any case. A guess: it is read in a millisecond.
-const FREE: u64 = 256 << 10;
+/// A file below this size is not worth compacting. A guess: it is read in a millisecond.
+const MIN_COMPACTION_BYTES: u64 = 256 << 10;
 
 /// Why a node cannot use a folder for its state.
 ///
@@ -75,20 +75,20 @@ pub enum DataError {
 /// The files of a node's state.
 pub(super) struct Folder {
     path: PathBuf,
-    /// `None` until the first change. It still has the state if somebody removes its name.
+    /// The open file, or `None` until the first change. If somebody deletes the file, this handle can still read the state.
     file: Option<File>,
     /// Whether the last write has failed. Nobody knows what the file holds then, so it is replaced.
     has_failed: bool,
     /// The length of the file up to the end of the last whole batch.
     length: u64,
-    /// The length of the file when it held nothing that was replaced.
-    compact: u64,
+    /// The length of the file after the last compaction.
+    compacted_length: u64,
 }
 
 impl Folder {
     /// Opens the folder, and reads the state if there is one. The caller holds the lock of the folder.
     pub(super) fn open(path: &Path) -> Result<(Folder, Entries), DataError> {
-        let folder = Folder { path: path.to_owned(), file: None, has_failed: false, length: 0, compact: 0 };
+        let folder = Folder { path: path.to_owned(), file: None, has_failed: false, length: 0, compacted_length: 0 };
         let entries = match folder.read() {
             Ok(contents) => contents?.entries,
             Err(why) if why.kind() == io::ErrorKind::NotFound => Entries::new(),
@@ -97,10 +97,12 @@ impl Folder {
         Ok((folder, entries))
     }
 
+    /// Returns the path of the state file.
     pub(super) fn state(&self) -> PathBuf {
         self.path.join("state")
     }
 
+    /// Reads the file. The outer error is a failure of I/O, and the inner one means that the contents are invalid.
     fn read(&self) -> io::Result<Result<Contents, DataError>> {
         Ok(self.parse(&std::fs::read(self.state())?))
     }
@@ -117,14 +119,16 @@ impl Folder {
         let file = replace_file(&self.state(), &new, &options, &bytes)?;
         self.file = Some(file);
         self.length = bytes.len() as u64;
-        self.compact = bytes.len() as u64;
+        self.compacted_length = bytes.len() as u64;
         Ok(())
     }
 
     /// Makes changes as a whole or not at all.
     pub(super) fn write(&mut self, changes: &[Change]) -> io::Result<()> {
         let written = match &mut self.file {
-            Some(file) if !self.has_failed && self.length < FREE.max(GROWTH * self.compact) => {
+            Some(file)
+                if !self.has_failed && self.length < MIN_COMPACTION_BYTES.max(MAX_GROWTH * self.compacted_length) =>
+            {
                 let batch = durable::append(self.length, changes);
                 // after a failure, a part of a batch may follow the last whole one
                 let wrote = file.seek(SeekFrom::Start(self.length)).and_then(|_| file.write_all(&batch));
@@ -142,7 +146,7 @@ impl Folder {
         if self.state().try_exists()? { Ok(()) } else { self.rewrite(&[]) }
     }
 
-    /// Replaces the file by one that holds the changes and nothing that was replaced.
+    /// Compacts the file: applies the changes, and writes only the latest value of each entry.
     fn rewrite(&mut self, changes: &[Change]) -> io::Result<()> {
         let contents = match self.read() {
             Err(why) if why.kind() == io::ErrorKind::NotFound => {

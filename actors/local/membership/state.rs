@@ -64,10 +64,10 @@ const CHANGES: [(&str, &str); 9] = [
 /// The membership state, shared by all instances of the actor.
 pub(crate) type SharedMembership = Rc<Owner<Published<MembershipState>>>;
 
-/// The same, for all others, who only read it.
+/// A read-only view of the membership state, for the other actors.
 pub(crate) type PublishedMembership = Arc<Published<MembershipState>>;
 
-/// Waits until something holds that changes by [`MembershipState::advance`].
+/// Waits until `holds` returns true. It is checked again after each [`MembershipState::advance`].
 pub(super) async fn until(membership: &SharedMembership, mut holds: impl FnMut(&MembershipState) -> bool) {
     let advanced = membership.borrow().advanced.clone();
     while !holds(&membership.borrow()) {
@@ -91,18 +91,18 @@ impl Task {
     }
 }
 
+impl Drop for Task {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
 /// The tasks that carry out what [`Joining`] decides.
 #[derive(Default)]
 pub(super) struct JoinTasks {
     pub steps: Option<Task>,
     pub rounds: Option<Task>,
     pub watch: Option<Task>,
-}
-
-impl Drop for Task {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
 }
 
 /// What the membership actor remembers about facts.
@@ -140,7 +140,7 @@ pub(crate) struct MembershipState {
     pub(super) addresses: AddressBook,
     /// What operators have done to `all`, and the machine has yet to hear.
     operator_inputs: Vec<Input<Nid>>,
-    /// Whether the subscribers have yet to hear of that.
+    /// Whether the subscribers have yet to hear that an operator has changed `all`.
     is_all_changed: bool,
     pub(super) comparisons: Comparisons,
     /// The failed peers that this node has made the passive members remove.
@@ -166,7 +166,7 @@ pub(crate) struct MembershipState {
     changes: RefCell<BTreeMap<(&'static str, &'static str), u64>>,
     /// The timers, by the time since the node's start. A number distinguishes timers that are due at the same time.
     due: BTreeMap<(Duration, u64), Timer<Nid>>,
-    timers: u64,
+    last_timer_number: u64,
     /// `None` before the first subscription, and after the end.
     events: Option<broadcast::Sender<Arc<Event>>>,
     subscribers: Limiter,
@@ -216,7 +216,7 @@ impl MembershipState {
             verdict: Cell::default(),
             changes: RefCell::default(),
             due: BTreeMap::new(),
-            timers: 0,
+            last_timer_number: 0,
             events: None,
             subscribers: Limiter::new(MAX_SUBSCRIBERS),
             event_capacity: settings.events.clamp(1, 65_536),
@@ -286,7 +286,7 @@ impl MembershipState {
         }
     }
 
-    /// Does the same, and takes over what the sender knows of the cluster's id.
+    /// Checks the sender as [`Self::check_cluster`] does, and adopts what the sender knows of the cluster's id.
     pub(super) fn check_sender(
         &mut self,
         state: &NodeState,
@@ -341,7 +341,9 @@ impl MembershipState {
     /// Notes what operators have done to `all`. A node that gets its first peers from an edit takes the cluster of its caller.
     fn look_at_all(&mut self, all: &Arc<Group>) {
         let inputs = self.addresses.differences(&self.me, all);
-        if let Some(cluster) = self.owned.groups.offered_cluster.take().filter(|_| all.len() > 1) {
+        if let Some(cluster) = self.owned.groups.offered_cluster.take()
+            && all.len() > 1
+        {
             self.swim.take_cluster(cluster);
         }
         self.is_all_changed |= !inputs.is_empty();
@@ -390,11 +392,13 @@ impl MembershipState {
             self.swim.welcome_again(&peer);
         }
         // a change of membership begins in `all`, and an edit in its own group
-        let all = (std::mem::take(&mut self.is_all_changed) | news.changed.contains("all")).then(Gid::all);
-        let is_first = news.changed.remove("all");
+        let is_all_edited = std::mem::take(&mut self.is_all_changed);
+        let is_all_in_news = news.changed.remove("all");
         let mut changed = Vec::from_iter(news.changed);
-        if let Some(all) = all {
-            changed.insert(if is_first { 0 } else { changed.len() }, all);
+        if is_all_in_news {
+            changed.insert(0, Gid::all());
+        } else if is_all_edited {
+            changed.push(Gid::all());
         }
         for gid in changed {
             self.notify(Event::GroupChanged { gid });
@@ -428,8 +432,8 @@ impl MembershipState {
 
     /// Sets a timer of the state machine.
     pub(super) fn set_timer(&mut self, at: Duration, timer: Timer<Nid>) {
-        self.timers += 1;
-        self.due.insert((at, self.timers), timer);
+        self.last_timer_number += 1;
+        self.due.insert((at, self.last_timer_number), timer);
     }
 
     pub(super) fn cancel_timer(&mut self, at: Duration, timer: Timer<Nid>) {
@@ -543,7 +547,8 @@ impl MembershipState {
 
     /// Ends the tasks that call other nodes.
     pub(super) fn end_tasks(&mut self) {
-        (self.tasks, self.delivering) = Default::default();
+        self.tasks = JoinTasks::default();
+        self.delivering = None;
     }
 
     /// Ends all activity: the timers, the tasks and the subscriptions.

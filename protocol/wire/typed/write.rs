@@ -14,11 +14,11 @@ pub(in crate::wire) fn array<'v, S: Sink>(
     values: impl IntoIterator<Item = &'v Value>,
     out: &mut S,
 ) -> Result<(), S::Full> {
-    let mut steps = AMPLE;
+    let mut budget = AMPLE;
     out.put(br#"{"type":"array","value":{"#)?;
     for (at, value) in (0..).zip(values) {
         index_key(at, out)?;
-        let mut writer = Writer::new(value, out, &mut steps);
+        let mut writer = Writer::new(value, out, &mut budget);
         writer.message_index = Some(at);
         writer.value(value)?;
     }
@@ -27,7 +27,8 @@ pub(in crate::wire) fn array<'v, S: Sink>(
 
 /// Appends the typed form of `value`.
 pub(in crate::wire) fn value<S: Sink>(value: &Value, out: &mut S) -> Result<(), S::Full> {
-    Writer::new(value, out, &mut AMPLE.clone()).value(value)
+    let mut budget = AMPLE;
+    Writer::new(value, out, &mut budget).value(value)
 }
 
 /// Returns the length of the typed form of `value` in bytes, if it is at most `most`.
@@ -41,17 +42,17 @@ struct Writer<'v, 'o, S> {
     root: &'v Value,
     /// The index of the root in the message, if the message has several.
     message_index: Option<u32>,
-    place: Vec<Step<'v>>,
+    position: Vec<Step<'v>>,
     /// The containers around the current position, the root first.
     open: Vec<&'v Value>,
     out: &'o mut S,
     /// What following references to references may still cost, in units of [`Step::cost`].
-    steps: &'o mut usize,
+    budget: &'o mut usize,
 }
 
 impl<'v, 'o, S: Sink> Writer<'v, 'o, S> {
-    const fn new(root: &'v Value, out: &'o mut S, steps: &'o mut usize) -> Self {
-        Self { root, message_index: None, place: Vec::new(), open: Vec::new(), out, steps }
+    const fn new(root: &'v Value, out: &'o mut S, budget: &'o mut usize) -> Self {
+        Self { root, message_index: None, position: Vec::new(), open: Vec::new(), out, budget }
     }
 
     fn value(&mut self, value: &'v Value) -> Result<(), S::Full> {
@@ -81,9 +82,9 @@ impl<'v, 'o, S: Sink> Writer<'v, 'o, S> {
                 for (at, slot) in (0..).zip(array.iter()) {
                     if let Some(element) = slot {
                         index_key(at, self.out)?;
-                        self.place.push(Step::Index(at));
+                        self.position.push(Step::Index(at));
                         self.value(element)?;
-                        self.place.pop();
+                        self.position.pop();
                     }
                 }
                 self.open.pop();
@@ -94,9 +95,9 @@ impl<'v, 'o, S: Sink> Writer<'v, 'o, S> {
                 self.open.push(value);
                 for (name, member) in object.iter() {
                     key(name, self.out)?;
-                    self.place.push(Step::Key(name));
+                    self.position.push(Step::Key(name));
                     self.value(member)?;
-                    self.place.pop();
+                    self.position.pop();
                 }
                 self.open.pop();
                 self.put(b"}}")
@@ -123,13 +124,13 @@ impl<'v, 'o, S: Sink> Writer<'v, 'o, S> {
         self.text("string", &error.message)?;
         self.put(br#","cause":"#)?;
         // the cause is a root of its own
-        Writer::new(&error.cause, self.out, self.steps).value(&error.cause)?;
+        Writer::new(&error.cause, self.out, self.budget).value(&error.cause)?;
         self.put(b"}}}")
     }
 
     fn reference(&mut self, reference: &'v Reference) -> Result<(), S::Full> {
         let Some(path) = self.path_of(reference) else {
-            // A peer of the reference would crash on a path that leads nowhere. JavaScript reads such a path as
+            // A JavaScript node would crash on a path that leads nowhere. JavaScript reads such a path as
             // undefined.
             return self.value(&Value::Undefined);
         };
@@ -153,22 +154,24 @@ impl<'v, 'o, S: Sink> Writer<'v, 'o, S> {
     /// Returns the absolute path of a reference at the current position, or `None` if it leads nowhere.
     fn path_of(&mut self, reference: &'v Reference) -> Option<Vec<Step<'v>>> {
         let up = usize::try_from(reference.up).ok()?;
-        let base = self.place.len().checked_sub(up)?;
-        let mut path = absolute(&self.place, reference)?;
+        let base = self.position.len().checked_sub(up)?;
+        let mut path = absolute(&self.position, reference)?;
         // references that were decoded lead to their target directly, so only their own part of the path is walked
         // first
         let mut here = Some(*self.open.get(base)?);
         for step in &mut path[base..] {
-            let found = here.and_then(|container| child(container, *step));
-            here = found.map(|(real, value)| {
-                *step = real;
-                value
-            });
+            here = match here.and_then(|container| child(container, *step)) {
+                Some((canonical_step, value)) => {
+                    *step = canonical_step;
+                    Some(value)
+                }
+                None => None,
+            };
         }
         match here {
             Some(Value::Reference(_)) | None => {
-                let path = absolute(&self.place, reference)?;
-                let found = locate(self.root, path, self.steps);
+                let path = absolute(&self.position, reference)?;
+                let found = locate(self.root, path, self.budget);
                 found.ok().map(|(path, _)| path)
             }
             Some(_) => Some(path),
