@@ -629,9 +629,16 @@ impl Simulation {
         Box::pin(async move {
             let recorder = Arc::new(Recorder::new(neighbours.len()));
             let shuffle = self.is_shuffled.then(|| Shuffle::new(generator(self.seed, SHUFFLE, 0)));
-            let chance = (generator(self.seed, NETWORK, 0), shuffle);
-            let network =
-                Network::new(recorder.clone(), self.conditions, self.zones, chance, self.tracing, runtime.tasks());
+            let rng = generator(self.seed, NETWORK, 0);
+            let network = Network::new(
+                recorder.clone(),
+                self.conditions,
+                self.zones,
+                rng,
+                shuffle,
+                self.tracing,
+                runtime.tasks(),
+            );
             let zones =
                 self.zones.filter(|_| !settings.membership.on).map(|zones| Arc::new(zones.table(neighbours.len())));
             let net = Net::start(Inner {

@@ -108,7 +108,8 @@ impl Testbed {
                 Arc::new(Recorder::new(0)),
                 Conditions::IDEAL,
                 None,
-                (rng, None),
+                rng,
+                None,
                 Tracing::Off,
                 tasks,
             ));

@@ -131,7 +131,8 @@ impl Table {
         &mut self,
         gid: &Gid,
         name: &str,
-        (service, invoke): (Rc<ShippedService>, Rc<dyn Invoke>),
+        service: Rc<ShippedService>,
+        invoke: Rc<dyn Invoke>,
         methods: Vec<Text>,
     ) -> Result<(), CallError> {
         self.check_free(gid, name)?;

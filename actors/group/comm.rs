@@ -38,7 +38,7 @@ pub(crate) fn service() -> AnyService {
                     let members = tagged(&scope, members(&scope).await?, &with);
                     match reduce {
                         Some(reduce) => {
-                            reduce_members(&patient(&scope), (scope.gid(), &members), &remote, message, reduce)
+                            reduce_members(&patient(&scope), scope.gid(), &members, &remote, message, reduce)
                                 .await
                                 .map(Answer::from)
                         }
@@ -122,7 +122,7 @@ async fn call_all(
     remote: &Remote,
     arguments: Vec<Value>,
 ) -> Result<GroupReply, CallError> {
-    let answers = call_all_members(&patient(scope), (scope.gid(), members), remote, arguments).await?;
+    let answers = call_all_members(&patient(scope), scope.gid(), members, remote, arguments).await?;
     Ok(record_all(scope, members, answers).await)
 }
 
@@ -148,7 +148,7 @@ pub(super) async fn record_all(
 /// Calls `remote` on each member of the scope's group, and adds up the answers.
 pub(crate) async fn sum(scope: &Scope, remote: &Remote, arguments: Vec<Value>) -> Reply {
     let members = members(scope).await?;
-    Ok(reduce_members(&patient(scope), (scope.gid(), &members), remote, arguments, Reduce::Sum).await?.into())
+    Ok(reduce_members(&patient(scope), scope.gid(), &members, remote, arguments, Reduce::Sum).await?.into())
 }
 
 async fn each_node(

@@ -168,7 +168,7 @@ impl Editing {
         objection: &mut Option<u64>,
     ) -> Result<GroupReply, CallError> {
         let remote = Remote::new("groups", "edit");
-        let answers = call_all_members(caller, (&self.among, nodes), &remote, self.ordered(&self.order)).await?;
+        let answers = call_all_members(caller, &self.among, nodes, &remote, self.ordered(&self.order)).await?;
         let plain = groups_call(self.method(), self.arguments.clone());
         let is_large = self.large.is_some();
         let plainly = |member: Member| {

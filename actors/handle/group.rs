@@ -179,7 +179,7 @@ impl Group {
         let members = self.members().await?;
         let remote = Remote::new(service, method);
         let mut answers =
-            call_all_members(&self.caller, (self.gid()?, &members), &remote, arguments.into_arguments()?).await?;
+            call_all_members(&self.caller, self.gid()?, &members, &remote, arguments.into_arguments()?).await?;
         let mut replies = GroupReply::default();
         while let Some((sid, reply)) = answers.next().await {
             replies.insert(sid, reply.and_then(|answer| answer.read()));

@@ -51,7 +51,7 @@ struct Named {
 }
 
 /// Lists the topics.
-pub(super) async fn topics((caller, page): (Caller, Value)) -> Reply {
+pub(super) async fn topics(caller: Caller, page: Value) -> Reply {
     let (page, _place) = Page::read(&caller, page)?;
     let wiring = caller.wiring();
     page.known(&caller).await?;
@@ -62,7 +62,7 @@ pub(super) async fn topics((caller, page): (Caller, Value)) -> Reply {
 }
 
 /// Lists the maps and counters.
-pub(super) async fn values((caller, page): (Caller, Value)) -> Reply {
+pub(super) async fn values(caller: Caller, page: Value) -> Reply {
     let (page, _place) = Page::read(&caller, page)?;
     let wiring = caller.wiring();
     let caught_up = async {

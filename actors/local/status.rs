@@ -286,10 +286,11 @@ impl Handler<Request> for Status {
                 let arguments = &request.call.arguments;
                 let key = arguments.first().unwrap_or(&Value::Undefined);
                 let argument = arguments.get(1);
-                let asked = || (self.caller.on_behalf_of(request.origin()), argument.cloned().unwrap_or_default());
+                let caller = || self.caller.on_behalf_of(request.origin());
+                let page = || argument.cloned().unwrap_or_default();
                 match key.as_str().filter(|key| self.state.me.extra(key).is_none()) {
-                    Some("topics") => Response::Later(Box::pin(names::topics(asked()))),
-                    Some("values") => Response::Later(Box::pin(names::values(asked()))),
+                    Some("topics") => Response::Later(Box::pin(names::topics(caller(), page()))),
+                    Some("values") => Response::Later(Box::pin(names::values(caller(), page()))),
                     _ => Response::Now(self.get(key, argument)),
                 }
             }

@@ -118,7 +118,7 @@ impl<M: RemoteMessage> AllMembers<M> {
         let arguments =
             [gid.as_str(), &actor.name, &actor.method].map(Value::from).into_iter().chain([message.to_text()]);
         let replies =
-            call_all_members(&caller, (gid, &members), &Remote::new("comm", "deliver"), arguments.collect()).await?;
+            call_all_members(&caller, gid, &members, &Remote::new("comm", "deliver"), arguments.collect()).await?;
         let read = |reply: Reply| {
             reading(&caller, || read_result(reply.and_then(|answer| Packed::from_text(&answer.into_value()))))
         };

@@ -93,7 +93,7 @@ impl<M: Reducible> AllMembers<M> {
         let arguments =
             crate::request::options::arguments(Value::from_serialize(&message).map_err(unsendable)?, &actor.with);
         let Aggregate { errors, value } =
-            reduce_members(&actor.caller, (gid, &members), &remote, arguments, Reduce::Own).await?;
+            reduce_members(&actor.caller, gid, &members, &remote, arguments, Reduce::Own).await?;
         Ok(Aggregate { errors, value: fold::<M>(value)? })
     }
 }

@@ -77,11 +77,12 @@ enum Brought {
 /// Calls every member, for a caller that waits for all of them. In a tree, a slow member delays the answers of its part.
 pub(crate) async fn call_all_members(
     caller: &Caller,
-    group: (&Gid, &Arc<Group>),
+    gid: &Gid,
+    group: &Arc<Group>,
     remote: &Remote,
     arguments: Vec<Value>,
 ) -> Result<impl Stream<Item = (Sid, Reply)> + Send + Unpin + use<>, CallError> {
-    Ok(bring(caller, group, remote, arguments, None).await?.filter_map(|brought| {
+    Ok(bring(caller, gid, group, remote, arguments, None).await?.filter_map(|brought| {
         std::future::ready(if let Brought::Reply(sid, reply) = brought { Some((sid, reply)) } else { None })
     }))
 }
@@ -112,12 +113,13 @@ where
 /// Calls every member, and reduces the answers. A node that is in the group under several SIDs counts once.
 pub(crate) async fn reduce_members(
     caller: &Caller,
-    group: (&Gid, &Arc<Group>),
+    gid: &Gid,
+    group: &Arc<Group>,
     remote: &Remote,
     arguments: Vec<Value>,
     reduce: Reduce,
 ) -> Result<Aggregate<Value>, CallError> {
-    let mut brought = bring(caller, group, remote, arguments, Some(reduce)).await?;
+    let mut brought = bring(caller, gid, group, remote, arguments, Some(reduce)).await?;
     let mut errors = BTreeMap::new();
     let mut values = Vec::new();
     let mut held = Vec::new();
@@ -140,7 +142,8 @@ pub(crate) async fn reduce_members(
 
 async fn bring(
     caller: &Caller,
-    (gid, group): (&Gid, &Arc<Group>),
+    gid: &Gid,
+    group: &Arc<Group>,
     remote: &Remote,
     arguments: Vec<Value>,
     reduce: Option<Reduce>,

@@ -90,7 +90,7 @@ impl NameInGroup<Values> {
         &self,
         write: impl FnOnce(&mut Replica, Duration, u64) -> Result<(Key, Entry), CallError>,
     ) -> Result<(), CallError> {
-        values::write(&self.caller, (self.hub()?, self.is_replicated), write).await
+        values::write(&self.caller, self.hub()?, self.is_replicated, write).await
     }
 
     pub(super) async fn synced(&self) -> Result<(), CallError> {

@@ -52,7 +52,7 @@ impl Activation {
         } else if let Some(reply) = self.check_post(call) {
             return Some(reply);
         } else if let Some(reply) = match numbered {
-            Some(numbered) => self.recognize_message(&envelope, numbered, now),
+            Some((from, number)) => self.recognize_message(&envelope, from, number, now),
             None => self.recognize(call, now),
         } {
             return Some(reply);
@@ -103,7 +103,7 @@ impl Activation {
         (!may_follow).then_some(Reply::Posted(Posted::Later))
     }
 
-    fn recognize_message(&mut self, call: &Envelope, (from, number): (&str, Number), now: i64) -> Option<Reply> {
+    fn recognize_message(&mut self, call: &Envelope, from: &str, number: Number, now: i64) -> Option<Reply> {
         match self.record.watermarks.find(from, number, now) {
             // it has run by its id before the tables were upgraded
             Arrival::New if call.id.as_ref().is_some_and(|id| self.record.ledger.has_id(id)) => {

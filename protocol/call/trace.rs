@@ -36,7 +36,7 @@ impl TraceParent {
     }
 
     /// Returns `None` for an id of zeros, which is invalid.
-    pub(crate) fn from_parts((trace, parent, flags): ([u8; 16], [u8; 8], u8)) -> Option<TraceParent> {
+    pub(crate) fn from_parts(trace: [u8; 16], parent: [u8; 8], flags: u8) -> Option<TraceParent> {
         (trace != [0; 16] && parent != [0; 8]).then_some(TraceParent { trace, parent, flags })
     }
 
@@ -79,8 +79,7 @@ impl FromStr for TraceParent {
         else {
             return Err(TraceParentError);
         };
-        let parts = (bytes(trace)?, bytes(parent)?, u8::from_be_bytes(bytes(flags)?));
-        TraceParent::from_parts(parts).ok_or(TraceParentError)
+        TraceParent::from_parts(bytes(trace)?, bytes(parent)?, u8::from_be_bytes(bytes(flags)?)).ok_or(TraceParentError)
     }
 }
 

@@ -198,8 +198,8 @@ impl<T> CallerEnd<T> {
     /// Sends a call in a lane, or without an order.
     pub fn call(&mut self, now: Duration, lane: Option<Lane>, parcel: Parcel, caller: T) {
         let names = [parcel.call.service.clone(), parcel.call.method.clone()];
-        let time = (parcel.call.context.time_left, parcel.call.is_transfer());
-        let (id, lane) = self.begin(now, lane, time, Ended { caller, names });
+        let time_left = parcel.call.context.time_left;
+        let (id, lane) = self.begin(now, lane, time_left, parcel.call.is_transfer(), Ended { caller, names });
         parcel.write(&mut self.frames, lane, id);
     }
 
@@ -217,7 +217,7 @@ impl<T> CallerEnd<T> {
     /// Asks for an empty answer, which shows that the earlier calls of a lane have begun.
     pub fn flush(&mut self, now: Duration, lane: Lane, time_left: Duration, caller: T) {
         let (id, lane) =
-            self.begin(now, Some(lane), (time_left, false), Ended { caller, names: ["link".into(), "ping".into()] });
+            self.begin(now, Some(lane), time_left, false, Ended { caller, names: ["link".into(), "ping".into()] });
         self.frames.push(lane, id, &Head::Ping { id }, Bytes::new());
     }
 
@@ -230,7 +230,8 @@ impl<T> CallerEnd<T> {
         &mut self,
         now: Duration,
         lane: Option<Lane>,
-        (time_left, is_transfer): (Duration, bool),
+        time_left: Duration,
+        is_transfer: bool,
         ended: Ended<T>,
     ) -> (u32, Lane) {
         let id = self.next_id();
@@ -273,7 +274,8 @@ impl<T> CallerEnd<T> {
         let unfinished = self.frames.unfinished();
         self.frames.receive(batch);
         while let Some(message) = self.frames.next_message()? {
-            let (id, reply) = read_answer(&message, self.frames.last_length())?;
+            let (length, most) = self.frames.last_length();
+            let (id, reply) = read_answer(&message, length, most)?;
             has_moved |= id != NOTICE || reply.as_ref().is_ok_and(|report| !report.is_empty());
             if self.renewal == Renewal::Asked(id) {
                 for pending in &mut self.pending {

@@ -173,7 +173,8 @@ pub fn write_progress(frames: &mut Frames) {
 /// Reads the answer to a request, and the request's id.
 pub(super) fn read_answer(
     Received { bytes, is_too_long }: &Received,
-    (length, most): (usize, usize),
+    length: usize,
+    most: usize,
 ) -> Result<(u32, Result<Bytes, CallError>), Malformed> {
     let Ok((Head::Answer { id, is_error }, body)) = postcard::take_from_bytes(bytes) else { return Err(Malformed) };
     let answer = match (is_too_long, is_error) {

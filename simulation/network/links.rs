@@ -172,7 +172,7 @@ impl Host for Called {
     }
 
     fn perform(&mut self, parcel: Parcel) -> Response<Packed> {
-        self.0.network.note_arrival((self.0.peer, self.0.me), &parcel);
+        self.0.network.note_arrival(self.0.peer, self.0.me, &parcel);
         let method = self.0.network.targets.note_request(self.0.peer, &parcel.call);
         let response = self.1.perform(&self.2, parcel);
         let Some(method) = method else { return response };

@@ -190,7 +190,8 @@ impl Network {
         recorder: Arc<Recorder>,
         conditions: Conditions,
         zones: Option<Zones>,
-        (rng, shuffle): (ChaCha8Rng, Option<Shuffle>),
+        rng: ChaCha8Rng,
+        shuffle: Option<Shuffle>,
         tracing: Tracing,
         tasks: Weak<LocalSet>,
     ) -> Network {
@@ -319,7 +320,7 @@ impl Network {
     }
 
     /// Counts the rumors of a message between two nodes, if they are in different zones.
-    pub(super) fn count_crossings(&self, (one, other): (usize, usize), rumors: impl FnOnce() -> u64) {
+    pub(super) fn count_crossings(&self, one: usize, other: usize, rumors: impl FnOnce() -> u64) {
         if self.places.across(one, other).is_some() {
             self.recorder.count(|counts| counts.crossings += rumors());
         }
@@ -514,7 +515,7 @@ impl Network {
         if outbound.keeps_connection() && self.connected(from, to) {
             self.kept.keep(from, to);
         }
-        self.count_crossings((from, to), || outbound.rumors());
+        self.count_crossings(from, to, || outbound.rumors());
         let name = self.trace.wanted().then(|| outbound.name().into());
         let is_comparison = outbound.is_comparison();
         let has_payload = self.holds(outbound.payloads());
@@ -525,7 +526,7 @@ impl Network {
         let recorded = self
             .recording
             .as_ref()
-            .map(|recording| recording.borrow_mut().sent(self.now(), (from, to), contents::of(&outbound)));
+            .map(|recording| recording.borrow_mut().sent(self.now(), from, to, contents::of(&outbound)));
         let secret = self.keys.signing(from);
         let info = CallInfo { from, to, is_comparison, has_payload, secret, recorded };
         let (key, waiting) = self.calls.open(info, name, outbound);
@@ -682,7 +683,7 @@ impl Network {
     /// The answer leaves the node.
     fn reply(&self, key: Key, reply: peer::Reply) {
         let Some(info) = self.calls.info(key) else { return };
-        self.count_crossings((info.to, info.from), || reply.as_ref().map_or(0, rumors_in));
+        self.count_crossings(info.to, info.from, || reply.as_ref().map_or(0, rumors_in));
         let has_payload = self.holds(reply.iter().flat_map(answer_payloads));
         if info.is_comparison && reply.as_ref().is_ok_and(|answer| !is_same(answer)) {
             self.recorder.count(|counts| counts.differences += 1);

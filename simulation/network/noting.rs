@@ -78,13 +78,14 @@ impl AnswerObserver for Observer {
 impl NodeTransport {
     /// Writes down a call or a request that takes a link, if the run is traced.
     pub(crate) fn note_parcel(&self, to: &NodeAddr, outbound: &Outbound, parcel: &Parcel) -> Option<Noted> {
-        self.note(to, (&parcel.call, &parcel.body), || outbound.name(), || contents::of(outbound))
+        self.note(to, &parcel.call, &parcel.body, || outbound.name(), || contents::of(outbound))
     }
 
     /// Does the same for a typed message, whose answer the replier then shows.
     pub(crate) fn note_typed(&self, to: &NodeAddr, typed: &Typed, replier: &mut Replier) {
-        let sent = (&typed.call, typed.message.bytes());
-        if let Some(noted) = self.note(to, sent, || typed.call.to_string(), || contents::of_typed(typed)) {
+        if let Some(noted) =
+            self.note(to, &typed.call, typed.message.bytes(), || typed.call.to_string(), || contents::of_typed(typed))
+        {
             replier.observe(Observer(SendWrapper::new(noted)));
         }
     }
@@ -92,7 +93,8 @@ impl NodeTransport {
     fn note(
         &self,
         to: &NodeAddr,
-        (call, body): (&Call, &[u8]),
+        call: &Call,
+        body: &[u8],
         name: impl FnOnce() -> String,
         contents: impl FnOnce() -> Contents,
     ) -> Option<Noted> {
@@ -100,23 +102,24 @@ impl NodeTransport {
         if !network.trace.wanted() && network.recording.is_none() {
             return None;
         }
-        let ends = (self.index, index(to).unwrap_or(usize::MAX));
+        let receiver = index(to).unwrap_or(usize::MAX);
+        let ends = (self.index, receiver);
         let name = name();
         let now = network.now();
         network.trace.message(now, ends, Direction::Request, &name, &MessageFate::OnLink);
         let number = network
             .recording
             .as_ref()
-            .map(|recording| recording.borrow_mut().sent_on_link(now, ends, (call, body), contents()));
+            .map(|recording| recording.borrow_mut().sent_on_link(now, self.index, receiver, call, body, contents()));
         Some(Noted { network: network.clone(), ends, name, number })
     }
 }
 
 impl Network {
     /// Writes down that a call has arrived on a link.
-    pub(crate) fn note_arrival(&self, ends: (usize, usize), parcel: &Parcel) {
+    pub(crate) fn note_arrival(&self, from: usize, to: usize, parcel: &Parcel) {
         if let Some(recording) = &self.recording {
-            recording.borrow_mut().arrived_on_link(self.now(), ends, (&parcel.call, &parcel.body));
+            recording.borrow_mut().arrived_on_link(self.now(), from, to, &parcel.call, &parcel.body);
         }
     }
 }

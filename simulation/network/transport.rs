@@ -47,14 +47,15 @@ impl RealisticTransport {
     }
 
     /// Carries a message over a link.
-    async fn over_link(&self, to: &NodeAddr, outbound: &Outbound, how: (Instant, Manner)) -> OverLink {
+    async fn over_link(&self, to: &NodeAddr, outbound: &Outbound, deadline: Instant, manner: Manner) -> OverLink {
         let mut noted = None;
         let mut is_packed = false;
         let began = Instant::now();
-        let ends = (self.plain().index, index(to).unwrap_or(usize::MAX));
+        let sender = self.plain().index;
+        let receiver = index(to).unwrap_or(usize::MAX);
         let limits = &self.plain().limits;
         let write = |version| {
-            self.plain().network.count_crossings(ends, || outbound.rumors());
+            self.plain().network.count_crossings(sender, receiver, || outbound.rumors());
             self.plain().network.recorder.count(|counts| counts.requests += 1);
             if outbound.keeps_connection() {
                 self.plain().note_kept(to);
@@ -75,7 +76,7 @@ impl RealisticTransport {
             return OverLink::NoLink;
         }
         // the task of a new link belongs to the node, whoever makes the call
-        let carrying = self.plain().within_process(|| self.0.carry(to, how, write));
+        let carrying = self.plain().within_process(|| self.0.carry(to, (deadline, manner), write));
         let answer: Result<Bytes, CallError> = match carrying.await {
             Ok(Carried::NoLink) => return OverLink::NoLink,
             Ok(Carried::Sent) => {
@@ -96,7 +97,7 @@ impl RealisticTransport {
             }
             Outbound::Call(_) => answer.and_then(|answer| read_reply(&answer, limits)).map(peer::Answer::Performed),
         };
-        self.plain().network.count_crossings(ends, || reply.as_ref().map_or(0, rumors_in));
+        self.plain().network.count_crossings(sender, receiver, || reply.as_ref().map_or(0, rumors_in));
         if let Ok(peer::Answer::Gossip(rumor::Answer::Rumors { rumors, .. })) = &mut reply {
             for rumor in rumors.iter_mut() {
                 self.plain().network.payloads.share(rumor);
@@ -115,7 +116,7 @@ impl RealisticTransport {
         let began = Instant::now();
         Box::pin(async move {
             let time_left = outbound.time_left();
-            match transport.over_link(&to, &outbound, (began + time_left, manner)).await {
+            match transport.over_link(&to, &outbound, began + time_left, manner).await {
                 OverLink::Replied(reply) => return Some(reply),
                 OverLink::Sent => return None,
                 OverLink::NoLink => {}

@@ -75,7 +75,7 @@ impl Serialize for Message {
     }
 }
 
-fn hash((call, body): (&Call, &[u8])) -> u64 {
+fn hash(call: &Call, body: &[u8]) -> u64 {
     let mut hasher = DefaultHasher::new();
     (call.service.as_str(), call.method.as_str(), body).hash(&mut hasher);
     hasher.finish()
@@ -83,7 +83,7 @@ fn hash((call, body): (&Call, &[u8])) -> u64 {
 
 impl Recording {
     /// Notes a request that leaves its node. Returns its number.
-    pub(crate) fn sent(&mut self, at: Duration, (from, to): (usize, usize), contents: Contents) -> usize {
+    pub(crate) fn sent(&mut self, at: Duration, from: usize, to: usize, contents: Contents) -> usize {
         let Contents { messages, is_one_way, gid } = contents;
         self.requests.push(Request {
             messages: self.messages.len()..self.messages.len() + messages.len(),
@@ -109,18 +109,20 @@ impl Recording {
     pub(crate) fn sent_on_link(
         &mut self,
         at: Duration,
-        ends: (usize, usize),
-        bytes: (&Call, &[u8]),
+        from: usize,
+        to: usize,
+        call: &Call,
+        body: &[u8],
         contents: Contents,
     ) -> usize {
-        let number = self.sent(at, ends, contents);
-        self.on_links.entry((ends, hash(bytes))).or_default().push_back(number);
+        let number = self.sent(at, from, to, contents);
+        self.on_links.entry(((from, to), hash(call, body))).or_default().push_back(number);
         number
     }
 
     /// Notes the arrival of the first request with these bytes whose caller still waits, or else of the last one.
-    pub(crate) fn arrived_on_link(&mut self, at: Duration, ends: (usize, usize), bytes: (&Call, &[u8])) {
-        let Some(equal) = self.on_links.get_mut(&(ends, hash(bytes))) else { return };
+    pub(crate) fn arrived_on_link(&mut self, at: Duration, from: usize, to: usize, call: &Call, body: &[u8]) {
+        let Some(equal) = self.on_links.get_mut(&((from, to), hash(call, body))) else { return };
         let has_ended = |number: &usize| !self.messages[self.requests[*number].messages.start].reply.is_empty();
         while equal.len() > 1 && equal.front().is_some_and(has_ended) {
             equal.pop_front();

@@ -187,7 +187,7 @@ spoiled! {
     a_broken_chain_is_found: "each message of a chain has run once, or was counted", clients(&["chain"]),
         async |net, _| Chains::of(net).record().legs[1].runs = 0;
     a_repeated_stream_is_found: "the messages of a stream run once and in order", clients(&["tell"]), async |net, _| {
-        streams::send(net, 0, Some(1), 0, (1, 0)).await.unwrap();
+        streams::send(net, 0, Some(1), 0, 1, 0).await.unwrap();
         net.advance(SECOND).await;
     };
     a_gap_of_one_excuses_no_two_messages: "each message of a stream has run, or was reported", clients(&["spread"]),

@@ -293,7 +293,8 @@ async fn operate(net: Net, ledger: Rc<RefCell<Ledger>>, entry: Entry) -> Result<
         Operation::Chain => crate::workloads::chains::send(&net, entry.process).await?,
         Operation::Spread | Operation::Tell | Operation::Flood => {
             let to = (entry.what == Operation::Tell).then(|| streams::receiver_of(&net, entry.process.0));
-            streams::send(&net, entry.process.0, to, entry.number, entry.what.size()).await?;
+            let (length, bytes) = entry.what.size();
+            streams::send(&net, entry.process.0, to, entry.number, length, bytes).await?;
         }
     }
     Ok(Seen::Nothing)

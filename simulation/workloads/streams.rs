@@ -121,7 +121,8 @@ pub(crate) async fn send(
     from: usize,
     to: Option<usize>,
     stream: usize,
-    (length, bytes): (u32, usize),
+    length: u32,
+    bytes: usize,
 ) -> Result<(), CallError> {
     let all = net.node(from).group(net.group()).actor::<Piece>(ACTOR, METHOD);
     let streams = Streams::of(net);

@@ -147,7 +147,7 @@ where
             });
         let served = serve().map(Rc::new);
         let upgraded = served.clone();
-        let http = http.upgrade(fn_service(move |asked| upgrade(asked, upgraded.clone())));
+        let http = http.upgrade(fn_service(move |(request, framed)| upgrade(request, framed, upgraded.clone())));
         let http = http.h1(server::service(served.clone()));
         // A node counts as stopped once this is dropped, and actix-http drops a connection's service before its socket.
         let held = Rc::new(served);

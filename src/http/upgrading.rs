@@ -20,7 +20,8 @@ use super::{
 
 /// Serves the link that a request opens, or else answers the request and closes its connection.
 pub(super) fn upgrade<T: AsyncRead + AsyncWrite + Unpin + 'static>(
-    (mut request, framed): (Request, Framed<T, Codec>),
+    mut request: Request,
+    framed: Framed<T, Codec>,
     served: Option<Rc<Served>>,
 ) -> LocalBoxFuture<'static, Result<(), Infallible>> {
     let Some(served) = served else { return Box::pin(async { Ok(()) }) };

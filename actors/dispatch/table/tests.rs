@@ -44,7 +44,8 @@ async fn removed_and_expired_callbacks_leave_nothing_behind() {
 async fn a_full_table_still_accepts_a_service_under_a_name_in_use() {
     let mut table = open((&Settings::default()).into());
     let service = service(0);
-    let put = |table: &mut Table, gid: &Gid, name: &str| table.put(gid, name, service.clone(), Vec::new());
+    let put =
+        |table: &mut Table, gid: &Gid, name: &str| table.put(gid, name, service.clone(), null_callback(), Vec::new());
     let group = Gid::all();
     for number in 0..MAX_SERVICES {
         let gid = if number % 2 == 0 { Gid::local() } else { group.clone() };
@@ -63,35 +64,35 @@ async fn a_full_table_still_accepts_a_service_under_a_name_in_use() {
 }
 
 /// A service that takes about this many bytes.
-fn service(bytes: usize) -> (Rc<ShippedService>, Rc<dyn Invoke>) {
-    (Rc::new(ShippedService::new(Value::Object([("text", "x".repeat(bytes))].into_iter().collect()))), null_callback())
+fn service(bytes: usize) -> Rc<ShippedService> {
+    Rc::new(ShippedService::new(Value::Object([("text", "x".repeat(bytes))].into_iter().collect())))
 }
 
 #[actix::test]
 async fn services_are_held_up_to_a_number_of_bytes_each_and_together() {
     let limits = ServiceLimits { each: 10_000, total: 30_000 };
     let mut table = open(limits);
-    let refused = table.put(&Gid::local(), "large", service(10_000), Vec::new()).unwrap_err();
+    let refused = table.put(&Gid::local(), "large", service(10_000), null_callback(), Vec::new()).unwrap_err();
     assert_eq!(refused.kind, ErrorKind::BadArgument);
-    let bytes = memory_bytes("large", service(10_000).0.object(), &[]);
+    let bytes = memory_bytes("large", service(10_000).object(), &[]);
     assert!(refused.message.contains(&bytes.to_string()) && refused.message.contains("10000"), "{refused}");
     assert_eq!(table.service_bytes, 0);
     // exactly as much as one service may take, and a byte more
     let most = 10_000 - (bytes - 10_000);
-    assert!(table.put(&Gid::local(), "large", service(most + 1), Vec::new()).is_err());
+    assert!(table.put(&Gid::local(), "large", service(most + 1), null_callback(), Vec::new()).is_err());
     for name in ["first", "again", "third"] {
-        table.put(&Gid::local(), name, service(most), Vec::new()).unwrap();
+        table.put(&Gid::local(), name, service(most), null_callback(), Vec::new()).unwrap();
     }
     assert_eq!(table.service_bytes, 30_000);
-    let refused = table.put(&Gid::local(), "fourth", service(1), Vec::new()).unwrap_err();
+    let refused = table.put(&Gid::local(), "fourth", service(1), null_callback(), Vec::new()).unwrap_err();
     assert_eq!(refused.kind, ErrorKind::Busy);
     assert!(refused.message.contains("keeps 30000 of 30000 bytes"), "{refused}");
 
     // what a replaced or a removed service took is free
-    table.put(&Gid::local(), "again", service(most), Vec::new()).unwrap();
+    table.put(&Gid::local(), "again", service(most), null_callback(), Vec::new()).unwrap();
     assert_eq!(table.service_bytes, 30_000);
     table.remove("first");
-    table.put(&Gid::local(), "fourth", service(1), vec!["a method".into()]).unwrap();
+    table.put(&Gid::local(), "fourth", service(1), null_callback(), vec!["a method".into()]).unwrap();
     assert!(table.service_bytes > 20_000);
     for name in ["again", "third", "fourth"] {
         table.remove(name);

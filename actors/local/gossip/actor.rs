@@ -202,8 +202,13 @@ impl Gossip {
 
     /// Starts a timer of a group, in place of one of the same kind.
     pub(super) fn set_timer(&self, gid: &Gid, group: &mut GroupGossip, wait: Wait, after: Duration) {
-        let of = (gid, group.instance, &mut group.deadlines);
-        if self.shared.timers.borrow_mut().set(of, wait, self.state.clock.after(after)) {
+        if self.shared.timers.borrow_mut().set(
+            gid,
+            group.instance,
+            &mut group.deadlines,
+            wait,
+            self.state.clock.after(after),
+        ) {
             self.wake();
         }
     }

@@ -35,7 +35,9 @@ impl Timers {
     /// Starts a timer in place of the group's last one of this kind. Returns whether it is now the first to expire.
     pub(super) fn set(
         &mut self,
-        (gid, instance, deadlines): (&Gid, u64, &mut Deadlines),
+        gid: &Gid,
+        instance: u64,
+        deadlines: &mut Deadlines,
         wait: Wait,
         due: Instant,
     ) -> bool {

@@ -248,7 +248,7 @@ impl RouteMethods {
         let stated = offered.then(|| methods.iter().map(|name| Value::from(name.as_str())).collect::<Vec<_>>().into());
         self.state_offer(gid, name, stated)?;
         let shipped = Rc::new(ShippedService::new(service.clone()).limited_to(rights));
-        let put = self.table.borrow_mut().put(gid, name, (shipped.clone(), self.functions.service(shipped)), methods);
+        let put = self.table.borrow_mut().put(gid, name, shipped.clone(), self.functions.service(shipped), methods);
         if let Err(refused) = put {
             self.state_offer(gid, name, before)?;
             return Err(refused);

@@ -40,7 +40,9 @@ const PAUSE: [Duration; 2] = [Duration::from_millis(2), Duration::from_millis(10
 /// question takes no detour if `has_substitute` says that another member would do as well.
 pub(super) async fn ask(
     wiring: &Arc<NodeWiring>,
-    (gid, member, target): (&Gid, Nid, &Arc<Target>),
+    gid: &Gid,
+    member: Nid,
+    target: &Arc<Target>,
     question: (&Question, Purpose),
     is_first: bool,
     has_substitute: bool,
@@ -158,7 +160,7 @@ async fn confirm(
     let question = Question::everything();
     let mut backoff = Backoff::new(PAUSE[0], PAUSE[1]);
     loop {
-        match ask(wiring, (gid, member, &target), (&question, Purpose::HandOver), true, false).await {
+        match ask(wiring, gid, member, &target, (&question, Purpose::HandOver), true, false).await {
             Ok((answer, _, true)) if answer.covers(writes) => return Ok(()),
             Ok((.., true)) => wiring.clock.sleep(backoff.pause()).await,
             Err(why) if Outcome::of_error(&why).may_pass() => return Err(Failure::Silent),

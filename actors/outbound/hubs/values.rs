@@ -62,7 +62,8 @@ fn new_writer(wiring: &NodeWiring) -> u64 {
 /// a first member has it or none has answered. A write that `is_replicated` fails unless another member confirms that it holds it.
 pub(crate) async fn write(
     caller: &Caller,
-    (hub, is_replicated): (&Hub<Values>, bool),
+    hub: &Hub<Values>,
+    is_replicated: bool,
     write: impl FnOnce(&mut Replica, Duration, u64) -> Result<(Key, Entry), CallError>,
 ) -> Result<(), CallError> {
     let wiring = caller.wiring();
@@ -281,7 +282,8 @@ async fn pull(
             break parts;
         }
     };
-    if try_join_all(parts.into_iter().map(|part| pulling.pull_part(part))).await?.contains(&false) {
+    if try_join_all(parts.into_iter().map(|(part, question)| pulling.pull_part(part, question))).await?.contains(&false)
+    {
         return Ok(None);
     }
     hub.with(|values| comparison.finish(&mut values.replica))?;
@@ -301,9 +303,16 @@ struct Pulling<'a> {
 impl Pulling<'_> {
     /// Returns the answer to a question, and whether the peer has caught up.
     async fn ask(&self, question: &Question, is_first: bool) -> Result<(Answer, bool), CallError> {
-        let to = (&self.hub.gid, self.peer, self.target);
-        let (answer, has_caught_up, _) =
-            ask(self.wiring, to, (question, self.purpose), is_first, self.has_substitute).await?;
+        let (answer, has_caught_up, _) = ask(
+            self.wiring,
+            &self.hub.gid,
+            self.peer,
+            self.target,
+            (question, self.purpose),
+            is_first,
+            self.has_substitute,
+        )
+        .await?;
         Ok((answer, has_caught_up))
     }
 
@@ -316,7 +325,7 @@ impl Pulling<'_> {
     }
 
     /// Pulls the pages of a part. Returns false if the comparison is dropped.
-    async fn pull_part(&self, (mut part, mut question): (Comparison, Question)) -> Result<bool, CallError> {
+    async fn pull_part(&self, mut part: Comparison, mut question: Question) -> Result<bool, CallError> {
         loop {
             let (answer, _) = self.ask(&question, false).await?;
             match self.take(&mut part, answer)? {

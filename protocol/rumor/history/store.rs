@@ -40,7 +40,9 @@ pub(crate) struct Held<P, M> {
 /// The last arc around this node that it has taken for a rumor.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Served {
-    pub(crate) arc: (u64, u64),
+    pub(crate) arc_start: u64,
+    /// The last position that belongs to the arc.
+    pub(crate) arc_end: u64,
     /// Whether no node on the way from the origin has handed it over twice.
     pub(crate) is_first: bool,
     /// Until when the pushes of a long rumor may be under way on slow lines.

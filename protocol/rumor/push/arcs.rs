@@ -95,7 +95,7 @@ impl Handover {
     }
 
     /// Returns whether this arc is a part of the one from `first` to `last`.
-    pub(crate) const fn is_within(&self, (first, last): (u64, u64)) -> bool {
+    pub(crate) const fn is_within(&self, first: u64, last: u64) -> bool {
         let start = self.first.wrapping_sub(first);
         let end = self.last.wrapping_sub(first);
         start <= end && end <= last.wrapping_sub(first)
@@ -262,7 +262,7 @@ mod tests {
             prop_assert!(parts.len() == fanout.min(fit) || joins && (1..fanout).contains(&parts.len()));
             for (peer, part) in &parts {
                 prop_assert!(part.members(&ring).any(|member| member == *peer) && !unfit.contains(peer));
-                prop_assert!(part.is_within((arc.first, arc.last)));
+                prop_assert!(part.is_within(arc.first, arc.last));
                 let is_linked = |peer: u32| linked.as_ref().is_some_and(|linked| linked.contains(peer));
                 prop_assert!(is_linked(*peer) || !part.members(&ring).any(|other| is_linked(other) && !unfit.contains(&other)));
             }

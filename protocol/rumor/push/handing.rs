@@ -117,7 +117,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let is_own = arc.contains(position);
         let is_first = arc.repeats == 0;
         // A first arc has come here through the relay whose receipt is missing. That relay therefore has the rumor, and serves the others.
-        if is_own && served.is_some_and(|served| arc.is_within(served.arc) || served.is_first && !is_first) {
+        if is_own
+            && served
+                .is_some_and(|served| arc.is_within(served.arc_start, served.arc_end) || served.is_first && !is_first)
+        {
             return true;
         }
         arc.skip(position);

@@ -61,7 +61,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let crossing = self.crossing_time(turn, id);
         let Some((held, arc)) = self.store.get_mut(id).zip(own) else { return };
         let slow_until = crossing.map_or(Birth::MIN, |time| micros(now + time));
-        held.served = Some(Served { arc: (arc.first, arc.last), is_first, slow_until });
+        held.served = Some(Served { arc_start: arc.first, arc_end: arc.last, is_first, slow_until });
         let age = held.age(micros(now));
         self.note_hop(now, id, age);
     }
