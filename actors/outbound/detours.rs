@@ -16,7 +16,7 @@ use futures_util::FutureExt as _;
 use tokio::time::timeout_at;
 
 use crate::{
-    runtime::hedge::first_success,
+    runtime::hedge::{HedgePolicy, first_success},
     wiring::{caller::Caller, node_wiring::NodeWiring},
 };
 
@@ -76,7 +76,7 @@ impl Detour<'_> {
         // a way through a third member has two paths
         let pause = 2 * wiring.paths.patience(Some(member)).stall();
         let pause = pause + Duration::from_secs_f64(self.bytes as f64 / BYTES_IN_A_SECOND);
-        let trying = timeout_at(end, first_success(wiring.clock, (pause, TRIED), attempts));
+        let trying = timeout_at(end, first_success(wiring.clock, HedgePolicy { pause, at_once: TRIED }, attempts));
         let (via, answer) = trying.await.ok().and_then(Result::ok).unzip();
         match via {
             Some(via) => wiring.paths.note_detour(wiring.now(), member, via),
@@ -116,7 +116,7 @@ pub(super) async fn has_witness(wiring: &Arc<NodeWiring>, but: Nid) -> bool {
     let call = &Call::new(Gid::local(), "status", "get", vec!["sid".into()]).within(context);
     let ask = |member: Member| async move { caller.send(&member.node, call.clone()).await }.boxed();
     let asking: Vec<_> = third_members(wiring, but).await.into_iter().map(ask).collect();
-    first_success(wiring.clock, (Duration::ZERO, TRIED), asking).await.is_ok()
+    first_success(wiring.clock, HedgePolicy { pause: Duration::ZERO, at_once: TRIED }, asking).await.is_ok()
 }
 
 /// Draws a few members of the cluster that may reach a peer: the one that has, and then those of a third zone whose paths move.

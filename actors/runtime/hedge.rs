@@ -6,11 +6,19 @@ use futures_util::{StreamExt as _, stream::FuturesUnordered};
 
 use super::clock::Clock;
 
-/// Returns the first success, or else all errors. The next attempt begins when one has failed, or when `pause` has passed and fewer than
-/// `most` are under way.
+/// When a further attempt begins beside those that are under way.
+#[derive(Clone, Copy)]
+pub(crate) struct HedgePolicy {
+    /// The time after which the next attempt begins.
+    pub pause: Duration,
+    /// The most attempts that are under way at a time.
+    pub at_once: usize,
+}
+
+/// Returns the first success, or else all errors. The next attempt begins when one has failed, or when the policy allows it.
 pub(crate) async fn first_success<T, E, F: Future<Output = Result<T, E>>>(
     clock: Clock,
-    (pause, most): (Duration, usize),
+    policy: HedgePolicy,
     attempts: impl IntoIterator<Item = F>,
 ) -> Result<T, Vec<E>> {
     let mut attempts = attempts.into_iter();
@@ -18,7 +26,7 @@ pub(crate) async fn first_success<T, E, F: Future<Output = Result<T, E>>>(
     let mut errors = Vec::new();
     loop {
         let has_more = attempts.next().map(|attempt| under_way.push(attempt)).is_some();
-        let has_room = has_more && under_way.len() < most;
+        let has_room = has_more && under_way.len() < policy.at_once;
         tokio::select! {
             biased;
             ended = under_way.next() => match ended {
@@ -26,7 +34,7 @@ pub(crate) async fn first_success<T, E, F: Future<Output = Result<T, E>>>(
                 Some(Err(why)) => errors.push(why),
                 None => return Err(errors),
             },
-            () = clock.sleep(pause), if has_room => {}
+            () = clock.sleep(policy.pause), if has_room => {}
         }
     }
 }

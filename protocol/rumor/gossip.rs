@@ -12,7 +12,7 @@ use super::{
         former::Former,
         seen::{Birth, Seen},
         stage::{Earlier, Entry, Stage},
-        store::{Held, Source, Store},
+        store::{BirthLimits, Held, Source, Store},
     },
     message::{Answer, Content, Disbelief, Id, Request, Rumor, Size, Urgency},
     micros,
@@ -224,9 +224,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Returns the earliest births of the rumors that are still held, and of the calm ones among them.
-    fn earliest_births(&self, now: Duration) -> (Birth, Birth) {
+    fn earliest_births(&self, now: Duration) -> BirthLimits {
         let earliest = |age| micros(now) - micros(age);
-        (earliest(self.config.retained_age), earliest(self.config.age_limit(Urgency::Calm)))
+        BirthLimits { all: earliest(self.config.retained_age), calm: earliest(self.config.age_limit(Urgency::Calm)) }
     }
 
     /// Notes that a peer has stated that it holds the same as this node. While nothing is new, that counts as a

@@ -72,7 +72,7 @@ impl Date {
             return None;
         }
         let number = |from: usize, to: usize| rest.get(from..to)?.parse::<i64>().ok();
-        let civil = (year.parse().ok()?, number(1, 3)?, number(4, 6)?);
+        let civil = CivilDate { year: year.parse().ok()?, month: number(1, 3)?, day: number(4, 6)? };
         let hour = number(7, 9)?;
         let minute = number(10, 12)?;
         let second = number(13, 15)?;
@@ -92,7 +92,7 @@ impl fmt::Display for Date {
         let Some(milliseconds) = self.0 else {
             return f.write_str("Invalid Date");
         };
-        let (year, month, day) = civil_of(milliseconds.div_euclid(DAY));
+        let CivilDate { year, month, day } = civil_of(milliseconds.div_euclid(DAY));
         match year {
             0..=9999 => write!(f, "{year:04}")?,
             _ => write!(f, "{year:+07}")?,
@@ -111,12 +111,20 @@ const ERA: i64 = 146_097;
 /// The days from the 1st of March of the year 0 to the beginning of 1970.
 const EPOCH: i64 = 719_468;
 
+/// A date of the Gregorian calendar. Months and days count from 1.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct CivilDate {
+    year: i64,
+    month: i64,
+    day: i64,
+}
+
 /// Returns the year, the month and the day of the month of a day, which is counted from the beginning of 1970.
 ///
 /// This is `civil_from_days` in Howard Hinnant's [chrono-Compatible Low-Level Date
 /// Algorithms](https://howardhinnant.github.io/date_algorithms.html), and [`day_of`] is `days_from_civil`. A year begins with March
 /// there, so that a leap day is the last day of a year.
-fn civil_of(day: i64) -> (i64, i64, i64) {
+fn civil_of(day: i64) -> CivilDate {
     let era = (day + EPOCH).div_euclid(ERA);
     let day = (day + EPOCH).rem_euclid(ERA);
     let year = (day - day / 1_460 + day / 36_524 - day / 146_096) / 365;
@@ -124,11 +132,11 @@ fn civil_of(day: i64) -> (i64, i64, i64) {
     let month = (5 * day + 2) / 153;
     let day = day - (153 * month + 2) / 5 + 1;
     let month = if month < 10 { month + 3 } else { month - 9 };
-    (400 * era + year + i64::from(month <= 2), month, day)
+    CivilDate { year: 400 * era + year + i64::from(month <= 2), month, day }
 }
 
 /// Returns the number of a day, counted from the beginning of 1970. It is the inverse of [`civil_of`].
-fn day_of((year, month, day): (i64, i64, i64)) -> i64 {
+fn day_of(CivilDate { year, month, day }: CivilDate) -> i64 {
     let year = year - i64::from(month <= 2);
     let era = year.div_euclid(400);
     let year = year.rem_euclid(400);
@@ -166,7 +174,7 @@ mod tests {
     use super::*;
 
     /// Returns the day after a day, by the rules of the calendar.
-    fn next((year, month, day): (i64, i64, i64)) -> (i64, i64, i64) {
+    fn next(CivilDate { year, month, day }: CivilDate) -> CivilDate {
         let is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
         let days = match month {
             2 => 28 + i64::from(is_leap),
@@ -174,15 +182,15 @@ mod tests {
             _ => 31,
         };
         match (month, day) {
-            (12, 31) => (year + 1, 1, 1),
-            (_, last) if last == days => (year, month + 1, 1),
-            _ => (year, month, day + 1),
+            (12, 31) => CivilDate { year: year + 1, month: 1, day: 1 },
+            (_, last) if last == days => CivilDate { year, month: month + 1, day: 1 },
+            _ => CivilDate { year, month, day: day + 1 },
         }
     }
 
     #[test]
     fn the_days_of_400_years_follow_each_other_by_the_rules_of_the_calendar() {
-        assert_eq!(civil_of(0), (1970, 1, 1));
+        assert_eq!(civil_of(0), CivilDate { year: 1970, month: 1, day: 1 });
         for day in 0..ERA {
             assert_eq!(civil_of(day + 1), next(civil_of(day)));
             assert_eq!(day_of(civil_of(day)), day);

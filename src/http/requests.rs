@@ -75,6 +75,13 @@ const SEGMENT: &AsciiSet = &CONTROLS
     .add(b'[')
     .add(b']');
 
+/// What each attempt of a call sends.
+#[derive(Clone, Copy)]
+struct PreparedRequest<'a> {
+    head: &'a FrozenClientRequest,
+    body: &'a Bytes,
+}
+
 /// Makes requests. Clones share their connections.
 #[derive(Clone)]
 pub(super) struct Requests {
@@ -110,7 +117,7 @@ impl Requests {
         let mut is_chinwag = false;
         let exchange = async {
             let head = self.head(to, call).map_err(|why| unreachable(to, &why))?;
-            self.exchange(to, call, (&head, body), deadline, &mut is_chinwag).await
+            self.exchange(to, call, PreparedRequest { head: &head, body }, deadline, &mut is_chinwag).await
         };
         (timeout_at(deadline, exchange).await.unwrap_or_else(|_| Err(late(to, call))), is_chinwag)
     }
@@ -140,7 +147,7 @@ impl Requests {
         &self,
         to: &NodeAddr,
         call: &Call,
-        request: (&FrozenClientRequest, &Bytes),
+        request: PreparedRequest<'_>,
         deadline: Instant,
         is_chinwag: &mut bool,
     ) -> Reply {
@@ -165,7 +172,7 @@ impl Requests {
         exchange: &Exchange,
         to: &NodeAddr,
         call: &Call,
-        (head, body): (&FrozenClientRequest, &Bytes),
+        PreparedRequest { head, body }: PreparedRequest<'_>,
         deadline: Instant,
         is_chinwag: &mut bool,
     ) -> Reply {

@@ -26,7 +26,10 @@ use super::{
     view::target,
 };
 use crate::{
-    runtime::{backoff::Backoff, hedge::first_success},
+    runtime::{
+        backoff::Backoff,
+        hedge::{HedgePolicy, first_success},
+    },
     wiring::{caller::Caller, node_wiring::NodeWiring, outboxes::Target},
 };
 
@@ -132,9 +135,9 @@ fn staying_at(wiring: &NodeWiring, distance: Distance, members: &[Nid]) -> Vec<N
 }
 
 /// Returns after what time a further member is asked, and how many at a time. The first one has to answer, pull, and answer again.
-fn hedge(wiring: &NodeWiring, members: &[Nid]) -> (Duration, usize) {
+fn hedge(wiring: &NodeWiring, members: &[Nid]) -> HedgePolicy {
     let patience = wiring.paths.patience(members.first().copied());
-    (patience.stall() + 2 * patience.distance, AT_ONCE)
+    HedgePolicy { pause: patience.stall() + 2 * patience.distance, at_once: AT_ONCE }
 }
 
 /// Iterates over the other members, beginning with the next on the ring, which rumors reach first.

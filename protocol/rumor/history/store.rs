@@ -49,6 +49,15 @@ pub(crate) struct Served {
     pub(crate) slow_until: Birth,
 }
 
+/// The earliest births of the rumors that a store retains.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct BirthLimits {
+    /// The limit for every rumor.
+    pub(crate) all: Birth,
+    /// A further limit for calm rumors.
+    pub(crate) calm: Birth,
+}
+
 /// Where a held rumor comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Source {
@@ -160,8 +169,8 @@ impl<P: PeerId, M: Content> Store<P, M> {
         }
     }
 
-    /// Drops rumors that were born before `limit`, and calm rumors that were born before `calm_limit`.
-    pub(crate) fn expire(&mut self, limits: (Birth, Birth)) {
+    /// Drops the rumors that were born before their limit.
+    pub(crate) fn expire(&mut self, limits: BirthLimits) {
         for id in Vec::from_iter(self.born_before(limits).cloned()) {
             self.remove(&id);
         }
@@ -169,16 +178,16 @@ impl<P: PeerId, M: Content> Store<P, M> {
     }
 
     /// Returns the hash that [`expire`](Self::expire) would leave.
-    pub(crate) fn hash_without(&self, limits: (Birth, Birth)) -> u64 {
+    pub(crate) fn hash_without(&self, limits: BirthLimits) -> u64 {
         self.born_before(limits).filter_map(|id| self.hash_of(id)).fold(self.hash(), u64::wrapping_sub)
     }
 
-    fn born_before(&self, (limit, calm_limit): (Birth, Birth)) -> impl Iterator<Item = &Id<P>> {
+    fn born_before(&self, limits: BirthLimits) -> impl Iterator<Item = &Id<P>> {
         let too_old = move |(born, id): &&(Birth, Id<P>)| {
-            *born < limit || self.held.get(id).is_some_and(|held| held.urgency.is_calm() && *born < calm_limit)
+            *born < limits.all || self.held.get(id).is_some_and(|held| held.urgency.is_calm() && *born < limits.calm)
         };
         // without calm rumors, the search ends at the first limit
-        let last = if self.calm == 0 { limit } else { limit.max(calm_limit) };
+        let last = if self.calm == 0 { limits.all } else { limits.all.max(limits.calm) };
         self.by_birth.iter().take_while(move |(born, _)| *born < last).filter(too_old).map(|(_, id)| id)
     }
 
