@@ -153,13 +153,13 @@ mod tests {
     fn an_open_call_holds_the_floor_and_the_window_of_its_key_alone() {
         const WINDOW: u64 = Numbers::WINDOW;
         let numbers = Numbers::new(7, &NodeAddr::new("127.0.0.1", 1), 0);
-        let stuck = numbers.try_open("a", 100).unwrap();
+        let unfinished = numbers.try_open("a", 100).unwrap();
         for _ in 1..WINDOW {
             assert_eq!(numbers.try_open("a", 0).unwrap().number()[2], 100);
         }
         assert!(numbers.try_open("a", 0).is_none());
         assert_eq!(numbers.try_open("b", 0).unwrap().number()[2], 100 + WINDOW);
-        drop(stuck);
+        drop(unfinished);
         assert_eq!(numbers.try_open("a", 0).unwrap().number()[2], 101 + WINDOW);
         assert!(numbers.lock().keys.is_empty());
     }

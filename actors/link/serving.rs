@@ -118,9 +118,9 @@ impl Answers {
 pub struct Serving {
     answers: Answers,
     longest_deadline: Duration,
-    /// The calls that were begun in the last turn. Most have their answers now, and need no place among the slow ones.
+    /// The calls that were begun in the last turn. Most have their answers now, and need no place among the pending ones.
     fresh: Vec<(u32, Answering)>,
-    slow: FuturesUnordered<Abortable<LocalBoxFuture<'static, (u32, PackedReply)>>>,
+    pending: FuturesUnordered<Abortable<LocalBoxFuture<'static, (u32, PackedReply)>>>,
     handles: BTreeMap<u32, AbortHandle>,
     /// Whether the turn is over, so that the actors run before the link goes on.
     has_to_yield: bool,
@@ -158,7 +158,7 @@ impl Serving {
             answers,
             longest_deadline,
             fresh: Default::default(),
-            slow: Default::default(),
+            pending: Default::default(),
             handles: Default::default(),
             has_to_yield: Default::default(),
             callers,
@@ -171,7 +171,7 @@ impl Serving {
 
     /// Returns the number of calls that have no answer yet.
     pub fn under_way(&self) -> usize {
-        self.fresh.len() + self.slow.len()
+        self.fresh.len() + self.pending.len()
     }
 
     /// Returns the bytes of unfinished messages and of answers that wait.
@@ -219,12 +219,12 @@ impl Serving {
                 None => {
                     let (handle, registration) = AbortHandle::new_pair();
                     self.handles.insert(id, handle);
-                    self.slow
+                    self.pending
                         .push(Abortable::new(answering.map(move |answer| (id, answer)).boxed_local(), registration));
                 }
             }
         }
-        while let Poll::Ready(Some(ended)) = self.slow.poll_next_unpin(task) {
+        while let Poll::Ready(Some(ended)) = self.pending.poll_next_unpin(task) {
             if let Ok((id, answer)) = ended {
                 self.handles.remove(&id);
                 self.answers.add(id, answer);

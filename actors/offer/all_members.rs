@@ -112,7 +112,7 @@ impl<M: RemoteMessage> AllMembers<M> {
             let sid = Sid::clone(sid);
             to.call_packed::<M>(message.clone()).map(move |result| (sid, result))
         };
-        let behind: FuturesUnordered<_> = busy.into_iter().map(send).collect();
+        let of_busy: FuturesUnordered<_> = busy.into_iter().map(send).collect();
         let caller = actor.caller.with_deadline(wiring.clock.until(end));
         let members = Arc::new(caller.members(gid).await?.among(idle.into_iter().map(|(sid, _)| *sid)));
         let arguments =
@@ -126,7 +126,7 @@ impl<M: RemoteMessage> AllMembers<M> {
             self.0.on(&member.node).0.with_deadline(wiring.clock.until(end)).call_packed::<M>(message.clone())
         };
         let lacks = |why: &CallError| why.is_refused_as(&ErrorKind::UnknownMethod);
-        let mut replies = stream::select(behind, or_else_directly(replies, &members, lacks, read, directly));
+        let mut replies = stream::select(of_busy, or_else_directly(replies, &members, lacks, read, directly));
         let mut results = GroupReply::default();
         while let Some((sid, result)) = replies.next().await {
             let to = addresses.get(&sid).map(|address| &address.to);

@@ -271,7 +271,7 @@ impl Outcomes {
     /// Returns the outcomes of requests that have made a call, each with its index.
     pub(crate) fn of(call: &Call, mut fresh: Vec<(usize, Response)>) -> Outcomes {
         let service = call.service.clone();
-        let mut slow = None::<FuturesUnordered<_>>;
+        let mut pending = None::<FuturesUnordered<_>>;
         let poll = move |task: &mut std::task::Context<'_>, ended: &mut Ended| {
             let mut note = |index, reply| match reply {
                 Ok(Answer::Value(Value::Null)) => ended.succeeded += 1,
@@ -280,13 +280,13 @@ impl Outcomes {
             for (index, response) in fresh.drain(..) {
                 match response {
                     Response::Now(reply) => note(index, reply),
-                    Response::Later(reply) => slow
+                    Response::Later(reply) => pending
                         .get_or_insert_default()
                         .push(AssertUnwindSafe(reply).catch_unwind().map(move |reply| (index, reply))),
                 }
             }
-            let Some(slow) = &mut slow else { return Poll::Ready(()) };
-            while let Some((index, reply)) = ready!(slow.poll_next_unpin(task)) {
+            let Some(pending) = &mut pending else { return Poll::Ready(()) };
+            while let Some((index, reply)) = ready!(pending.poll_next_unpin(task)) {
                 note(index, reply.unwrap_or_else(|_| Err(crashed(&service))));
             }
             Poll::Ready(())

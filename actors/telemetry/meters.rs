@@ -88,7 +88,7 @@ impl Meter {
 #[derive(Debug, Default)]
 pub(crate) struct Meters {
     /// The calls that end on other threads, and are not counted yet.
-    late: RefCell<Vec<(Rc<Meter>, LateCount)>>,
+    deferred: RefCell<Vec<(Rc<Meter>, DeferredCount)>>,
     served: Cell<u64>,
     /// By whether the service is one of a group, its name and the method.
     methods: RefCell<BTreeMap<(bool, Text, Text), Rc<Meter>>>,
@@ -98,9 +98,9 @@ pub(crate) struct Meters {
 
 /// The time of a call that ends on another thread, and whether it has failed.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct LateCount(Arc<OnceLock<(Duration, bool)>>);
+pub(crate) struct DeferredCount(Arc<OnceLock<(Duration, bool)>>);
 
-impl LateCount {
+impl DeferredCount {
     pub(crate) fn end(&self, took: Duration, has_failed: bool) {
         self.0.get_or_init(|| (took, has_failed));
     }
@@ -108,21 +108,21 @@ impl LateCount {
 
 impl Meters {
     /// Begins a call that is counted after its end, when the counts are next read or collected.
-    pub(crate) fn count_later(&self, meter: Rc<Meter>) -> LateCount {
-        let count = LateCount::default();
-        self.late.borrow_mut().push((meter, count.clone()));
+    pub(crate) fn count_later(&self, meter: Rc<Meter>) -> DeferredCount {
+        let count = DeferredCount::default();
+        self.deferred.borrow_mut().push((meter, count.clone()));
         count
     }
 
     /// Counts such calls that have ended, and returns the number of the others.
-    pub(crate) fn collect_late(&self) -> usize {
-        let mut late = self.late.borrow_mut();
-        late.retain(|(meter, count)| {
+    pub(crate) fn collect_deferred(&self) -> usize {
+        let mut deferred = self.deferred.borrow_mut();
+        deferred.retain(|(meter, count)| {
             let Some(&(took, has_failed)) = count.0.get() else { return true };
             meter.count(took, has_failed);
             false
         });
-        late.len()
+        deferred.len()
     }
 
     pub(crate) fn count_served(&self) {
@@ -160,7 +160,7 @@ impl Meters {
 
     /// Reads the counts.
     pub(crate) fn read(&self) -> Metered {
-        self.collect_late();
+        self.collect_deferred();
         let read = |((group, service, method), meter): (&(bool, Text, Text), &Rc<Meter>)| {
             let Times { micros, classes } = meter.times.read();
             let service = service.to_string();

@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_that_were_stuck_are_recognized_before_and_after_a_timely_one() {
+    fn requests_that_were_delayed_are_recognized_before_and_after_a_timely_one() {
         assert_eq!(
             delays([(0, 0), (9_050, 1_000), (9_050, 2_000), (9_100, 9_100), (20_050, 3_000)]),
             [0, 80, 70, 0, 170]
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_that_was_stuck_for_ten_minutes_is_that_old() {
+    fn a_request_that_was_delayed_for_ten_minutes_is_that_old() {
         assert_eq!(delays([(0, 0), (600_000, 1_000), (600_100, 600_100)]), [0, 5_983, 0]);
     }
 

@@ -455,7 +455,7 @@ impl<P: PeerId> Swim<P> {
             Some(Status::Pending) if self.asking.most > MOST_DIRECT => {}
             // A probe shows whether the peer is passive.
             Some(Status::Pending | Status::Unreachable) => self.ask_soon(now, peer, chance),
-            Some(_) => self.heard_behind(now, peer, true),
+            Some(_) => self.heard_without_statement(now, peer, true),
             None => {}
         }
     }

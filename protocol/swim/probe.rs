@@ -26,11 +26,11 @@ const REQUESTS: u32 = 8;
 /// A timer that is late by more than this part of [`stall_tolerance`](super::SwimConfig::stall_tolerance), a fifth, is
 /// a sign that this node is slow. A guess: on an idle machine no timer is that late, and if a hundred processes start
 /// at once on two cores, most are.
-const SLOW: u32 = 5;
+const TOLERANCE_PARTS: u32 = 5;
 
 /// How much an answer that comes after relays were asked worsens local health. A guess: an answer in time improves it
 /// by one, so that one probe in three may be late.
-const LATE: u32 = 2;
+const LATE_ANSWER_PENALTY: u32 = 2;
 
 /// An answer within this part of the probe timeout shows that the members are not busy with news of newcomers. A guess.
 const PROMPT: u32 = 10;
@@ -320,7 +320,7 @@ impl<P: PeerId> Swim<P> {
                 self.succeed(now, probe, false);
                 self.deny_farewell(now, &peer, asked_about_farewell);
                 self.heard(now, via, &stated, true);
-                self.heard_behind(now, peer, false);
+                self.heard_without_statement(now, peer, false);
                 if let Ok(at) = self.position(&peer) {
                     self.members[at].indirect = true;
                 }
@@ -361,7 +361,7 @@ impl<P: PeerId> Swim<P> {
             (true, false) => self.probing.health = self.probing.health.saturating_sub(1),
             // The first request was not lost, so this node or the network is slower than this node assumes, and the
             // relays were asked in vain.
-            (true, true) if first => self.worsen(LATE),
+            (true, true) if first => self.worsen(LATE_ANSWER_PENALTY),
             (true, true) | (false, _) => {}
         }
         if !flight.asked {
@@ -371,7 +371,7 @@ impl<P: PeerId> Swim<P> {
     }
 
     /// Handles an answer without a statement, to this node (`direct`) or through a relay. The peer is alive.
-    pub(super) fn heard_behind(&mut self, now: Duration, peer: P, direct: bool) {
+    pub(super) fn heard_without_statement(&mut self, now: Duration, peer: P, direct: bool) {
         let Some(member) = self.find(&peer) else {
             return;
         };
@@ -451,7 +451,7 @@ impl<P: PeerId> Swim<P> {
     /// Handles a timer that was `due` and is `late`. If the machine is overloaded, answers are as late, several times over, and no
     /// sign that a peer failed.
     fn notice_delay(&mut self, due: Duration, late: Duration) {
-        let unit = self.config.stall_tolerance / SLOW;
+        let unit = self.config.stall_tolerance / TOLERANCE_PARTS;
         if late <= unit || std::mem::replace(&mut self.probing.late_timer, due) == due {
             return;
         }

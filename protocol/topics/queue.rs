@@ -17,7 +17,7 @@ const BEHIND: usize = 1 << 20;
 const BEHIND_IF_CROWDED: usize = 64 << 10;
 
 /// For how long a subscriber counts as slow after its queue was full. A guess: until an operator has looked.
-const SLOW: Duration = Duration::from_secs(60);
+const SLOW_FOR: Duration = Duration::from_secs(60);
 
 /// What happens when a subscriber is 1 MiB behind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -142,7 +142,7 @@ impl Queues {
     /// Describes a subscriber if it is slow.
     pub(super) fn slow(&self, now: Duration, id: u64) -> Option<SlowSubscriber> {
         let Queue { name, when_slow, bytes, missed, last_full, is_away, .. } = self.queues.get(&id)?;
-        (!is_away && now.saturating_sub((*last_full)?) < SLOW).then(|| SlowSubscriber {
+        (!is_away && now.saturating_sub((*last_full)?) < SLOW_FOR).then(|| SlowSubscriber {
             name: name.to_string(),
             when_slow: *when_slow,
             behind: *bytes as u64,

@@ -87,7 +87,7 @@ impl Links {
             client: Client::at(peer),
             phase: Cell::new(Phase::Idle),
             since: Cell::new(Instant::now()),
-            is_behind: Cell::new(false),
+            has_read_ahead: Cell::new(false),
             is_closed: Cell::new(false),
             is_busy: Cell::new(false),
             head: RefCell::new(HeadTimer::new()),
@@ -156,7 +156,7 @@ pub(crate) struct Link {
     /// When the phase last changed.
     since: Cell<Instant>,
     /// Whether there is more to read than the server was given.
-    is_behind: Cell<bool>,
+    has_read_ahead: Cell<bool>,
     is_closed: Cell<bool>,
     /// Whether calls of a link between nodes are under way, while more of them may arrive.
     is_busy: Cell<bool>,
@@ -231,7 +231,7 @@ impl Drop for RequestGuard {
     fn drop(&mut self) {
         self.0.head.borrow_mut().end_request(self.0.phase.get() == Phase::Reading);
         self.0.enter(Phase::Idle);
-        if self.0.is_behind.get() {
+        if self.0.has_read_ahead.get() {
             self.0.wake();
         }
     }
@@ -306,7 +306,7 @@ impl<T: AsyncRead + Unpin> Accepted<T> {
                 Poll::Ready(Err(why)) => return Poll::Ready(Err(why)),
             }
         }
-        self.link.is_behind.set(!self.ahead.is_empty());
+        self.link.has_read_ahead.set(!self.ahead.is_empty());
         Poll::Pending
     }
 }
@@ -365,7 +365,7 @@ impl<T: AsyncRead + Unpin> AsyncRead for Accepted<T> {
         if this.ahead.is_empty() && this.ahead.capacity() > AHEAD {
             this.ahead = Vec::new();
         }
-        this.link.is_behind.set(!this.ahead.is_empty());
+        this.link.has_read_ahead.set(!this.ahead.is_empty());
         Poll::Ready(Ok(()))
     }
 }
@@ -438,7 +438,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Accepted<T> {
     fn poll_flush(self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         // the server has written all that it had
-        if this.unread.take().is_some() && this.link.is_behind.get() {
+        if this.unread.take().is_some() && this.link.has_read_ahead.get() {
             task.waker().wake_by_ref();
         }
         this.limit_head(task);

@@ -16,7 +16,7 @@ use crate::{
     cluster::calls::locked,
     limits::limiter::{Permit, client_of},
     request::letters::LoneOutcome,
-    telemetry::{meters::LateCount, reports::MessageKind},
+    telemetry::{meters::DeferredCount, reports::MessageKind},
     wiring::node_wiring::NodeWiring,
 };
 
@@ -31,7 +31,7 @@ struct InMailbox {
     outcome: LoneOutcome,
     names: Call,
     began: Instant,
-    count: LateCount,
+    count: DeferredCount,
     node: Weak<NodeWiring>,
     /// A drain waits for it.
     _turn: Permit,
@@ -47,7 +47,7 @@ impl Inbox {
         if !is_first || message.may_ship_code || message.bytes > MAX_BYTES || !message.call.arguments.is_empty() {
             return false;
         }
-        let has_room = state.meters.collect_late() < MAX_UNANSWERED;
+        let has_room = state.meters.collect_deferred() < MAX_UNANSWERED;
         let client = client_of(message.origin, &message.call.service);
         let Some(turn) = has_room.then(|| state.budgets.performing.try_turn(client)).flatten() else { return false };
         let mut names = self.names_of(message);

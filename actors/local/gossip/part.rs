@@ -46,7 +46,7 @@ pub(crate) struct GossipPart {
 #[derive(Default)]
 struct Confirmations {
     open: BTreeSet<Nid>,
-    unfit: BTreeSet<Nid>,
+    excluded: BTreeSet<Nid>,
 }
 
 impl Part for GossipPart {
@@ -143,13 +143,13 @@ impl GossipPart {
         loop {
             // the membership never removes an address that has answered nobody
             let unheard = Caller::new(self.wiring.clone()).unreachable().await;
-            asking.borrow_mut().unfit.extend(unheard);
+            asking.borrow_mut().excluded.extend(unheard);
             let member = self.next_member(gid, &asking.borrow());
             if let Some(member @ Member { nid, .. }) = member {
                 asking.borrow_mut().open.insert(nid);
                 // without an age, a newcomer fetches the rumors, too, and holds them for others
                 let question = Question::Progress { mark, age: Duration::ZERO };
-                let is_unfit = match ask(&self.state, &self.wiring, member, gid, question, timeout).await {
+                let cannot_hold = match ask(&self.state, &self.wiring, member, gid, question, timeout).await {
                     Ok(answer) if answer.clone().into_value().as_f64().is_none() => return true,
                     Ok(_) => false,
                     // membership finds out whether the member has ended, or only the link is cut
@@ -157,9 +157,9 @@ impl GossipPart {
                     // it stops, is not in the group, or cannot tell
                     Err(why) => !Outcome::of_error(&why).may_pass(),
                 };
-                let Confirmations { open, unfit } = &mut *asking.borrow_mut();
+                let Confirmations { open, excluded } = &mut *asking.borrow_mut();
                 open.remove(&nid);
-                unfit.extend(is_unfit.then_some(nid));
+                excluded.extend(cannot_hold.then_some(nid));
             } else if asking.borrow().open.is_empty() {
                 return false;
             }
@@ -173,11 +173,11 @@ impl GossipPart {
     }
 
     /// Draws a member that does not drain and is not being asked.
-    fn next_member(&self, gid: &Gid, Confirmations { open, unfit }: &Confirmations) -> Option<Member> {
+    fn next_member(&self, gid: &Gid, Confirmations { open, excluded }: &Confirmations) -> Option<Member> {
         let members = self.state.groups.borrow().get(gid).ok()?;
         let facts = self.wiring.facts.known();
         let drains = |nid: &Nid| facts.members.get(nid).is_some_and(|member| member.entries.contains_key(DRAINING));
-        let fits = |nid: &Nid| *nid != self.state.nid && !open.contains(nid) && !unfit.contains(nid) && !drains(nid);
+        let fits = |nid: &Nid| *nid != self.state.nid && !open.contains(nid) && !excluded.contains(nid) && !drains(nid);
         let first = self.state.chance(|chance| chance.random_range(0..members.len().max(1) as u64)) as usize;
         let in_turn = (first..members.len()).chain(0..first).filter_map(|place| members.member(place));
         in_turn.map(|(_, member)| member).find(|member| fits(&member.nid)).cloned()

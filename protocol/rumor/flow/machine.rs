@@ -165,9 +165,9 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
     /// Returns the place of an own rumor that starts now, and the time since the one before it.
     pub fn next_place(&self, now: Duration, life: u64, config: &GossipConfig) -> (Place, Duration) {
         let Some(sending) = &self.sending else { return (Place { life, ..Place::default() }, now) };
-        // the first rumor of a later life stands behind the last one of the earlier life
-        let behind = sending.window.mark(now, config).filter(|mark| mark.life < life);
-        (behind.unwrap_or_else(|| sending.window.next_in(life)), sending.window.pause(now))
+        // the first rumor of a later life follows the last one of the earlier life
+        let earlier_mark = sending.window.mark(now, config).filter(|mark| mark.life < life);
+        (earlier_mark.unwrap_or_else(|| sending.window.next_in(life)), sending.window.pause(now))
     }
 
     /// Returns the place after the last own rumor, while members can still get that rumor.

@@ -424,7 +424,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
         waiting.is_some_and(|arrival| arrival.place.number.saturating_sub(next()) < AHEAD)
     }
 
-    /// Returns a number that changes whenever a rumor of an origin is passed on. Arrivals do not count: a member whose actor is stuck has
+    /// Returns a number that changes whenever a rumor of an origin is passed on. Arrivals do not count: a member whose actor has stalled has
     /// those, too, and would make the origin wait again each time that it goes on.
     pub fn progress(&self, origin: P) -> u64 {
         let lives = self.done.range((origin, 0)..=(origin, u64::MAX));

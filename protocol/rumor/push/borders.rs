@@ -62,10 +62,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             return vec![holder];
         };
         let zone = ring.members.zone_of(self.me);
-        let behind = self.traffic.as_deref().map(Traffic::behind).unwrap_or_default();
+        let late_peers = self.traffic.as_deref().map(Traffic::late_peers).unwrap_or_default();
         let first = mix(self.me.bits().wrapping_add(turn.now.as_secs())) % zone.len().max(1) as u64;
         let near = zone.clone().cycle().skip(first as usize).take(zone.len()).map(|place| ring.members.at(place));
-        let near = near.filter(|peer| *peer != self.me && !ring.silent.contains(peer) && !behind.contains(peer));
+        let near = near.filter(|peer| *peer != self.me && !ring.silent.contains(peer) && !late_peers.contains(peer));
         near.take(NEAR_SOURCES).chain([holder]).collect()
     }
 }

@@ -11,13 +11,14 @@
 //! `receipts.rs` keeps that time. The sender then splits the part itself, so each silent relay costs one wait, and brings the rumor one
 //! level down.
 //!
-//! A peer that owes a late receipt, or whose path has stalled, is *unfit*: it gets rumors, and relays none. If only unfit members are left,
-//! a third member tries to reach them, because the link may be cut. It also gets the whole part of a zone that is cut off.
+//! A peer is *late* while it owes a late receipt, and *silent* while its path has stalled. Both are *unfit* as relays: they get rumors,
+//! and relay none. If only unfit members are left, a third member tries to reach them, because the link may be cut.
+//! It also gets the whole part of a zone that is cut off.
 
 use super::{
     arcs::{Handover, Part, RingView},
     choice::choose,
-    traffic::{Queue, QueuedRumor, STUCK_SHARE, Sending, Sent, Traffic},
+    traffic::{LATE_SHARE, Queue, QueuedRumor, Sending, Sent, Traffic},
 };
 use crate::{
     peer_id::PeerId,
@@ -38,8 +39,8 @@ pub(crate) const TRIES: u8 = 16;
 /// The repeats of an arc that a third member is asked to serve. It passes the arc to no further one, and has half of the tries.
 const DETOUR: u8 = TRIES / 2;
 
-/// The most requests under way to a stalled member. A guess: enough for the retries of a rumor, and few of a stream.
-const MAX_TO_STALLED: usize = 8;
+/// The most requests under way to a silent member. A guess: enough for the retries of a rumor, and few of a stream.
+const MAX_TO_SILENT: usize = 8;
 
 impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Returns the arc that goes with a request under way. Pass it to the peer's [`take_over`](Self::take_over).
@@ -161,9 +162,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
-    /// Returns the members that are drawn as no relay.
+    /// Returns the members that must not be relays: the late and the silent ones.
     fn unfit(&self, ring: &RingView<'_, P>) -> Vec<P> {
-        let mut unfit = self.traffic.as_deref().map(Traffic::behind).unwrap_or_default();
+        let mut unfit = self.traffic.as_deref().map(Traffic::late_peers).unwrap_or_default();
         unfit.extend(ring.silent);
         unfit
     }
@@ -185,7 +186,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let passed_over = Vec::from_iter(unfit.iter().copied().filter(|peer| !is_cut_off(self, *peer)));
         let mut parts = arc.split(ring, self.me, turn.fanout, joins, &passed_over, turn.chance);
         if arc.repeats == 0 && !parts.is_empty() {
-            self.probe_stalled(turn, ring, id, arc);
+            self.probe_silent(turn, ring, id, arc);
         }
         parts.retain(|(peer, part)| {
             let helper = is_cut_off(self, *peer).then(|| self.helper(turn, ring, *peer, unfit)).flatten();
@@ -213,7 +214,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let has_helper_failed = failed.is_some_and(|peer| !arc.contains(ring.members.position_of(peer)));
         let needs_helper = arc.repeats < DETOUR || has_helper_failed;
         if needs_helper
-            && !members.iter().all(|member| self.is_only_slow(turn, *member))
+            && !members.iter().all(|member| self.is_slow(turn, *member))
             && let Some(helper) = self.helper(turn, ring, first, unfit)
         {
             arc.repeats = arc.repeats.max(DETOUR);
@@ -235,9 +236,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     fn may_try(&self, ring: &RingView<'_, P>, id: &Id<P>, member: P) -> bool {
         let Some(traffic) = self.traffic.as_deref() else { return true };
         let has_room = if ring.silent.contains(&member) {
-            traffic.sent_to(member).count() < MAX_TO_STALLED
+            traffic.sent_to(member).count() < MAX_TO_SILENT
         } else {
-            traffic.stuck() < STUCK_SHARE * self.config.requests.max(1)
+            traffic.requests_to_late_peers() < LATE_SHARE * self.config.requests.max(1)
         };
         has_room
             && !traffic.sent_to(member).any(|sent| sent.awaits_receipt() && !sent.is_late && sent.what.id() == Some(id))
@@ -266,11 +267,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         known.or_else(|| draw(&|other| is_fit(other) && is_well_placed(other))).or_else(|| draw(&is_fit))
     }
 
-    /// Offers a rumor to one of the stalled members in an arc, because only an answer shows that such a member is back.
-    fn probe_stalled(&mut self, turn: &mut Turn<'_, P, M>, ring: &RingView<'_, P>, id: &Id<P>, arc: &Handover) {
+    /// Offers a rumor to one of the silent members in an arc, because only an answer shows that such a member is back.
+    fn probe_silent(&mut self, turn: &mut Turn<'_, P, M>, ring: &RingView<'_, P>, id: &Id<P>, arc: &Handover) {
         let is_served = |peer: &&P| arc.contains(ring.members.position_of(**peer)) && ring.members.contains(**peer);
-        let stalled = Ring::from_iter(ring.silent.iter().filter(is_served).copied());
-        if let Some(peer) = stalled.draw(0..stalled.len(), turn.chance, |_| true) {
+        let silent = Ring::from_iter(ring.silent.iter().filter(is_served).copied());
+        if let Some(peer) = silent.draw(0..silent.len(), turn.chance, |_| true) {
             self.offer(turn, peer, &[id.clone()].into(), 0);
         }
     }

@@ -105,16 +105,16 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             if sent.to != answered.to && sent.at <= answered.at && sent.bytes <= comparable {
                 let is_apart = ring.members.separates(sent.to, me) && ring.members.separates(sent.to, answered.to);
                 let lead = leads[usize::from(sent.bytes >= LONG_PUSH)] * is_apart.into();
-                sent.outpaced = sent.outpaced.min(turn.now + 2 * took + lead);
+                sent.slow_at = sent.slow_at.min(turn.now + 2 * took + lead);
             }
         }
     }
 
     /// Returns whether a peer owes a late receipt although its link makes progress.
-    pub(crate) fn is_only_slow(&self, turn: &Turn<'_, P, M>, peer: P) -> bool {
-        let is_behind = self.traffic.as_deref().is_some_and(|traffic| traffic.sent_to(peer).any(|sent| sent.is_late));
+    pub(crate) fn is_slow(&self, turn: &Turn<'_, P, M>, peer: P) -> bool {
+        let is_late = self.traffic.as_deref().is_some_and(|traffic| traffic.sent_to(peer).any(|sent| sent.is_late));
         let moves = |stalled| stalled < self.paths().patience(Some(peer)).stall() / 2;
-        is_behind && turn.view.stalled_for(peer).is_some_and(moves)
+        is_late && turn.view.stalled_for(peer).is_some_and(moves)
     }
 
     /// Goes on with the requests that are late, and sets the timer for the next one.
@@ -123,7 +123,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let now = turn.now;
         let paths = self.paths().into_owned();
         let Some(traffic) = self.traffic.as_deref_mut() else { return };
-        let mut behind = traffic.behind();
+        let mut late_peers = traffic.late_peers();
         let is_question = |sent: &&Sent<P>| sent.arc.is_some() && matches!(sent.what, Sending::Offer { .. });
         let mut asked =
             Vec::from_iter(traffic.sent.iter().map(|(_, sent)| sent).filter(is_question).map(|sent| sent.to));
@@ -131,8 +131,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let recent = paths.patience(None).stall();
         let sending =
             time_for(traffic.sent.iter().filter(|(_, sent)| now < sent.at + recent).map(|(_, sent)| sent.bytes).sum());
-        let mut late = Vec::new();
-        let mut slow = Vec::new();
+        let mut late_requests = Vec::new();
+        let mut long_pushes = Vec::new();
         let mut next = None::<Duration>;
         for (number, sent) in traffic.sent.iter_mut().filter(|(_, sent)| !sent.is_late) {
             let Some(from) = sent.waits_from else { continue };
@@ -145,11 +145,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             let is_offer = matches!(sent.what, Sending::Offer { .. });
             let began = sent.at.saturating_sub(patience.hedge() * is_offer.into());
             // a second hedge past one peer is free, because no new request goes to it
-            let may_hedge = || behind.contains(&sent.to) || paths.take_hedge(began);
+            let may_hedge = || late_peers.contains(&sent.to) || paths.take_hedge(began);
             let mut wait = wait_for(sent, from.max(patience.resumed), now, patience, sending, link, may_hedge);
             // one offer shows whether a link moves
             let awaits_result = sent.arc.is_some() && !sent.awaits_receipt();
-            if wait == Wait::Stalled && awaits_result && ring.linked.is_some() && !behind.contains(&sent.to) {
+            if wait == Wait::Stalled && awaits_result && ring.linked.is_some() && !late_peers.contains(&sent.to) {
                 if asked.contains(&sent.to) {
                     wait = Wait::Until(now + patience.margin);
                 } else {
@@ -159,30 +159,33 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             match wait {
                 Wait::Until(due) => {
                     next = Some(next.map_or(due, |next| next.min(due)));
-                    slow.extend((sent.bytes >= LONG_PUSH && sent.at + patience.stall() <= now).then(|| sent.clone()));
+                    long_pushes
+                        .extend((sent.bytes >= LONG_PUSH && sent.at + patience.stall() <= now).then(|| sent.clone()));
                 }
                 over => {
                     sent.is_late = true;
                     if sent.awaits_receipt() {
-                        behind.push(sent.to);
+                        late_peers.push(sent.to);
                         paths.note_late(sent.to, sent.at);
                     }
-                    late.push((Token { number: *number }, sent.clone(), over));
+                    late_requests.push((Token { number: *number }, sent.clone(), over));
                 }
             }
         }
         if let Some(next) = next {
             traffic.wake_in(now, next, turn.out);
         }
-        for push in &slow {
-            self.note_slow(turn, push);
+        for push in &long_pushes {
+            self.note_long_push(turn, push);
         }
-        for (token, sent, over) in late {
+        for (token, sent, over) in late_requests {
             match sent.what {
                 Sending::Pull(_) => self.failed(turn, token, sent),
                 // an offer would overtake the push, and leave the arc to a peer that does not have the rumor yet
-                _ if over == Wait::Outpaced && sent.bytes >= LONG_PUSH => self.serve_again(turn, sent, Missing::Lost),
-                _ if ring.linked.is_some() && behind.contains(&sent.to) => self.serve_again(turn, sent, Missing::Lost),
+                _ if over == Wait::Slow && sent.bytes >= LONG_PUSH => self.serve_again(turn, sent, Missing::Lost),
+                _ if ring.linked.is_some() && late_peers.contains(&sent.to) => {
+                    self.serve_again(turn, sent, Missing::Lost)
+                }
                 _ => self.follow_up(turn, sent, Missing::Lost),
             }
         }
@@ -197,7 +200,7 @@ enum Wait {
     /// The time is over, and nothing moves.
     Stalled,
     /// The request moves, but far more slowly than that to another peer.
-    Outpaced,
+    Slow,
 }
 
 /// What the link to a peer shows of a request's progress.
@@ -230,7 +233,7 @@ fn wait_for<P>(
         (Sending::Pull(_), _) => from.max(moved) + patience.hedge(),
         _ => from.max(moved) + patience.stall(),
     };
-    let mut due = stalls.min(sent.outpaced.max(from + 2 * patience.stall()));
+    let mut due = stalls.min(sent.slow_at.max(from + 2 * patience.stall()));
     let hedged = (from + patience.hedge()).max(moved + patience.margin) + sending;
     if sent.has_dependents && sent.awaits_receipt() && sent.bytes < LONG_PUSH && now < due {
         if now < hedged {
@@ -244,7 +247,7 @@ fn wait_for<P>(
     match due {
         // another peer may answer meanwhile
         due if now < due => Wait::Until(due.min(now + patience.stall())),
-        _ if now < stalls => Wait::Outpaced,
+        _ if now < stalls => Wait::Slow,
         _ => Wait::Stalled,
     }
 }

@@ -20,13 +20,13 @@ use crate::rumor::{
 /// An offer for a peer in another zone: its time, the peer, and the rumors.
 type FarOffer<P> = (Birth, P, Arc<[Id<P>]>);
 
-/// How many times the limit on requests can be under way beside it, to peers that are behind. A guess: two seconds of a quick stream.
-pub(crate) const STUCK_SHARE: usize = 2;
+/// How many times the limit on requests can be under way beside it, to late peers. A guess: two seconds of a quick stream.
+pub(crate) const LATE_SHARE: usize = 2;
 
 impl crate::rumor::GossipConfig {
-    /// Returns the bound on [requests](Self::requests) together with that for the peers that are behind.
+    /// Returns the bound on [requests](Self::requests) together with that for the late peers.
     pub fn requests_in_all(&self) -> usize {
-        self.requests.max(1).saturating_mul(1 + STUCK_SHARE)
+        self.requests.max(1).saturating_mul(1 + LATE_SHARE)
     }
 }
 
@@ -92,8 +92,8 @@ pub(crate) struct Sent<P> {
     pub(crate) is_late: bool,
     /// The bytes of a push on the wire.
     pub(crate) bytes: usize,
-    /// When the request is late although its link moves, because another peer has taken as much in far less time.
-    pub(crate) outpaced: Duration,
+    /// When the request counts as slow, because another peer has taken as much in far less time. It is then late although its link moves.
+    pub(crate) slow_at: Duration,
     /// How much longer than a round trip the answer may take, or `None` if its peer was unfit already, so that the time says nothing.
     pub(crate) excused: Option<Duration>,
     /// Whether its arc has other members than its peer.
@@ -111,7 +111,7 @@ impl<P> Sent<P> {
             waits_from: None,
             is_late: false,
             bytes,
-            outpaced: Duration::MAX,
+            slow_at: Duration::MAX,
             excused: None,
             has_dependents: false,
         }
@@ -208,22 +208,22 @@ impl<P: Copy + Ord> Traffic<P> {
         }
     }
 
-    /// Returns the peers that owe a late receipt. They get their rumors as leaves.
-    pub(crate) fn behind(&self) -> Vec<P> {
+    /// Returns the late peers: those that owe a late receipt. They get their rumors as leaves.
+    pub(crate) fn late_peers(&self) -> Vec<P> {
         let late = self.sent.iter().filter(|(_, sent)| sent.is_late && sent.awaits_receipt());
         Vec::from_iter(BTreeSet::from_iter(late.map(|(_, sent)| sent.to)))
     }
 
-    /// Returns how many requests are under way to peers that are behind.
-    pub(crate) fn stuck(&self) -> usize {
-        let behind = self.behind();
-        self.sent.iter().filter(|(_, sent)| behind.binary_search(&sent.to).is_ok()).count()
+    /// Returns how many requests are under way to late peers.
+    pub(crate) fn requests_to_late_peers(&self) -> usize {
+        let late_peers = self.late_peers();
+        self.sent.iter().filter(|(_, sent)| late_peers.binary_search(&sent.to).is_ok()).count()
     }
 
-    /// Returns whether so many requests are under way that rumors wait. Those to peers that are behind have a limit of their own, so that
+    /// Returns whether so many requests are under way that rumors wait. Those to late peers have a limit of their own, so that
     /// these delay nobody else.
     pub(crate) fn is_at_limit(&self, limit: usize) -> bool {
-        self.sent.len() >= limit && self.sent.len() - self.stuck().min(STUCK_SHARE * limit) >= limit
+        self.sent.len() >= limit && self.sent.len() - self.requests_to_late_peers().min(LATE_SHARE * limit) >= limit
     }
 
     /// Returns a request under way.

@@ -77,7 +77,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Notes that a long push is still under way. Its peer can tell how long it has taken only from a request that has
     /// [overtaken](crate::rumor::Transits) it, so a probe does that unless another request has.
-    pub(crate) fn note_slow(&mut self, turn: &mut Turn<'_, P, M>, push: &Sent<P>) {
+    pub(crate) fn note_long_push(&mut self, turn: &mut Turn<'_, P, M>, push: &Sent<P>) {
         if let Some(id) = push.what.id() {
             self.note_hop(turn.now, id, turn.now.saturating_sub(push.at));
         }

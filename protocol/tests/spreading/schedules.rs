@@ -265,7 +265,7 @@ fn bursts_of_one_and_of_many_origins_reach_all() {
     assert!(network.started.len() >= 1_000);
     network.run_until(1_000_000, |network| {
         let load = network.nodes[0].load();
-        // timers fire in any order here, so all peers fall behind, and those have twice the limit beside it
+        // timers fire in any order here, so all peers become late, and those have twice the limit beside it
         assert!(load.requests <= 300 + 2 * GossipConfig::default().requests && load.queued <= 4096, "{load:?}");
         network.is_complete()
     });
