@@ -308,7 +308,7 @@ impl Simulation {
         self
     }
 
-    /// Sets the share of one-way messages that are lost, from 0 to less than 1. Calls and answers are lost
+    /// Sets the share of transmissions that are lost, from 0 to less than 1. Calls and answers are lost
     /// independently.
     #[must_use]
     pub fn loss(mut self, share: f64) -> Simulation {

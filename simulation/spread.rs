@@ -49,7 +49,7 @@ pub struct Spread {
     pub epidemic: bool,
     /// The size of the payload in bytes, from 1.
     pub payload_bytes: usize,
-    /// The share of one-way messages that are lost.
+    /// The share of transmissions that are lost.
     pub loss: f64,
     /// The share of the nodes that vanish just before the send, unnoticed. The origin is none of them, and a run is complete without them.
     pub silent: f64,
@@ -299,7 +299,7 @@ pub struct Report {
     pub runs: usize,
     /// The seed of the first run.
     pub seed: u64,
-    /// The share of one-way messages that were lost.
+    /// The share of transmissions that were lost.
     pub loss: f64,
     /// The latency of messages.
     pub latency: String,

@@ -37,7 +37,7 @@ pub struct Figures {
     pub nodes: usize,
     /// The seed of all random numbers.
     pub seed: u64,
-    /// The share of one-way messages that were lost.
+    /// The share of transmissions that were lost.
     pub loss: f64,
     /// The latency of messages.
     pub latency: String,

@@ -74,7 +74,7 @@ const PAUSES: u32 = 3;
 pub struct Experiment {
     /// The number of nodes, from 2.
     pub nodes: usize,
-    /// The share of one-way messages that are lost after the start.
+    /// The share of transmissions that are lost after the start.
     pub loss: f64,
     /// The latency of messages.
     pub latency: Latency,

@@ -327,7 +327,8 @@ impl Net {
         self.0.network.mended.notify_waiters();
     }
 
-    /// Sets the share of one-way messages that are lost from now on.
+    /// Sets the share of transmissions that are lost from now on. Requests and answers of every kind are lost independently. A link
+    /// between nodes retransmits, as TCP does, so a loss there is a delay.
     ///
     /// # Errors
     /// If the share is not from 0 to less than 1.

@@ -110,7 +110,7 @@ use super::{
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Conditions {
     pub latency: Latency,
-    /// The share of one-way messages that are lost.
+    /// The share of transmissions that are lost.
     pub loss: f64,
     /// The share of calls that arrive twice.
     pub duplication: f64,

@@ -82,7 +82,7 @@ pub struct Scenario {
     /// The most other members of a node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_members: Option<u32>,
-    /// The share of one-way messages that are lost until the network heals.
+    /// The share of transmissions that are lost until the network heals.
     #[serde(default)]
     pub loss: f64,
     /// The share of calls that arrive twice, also after the network has healed.
@@ -287,7 +287,7 @@ pub enum Action {
     },
     /// Partitions, cuts and lags end.
     Heal {},
-    /// The share of one-way messages that are lost changes until the network heals.
+    /// The share of transmissions that are lost changes until the network heals.
     Loss {
         /// The share, from 0 to less than 1.
         share: f64,
