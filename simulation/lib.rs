@@ -308,7 +308,7 @@ impl Simulation {
         self
     }
 
-    /// Sets the share of one-way messages that are lost, from 0 to less than 1. Calls and answers are lost
+    /// Sets the share of transmissions that are lost, from 0 to less than 1. Calls and answers are lost
     /// independently.
     #[must_use]
     pub fn loss(mut self, share: f64) -> Simulation {
@@ -629,9 +629,16 @@ impl Simulation {
         Box::pin(async move {
             let recorder = Arc::new(Recorder::new(neighbours.len()));
             let shuffle = self.is_shuffled.then(|| Shuffle::new(generator(self.seed, SHUFFLE, 0)));
-            let chance = (generator(self.seed, NETWORK, 0), shuffle);
-            let network =
-                Network::new(recorder.clone(), self.conditions, self.zones, chance, self.tracing, runtime.tasks());
+            let rng = generator(self.seed, NETWORK, 0);
+            let network = Network::new(
+                recorder.clone(),
+                self.conditions,
+                self.zones,
+                rng,
+                shuffle,
+                self.tracing,
+                runtime.tasks(),
+            );
             let zones =
                 self.zones.filter(|_| !settings.membership.on).map(|zones| Arc::new(zones.table(neighbours.len())));
             let net = Net::start(Inner {

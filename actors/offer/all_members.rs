@@ -112,13 +112,13 @@ impl<M: RemoteMessage> AllMembers<M> {
             let sid = Sid::clone(sid);
             to.call_packed::<M>(message.clone()).map(move |result| (sid, result))
         };
-        let behind: FuturesUnordered<_> = busy.into_iter().map(send).collect();
+        let of_busy: FuturesUnordered<_> = busy.into_iter().map(send).collect();
         let caller = actor.caller.with_deadline(wiring.clock.until(end));
         let members = Arc::new(caller.members(gid).await?.among(idle.into_iter().map(|(sid, _)| *sid)));
         let arguments =
             [gid.as_str(), &actor.name, &actor.method].map(Value::from).into_iter().chain([message.to_text()]);
         let replies =
-            call_all_members(&caller, (gid, &members), &Remote::new("comm", "deliver"), arguments.collect()).await?;
+            call_all_members(&caller, gid, &members, &Remote::new("comm", "deliver"), arguments.collect()).await?;
         let read = |reply: Reply| {
             reading(&caller, || read_result(reply.and_then(|answer| Packed::from_text(&answer.into_value()))))
         };
@@ -126,7 +126,7 @@ impl<M: RemoteMessage> AllMembers<M> {
             self.0.on(&member.node).0.with_deadline(wiring.clock.until(end)).call_packed::<M>(message.clone())
         };
         let lacks = |why: &CallError| why.is_refused_as(&ErrorKind::UnknownMethod);
-        let mut replies = stream::select(behind, or_else_directly(replies, &members, lacks, read, directly));
+        let mut replies = stream::select(of_busy, or_else_directly(replies, &members, lacks, read, directly));
         let mut results = GroupReply::default();
         while let Some((sid, result)) = replies.next().await {
             let to = addresses.get(&sid).map(|address| &address.to);

@@ -26,7 +26,10 @@ use super::{
     view::target,
 };
 use crate::{
-    runtime::{backoff::Backoff, hedge::first_success},
+    runtime::{
+        backoff::Backoff,
+        hedge::{HedgePolicy, first_success},
+    },
     wiring::{caller::Caller, node_wiring::NodeWiring, outboxes::Target},
 };
 
@@ -40,7 +43,9 @@ const PAUSE: [Duration; 2] = [Duration::from_millis(2), Duration::from_millis(10
 /// question takes no detour if `has_substitute` says that another member would do as well.
 pub(super) async fn ask(
     wiring: &Arc<NodeWiring>,
-    (gid, member, target): (&Gid, Nid, &Arc<Target>),
+    gid: &Gid,
+    member: Nid,
+    target: &Arc<Target>,
     question: (&Question, Purpose),
     is_first: bool,
     has_substitute: bool,
@@ -130,9 +135,9 @@ fn staying_at(wiring: &NodeWiring, distance: Distance, members: &[Nid]) -> Vec<N
 }
 
 /// Returns after what time a further member is asked, and how many at a time. The first one has to answer, pull, and answer again.
-fn hedge(wiring: &NodeWiring, members: &[Nid]) -> (Duration, usize) {
+fn hedge(wiring: &NodeWiring, members: &[Nid]) -> HedgePolicy {
     let patience = wiring.paths.patience(members.first().copied());
-    (patience.stall() + 2 * patience.distance, AT_ONCE)
+    HedgePolicy { pause: patience.stall() + 2 * patience.distance, at_once: AT_ONCE }
 }
 
 /// Iterates over the other members, beginning with the next on the ring, which rumors reach first.
@@ -158,7 +163,7 @@ async fn confirm(
     let question = Question::everything();
     let mut backoff = Backoff::new(PAUSE[0], PAUSE[1]);
     loop {
-        match ask(wiring, (gid, member, &target), (&question, Purpose::HandOver), true, false).await {
+        match ask(wiring, gid, member, &target, (&question, Purpose::HandOver), true, false).await {
             Ok((answer, _, true)) if answer.covers(writes) => return Ok(()),
             Ok((.., true)) => wiring.clock.sleep(backoff.pause()).await,
             Err(why) if Outcome::of_error(&why).may_pass() => return Err(Failure::Silent),

@@ -61,7 +61,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let crossing = self.crossing_time(turn, id);
         let Some((held, arc)) = self.store.get_mut(id).zip(own) else { return };
         let slow_until = crossing.map_or(Birth::MIN, |time| micros(now + time));
-        held.served = Some(Served { arc: (arc.first, arc.last), is_first, slow_until });
+        held.served = Some(Served { arc_start: arc.first, arc_end: arc.last, is_first, slow_until });
         let age = held.age(micros(now));
         self.note_hop(now, id, age);
     }
@@ -77,7 +77,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Notes that a long push is still under way. Its peer can tell how long it has taken only from a request that has
     /// [overtaken](crate::rumor::Transits) it, so a probe does that unless another request has.
-    pub(crate) fn note_slow(&mut self, turn: &mut Turn<'_, P, M>, push: &Sent<P>) {
+    pub(crate) fn note_long_push(&mut self, turn: &mut Turn<'_, P, M>, push: &Sent<P>) {
         if let Some(id) = push.what.id() {
             self.note_hop(turn.now, id, turn.now.saturating_sub(push.at));
         }
