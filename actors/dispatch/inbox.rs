@@ -512,12 +512,13 @@ impl Inbox {
     /// Whether the message is a rumor for members with other tags.
     fn is_for_others(&self, Accepted { call, rumor_of, .. }: &Accepted) -> bool {
         let wiring = self.pipeline.caller.wiring();
-        check_tags(wiring, call, call.arguments.get(1)).is_err_and(|why| why.kind == ErrorKind::NoOffer)
-            && rumor_of.as_ref().is_some_and(|gid| is_offered(&wiring.facts.known(), gid, &call.service))
+        check_tags(&wiring.me, &wiring.cluster.facts, call, call.arguments.get(1))
+            .is_err_and(|why| why.kind == ErrorKind::NoOffer)
+            && rumor_of.as_ref().is_some_and(|gid| is_offered(&wiring.cluster.facts.known(), gid, &call.service))
     }
 
     fn has_ended(&self) -> bool {
-        self.pipeline.caller.wiring().has_ended()
+        self.pipeline.caller.wiring().stage.has_ended()
     }
 
     /// Notes that so many messages for one method have ended. A failure has the index of one, and is reported.

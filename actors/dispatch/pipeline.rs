@@ -114,7 +114,7 @@ impl Pipeline {
     fn admit(&self, source: Source, call: &Call) -> Result<Option<Permit>, CallError> {
         match source {
             Source::Server => {
-                self.caller.wiring().check_admits(source, call)?;
+                self.caller.wiring().stage.check_admits(source, call)?;
                 self.state.admission.admit_served(call)
             }
             // a call that a handle has made before the node was told to stop is still performed
@@ -129,12 +129,12 @@ impl Pipeline {
             Ok(route) => route,
             Err(unknown) if call.gid.is_local() => return Err(unknown),
             Err(_) if self.is_unstarted(&call.gid) => return Ok(Routed::Unstarted),
-            Err(unknown) if is_offered(&self.caller.wiring().facts.known(), &call.gid, &call.service) => {
+            Err(unknown) if is_offered(&self.caller.wiring().cluster.facts.known(), &call.gid, &call.service) => {
                 return Ok(Routed::Member(unknown));
             }
             Err(unknown) => match table.fallback(&call.gid, &call.service) {
                 Some(route) => route,
-                None if was_keyed(&self.caller.wiring().facts.known(), &call.gid, &call.service) => {
+                None if was_keyed(&self.caller.wiring().cluster.facts.known(), &call.gid, &call.service) => {
                     return Ok(Routed::Member(unknown));
                 }
                 None => return Err(unknown),
@@ -158,7 +158,7 @@ impl Pipeline {
 
     /// Starts the services of a group.
     pub(crate) async fn start_group(&self, gid: Gid) -> Result<(), CallError> {
-        self.caller.wiring().lifecycle.deliver(Reconcile(gid)).await
+        self.caller.wiring().actors.lifecycle.deliver(Reconcile(gid)).await
     }
 
     /// Routes and invokes a call that has been admitted, and calls `answered` when it has its reply.
@@ -292,12 +292,12 @@ impl Pipeline {
     fn answer_peer(&self, request: Request) -> Response {
         let wiring = self.caller.wiring();
         let method = peer::Method::of_name(&request.call.method);
-        let request = match (method, &wiring.membership) {
+        let request = match (method, &wiring.actors.membership) {
             (Some(method), membership) if method.is_gossip() || membership.is_some() => {
                 FromPeer::read(method, &request)
             }
             (None, _) if matches!(&*request.call.method, "progress" | "positions") => {
-                return Response::delivered(wiring.gossip.deliver(request));
+                return Response::delivered(wiring.actors.gossip.deliver(request));
             }
             // the news that rumors carry
             (None, Some(membership)) => return Response::delivered(membership.deliver(request)),
@@ -307,7 +307,7 @@ impl Pipeline {
             Ok(request) => {
                 let gid = request.request.gid();
                 let me = wiring.me.clone();
-                let answer = wiring.answer(request);
+                let answer = wiring.actors.answer(request);
                 Response::Later(Box::pin(async move { Ok(answer.await??.to_call_answer(&gid, &me)) }))
             }
             Err(why) => Response::Now(Err(why)),

@@ -83,7 +83,7 @@ fn tagged(scope: &Scope, members: Arc<Group>, with: &[(Text, Value)]) -> Arc<Gro
     if with.is_empty() {
         return members;
     }
-    let known = scope.caller().wiring().facts.known();
+    let known = scope.caller().wiring().cluster.facts.known();
     let is_tagged = |key: &Nid| known.members.get(key).is_some_and(|member| has_tags(member, with));
     Arc::new(members.only(|member| is_tagged(&member.nid)))
 }

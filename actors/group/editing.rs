@@ -97,7 +97,7 @@ impl Editing {
         members: Arc<Group>,
     ) -> Result<Editing, CallError> {
         let stamping = StampEdit { edit: edit.clone(), among: among.clone() };
-        let StampedEdit { order, follows } = scope.caller().wiring().groups.deliver(stamping).await?;
+        let StampedEdit { order, follows } = scope.caller().wiring().actors.groups.deliver(stamping).await?;
         let among = among.unwrap_or_else(|| edit.gid().clone());
         let includes_self = follows && among == *edit.gid();
         Ok(Editing {
@@ -126,7 +126,7 @@ impl Editing {
         let newcomer = self.newcomer(&before, &replies);
         let informant = self.informant(&replies);
         let sid = newcomer.as_ref().filter(|_| self.is_of_operator).map(|node| self.sid_for(node));
-        let patience = caller.wiring().clock.after(caller.wiring().paths.patience(None).timeout());
+        let patience = caller.wiring().time.clock.after(caller.wiring().traffic.paths.patience(None).timeout());
         let completing = outlasting(self.complete(newcomer, informant));
         if let Some(sid) = sid {
             let silent =
@@ -155,7 +155,7 @@ impl Editing {
             }
             let replies = self.call(caller, &self.members, &mut objection).await?;
             let Some(after) = objection else { return Ok(replies) };
-            self.order = caller.wiring().groups.deliver(StampAgain { order: self.order.clone(), after }).await?;
+            self.order = caller.wiring().actors.groups.deliver(StampAgain { order: self.order.clone(), after }).await?;
             restamps += 1;
         }
     }
@@ -256,7 +256,7 @@ impl Editing {
         };
         match caller.call_on(node, groups_call("receive", vec![self.order.to_value(), roster])).await {
             Err(why) if why.lacks_method() && self.is_of_operator => {
-                let entry = caller.wiring().groups.deliver(Configuration(gid.clone())).await??;
+                let entry = caller.wiring().actors.groups.deliver(Configuration(gid.clone())).await??;
                 caller.call_on(node, groups_call("put", vec![entry.config.to_value(), entry.members.to_value()])).await
             }
             reply => reply,
@@ -266,7 +266,7 @@ impl Editing {
     /// Leaves the edit for the members that are away before it is made, or afterwards for those that were `silent`.
     async fn defer(&self, silent: Option<&Group>) {
         let caller = self.scope.caller().on_its_own();
-        if caller.wiring().membership.is_none() {
+        if caller.wiring().actors.membership.is_none() {
             return;
         }
         let method = if self.is_of_operator && self.method() == "add" { "admit" } else { self.method() };

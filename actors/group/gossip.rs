@@ -79,7 +79,7 @@ pub(crate) fn service() -> AnyService {
 
 async fn send(scope: Scope, arguments: Vec<Value>) -> Reply {
     let (message, remote) = message_and_remote("gossip.send", &arguments)?;
-    check_for_many(&scope.caller().wiring().facts.known(), scope.gid(), &remote, message.first())?;
+    check_for_many(&scope.caller().wiring().cluster.facts.known(), scope.gid(), &remote, message.first())?;
     let SendOptions { replay, with } = SendOptions::read(arguments.get(2))?;
     let arguments = if with.is_empty() {
         arguments.into_iter().next().unwrap_or_default()
@@ -95,7 +95,7 @@ async fn send(scope: Scope, arguments: Vec<Value>) -> Reply {
         replay,
         started: None,
     };
-    scope.caller().wiring().gossip.deliver(message).await?
+    scope.caller().wiring().actors.gossip.deliver(message).await?
 }
 
 /// The options of `send`.
@@ -124,7 +124,7 @@ impl SendOptions {
 /// Returns the arguments of a message that only members with these tags perform. Each member compares its own tags when it gets the
 /// message, which offered actors do.
 fn filtered(scope: &Scope, remote: &Remote, message: Vec<Value>, with: &[(Text, Value)]) -> Result<Value, CallError> {
-    if !is_offered(&scope.caller().wiring().facts.known(), scope.gid(), &remote.service) {
+    if !is_offered(&scope.caller().wiring().cluster.facts.known(), scope.gid(), &remote.service) {
         let why = format!("with: only offered actors can be filtered by tags, and nobody offers {}", remote.service);
         return Err(CallError::argument("gossip.send", 3, "options", why));
     }
@@ -154,7 +154,7 @@ impl Timers {
         let client = scope.caller().client();
         let full = |why| CallError::new(ErrorKind::Busy, format!("there are too many timers of the group: {why}"));
         let place = self.places.take(client, 1).map_err(full)?;
-        let (_, phases) = scope.caller().wiring().routes.deliver(NameAndChance).await?;
+        let (_, phases) = scope.caller().wiring().actors.routes.deliver(NameAndChance).await?;
         let caller = scope.caller().on_its_own();
         let bytes = function.source().len();
         let timer = async move {
@@ -171,7 +171,7 @@ async fn run_timer(caller: Caller, interval: f64, mut phases: rand::rngs::ChaCha
     let is_callback = stub::remote(&function).is_some();
     let caller = if is_callback { caller.with_deadline(CALLBACK_TIME) } else { caller };
     let mut was_failing = false;
-    let clock = caller.wiring().clock;
+    let clock = caller.wiring().time.clock;
     let mut due = Instant::now();
     loop {
         let factor = 1.0 + JITTER * (2.0 * phases.random::<f64>() - 1.0);
@@ -181,7 +181,7 @@ async fn run_timer(caller: Caller, interval: f64, mut phases: rand::rngs::ChaCha
             due = clock.after(pause);
         }
         sleep_until(due).await;
-        if caller.wiring().is_stopping() {
+        if caller.wiring().stage.is_stopping() {
             return;
         }
         let running = if is_callback { caller.clone() } else { caller.on_behalf_of(caller.origin().endless()) };

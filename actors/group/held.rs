@@ -81,7 +81,7 @@ impl<T: Clone + 'static> Held<T> {
             )
         };
         let memory = wiring.budgets.timers.take(caller.client(), defaults::TASK_BYTES + bytes).map_err(full)?;
-        let (name, _) = wiring.routes.deliver(NameAndChance).await?;
+        let (name, _) = wiring.actors.routes.deliver(NameAndChance).await?;
         let held = Rc::downgrade(&self.0);
         let own = name.clone();
         let running = spawn(async move {

@@ -98,7 +98,7 @@ async fn track(state: State, scope: Scope, arguments: Vec<Value>) -> Reply {
         .map(|ttl| Duration::from_millis(ttl.into()))
         .or(scope.peer().map(|_| LEASE));
     let entry = Rc::new((tracked, Notify::new()));
-    let clock = scope.caller().wiring().clock;
+    let clock = scope.caller().wiring().time.clock;
     let lasting = entry.clone();
     let lasts = async move {
         let Some(lease) = lease else { return pending().await };

@@ -76,8 +76,8 @@ impl Crossing {
     /// there at once in most cases.
     pub fn dispatch(&self, call: Call) -> Response {
         let waiting = &self.0;
-        let request = Request::new(call, waiting.wiring.clock);
-        if let Some(pipeline) = waiting.wiring.pipeline.get().and_then(ThreadBound::get) {
+        let request = Request::new(call, waiting.wiring.time.clock);
+        if let Some(pipeline) = waiting.wiring.shortcuts.pipeline.get().and_then(ThreadBound::get) {
             return pipeline.run(Source::Server, request);
         }
         let (answer, answered) = oneshot::channel();
@@ -110,14 +110,19 @@ impl Crossing {
         }
         let wiring = self.0.wiring.clone();
         let gid = request.gid();
-        let request = FromPeer { request, arc, origin: Request::new(call, wiring.clock).origin() };
-        let here =
-            wiring.gossip_here.lock().unwrap_or_else(PoisonError::into_inner).as_ref().and_then(ThreadBound::get);
+        let request = FromPeer { request, arc, origin: Request::new(call, wiring.time.clock).origin() };
+        let here = wiring
+            .shortcuts
+            .gossip_here
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .as_ref()
+            .and_then(ThreadBound::get);
         let answer = match here.filter(|_| request.request.method().is_gossip()) {
             // a panic ends this request, and not the link
             Some(gossip) => catch_unwind(AssertUnwindSafe(|| gossip.answer(request)))
                 .unwrap_or_else(|_| Response::Now(Err(crashed(&"gossip")))),
-            None => Response::delivered(wiring.answer(request)),
+            None => Response::delivered(wiring.actors.answer(request)),
         };
         answer.map(move |answer| answer?.pack_for(version, &gid, &wiring.me))
     }
@@ -125,10 +130,10 @@ impl Crossing {
     /// Answers a call from outside whose only argument is a typed message. Such calls reach their actors in the order in which they are made.
     pub fn dispatch_packed(&self, call: Call, message: Packed) -> Response<Packed> {
         let wiring = &self.0.wiring;
-        let request = Request::new(call, wiring.clock);
-        match wiring.pipeline.get().and_then(ThreadBound::get) {
+        let request = Request::new(call, wiring.time.clock);
+        match wiring.shortcuts.pipeline.get().and_then(ThreadBound::get) {
             Some(pipeline) => pipeline.run_packed(Source::Server, request, message),
-            None => Response::delivered(wiring.routes.deliver(DispatchPacked(Source::Server, request, message))),
+            None => Response::delivered(wiring.actors.routes.deliver(DispatchPacked(Source::Server, request, message))),
         }
     }
 }
@@ -138,7 +143,7 @@ impl Waiting {
         self.has_task.set(false);
         let calls = self.calls.take();
         // an error means that the node has ended, which the callers learn from the end of their channels
-        for (answer, reply) in self.wiring.routes.deliver(Cross(calls)).await.unwrap_or_default() {
+        for (answer, reply) in self.wiring.actors.routes.deliver(Cross(calls)).await.unwrap_or_default() {
             // an error means that the caller no longer waits
             let _: Result<(), Reply> = answer.send(reply);
         }

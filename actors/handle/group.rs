@@ -98,7 +98,7 @@ impl Group {
     /// ```
     pub async fn known(&self) -> Result<(), CallError> {
         let wiring = self.caller.wiring();
-        let mut changes = wiring.group_changes.subscribe();
+        let mut changes = wiring.cluster.group_changes.subscribe();
         let waiting = async {
             while matches!(self.members().await, Err(why) if why.kind == ErrorKind::UnknownGroup) {
                 if changes.changed().await.is_err() {
@@ -107,7 +107,7 @@ impl Group {
             }
         };
         // whether the time was enough shows in the result
-        let _ = timeout(wiring.clock.to_real(self.caller.deadline()), waiting).await;
+        let _ = timeout(wiring.time.clock.to_real(self.caller.deadline()), waiting).await;
         self.members().await.map(drop)
     }
 
@@ -211,7 +211,7 @@ impl Group {
         let members = self.members().await?;
         let arguments = arguments.into_arguments()?;
         let remote = Remote::new(service, method);
-        check_for_many(&self.caller.wiring().facts.known(), self.gid()?, &remote, arguments.first())?;
+        check_for_many(&self.caller.wiring().cluster.facts.known(), self.gid()?, &remote, arguments.first())?;
         let (replies, asked) = call_members(&self.caller, self.gid()?, &members, &remote, arguments).await;
         let answers = replies.map(|(sid, reply)| (sid, reply.and_then(|answer| answer.read())));
         Ok(Answers::new(answers.boxed(), asked))

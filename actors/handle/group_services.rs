@@ -500,7 +500,7 @@ impl GroupGossip<'_> {
     pub async fn entered(&self) -> Result<(), CallError> {
         let gid = self.0.gid()?.clone();
         self.0.members().await?;
-        self.0.caller().wiring().gossip.deliver(Enter { gid, through: None }).await
+        self.0.caller().wiring().actors.gossip.deliver(Enter { gid, through: None }).await
     }
 
     /// Calls a function every `interval`. Returns the name by which [`del`](GroupGossip::del) ends this.

@@ -100,13 +100,13 @@ impl NodeHandle {
             Ok(Ok(load)) => load.into_value().deserialize::<Load>().ok(),
             _ => None,
         };
-        let phase = wiring.phase();
+        let phase = wiring.stage.phase();
         let calls = load.iter().flat_map(|load| [load.get("calls"), load.get("relayedCalls")]);
         Health {
             alive: load.is_some(),
-            joined: wiring.standing.has_joined(),
+            joined: wiring.cluster.standing.has_joined(),
             phase,
-            stopping: wiring.is_stopping() || phase == Phase::Draining,
+            stopping: wiring.stage.is_stopping() || phase == Phase::Draining,
             fullness: calls.flatten().map(|fill: &Fill| fill.share()).fold(0.0, f64::max),
         }
     }

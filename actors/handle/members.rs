@@ -192,6 +192,6 @@ impl<'a> Tags<'a> {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub fn all(&self) -> TagMap {
-        TagMap::of(&self.0.wiring().facts.known(), &self.0.wiring().me.key())
+        TagMap::of(&self.0.wiring().cluster.facts.known(), &self.0.wiring().me.key())
     }
 }

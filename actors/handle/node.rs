@@ -305,7 +305,7 @@ impl NodeHandle {
     /// ```
     pub async fn members(&self) -> Result<Vec<Member>, CallError> {
         let list = self.membership().list().await?;
-        let facts = &self.wiring().facts;
+        let facts = &self.wiring().cluster.facts;
         let known = facts.known();
         let member = |(sid, standing): (Sid, Standing)| {
             let key = standing.node.key();
@@ -336,7 +336,7 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn events(&self) -> Result<Events, CallError> {
-        self.wiring().ask_membership(Subscribe(Client::NODE)).await?
+        self.wiring().actors.ask_membership(Subscribe(Client::NODE)).await?
     }
 
     /// The service `comm` of this node, which calls other nodes.
@@ -381,7 +381,7 @@ impl NodeHandle {
     /// Runs an instance of a service under its name.
     pub(crate) async fn install_instance(&self, install: Install) -> Result<(), CallError> {
         self.caller.refuse_new_work()?;
-        self.wiring().routes.deliver(install).await?
+        self.wiring().actors.routes.deliver(install).await?
     }
 
     /// Makes a closure a function that other nodes can call like one of their own, when they get it as an argument, in a
@@ -448,7 +448,7 @@ impl NodeHandle {
     pub async fn evaluate(&self, script: impl Into<Script>) -> Result<String, CallError> {
         self.caller.refuse_new_work()?;
         let message = Evaluate { script: script.into(), origin: self.caller.origin() };
-        let shown = self.wiring().routes.deliver(message).await??;
+        let shown = self.wiring().actors.routes.deliver(message).await??;
         Ok(shown.into_value().deserialize()?)
     }
 
@@ -468,7 +468,7 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn interrupt_scripts(&self) -> Result<(), CallError> {
-        self.wiring().routes.deliver(InterruptScripts).await
+        self.wiring().actors.routes.deliver(InterruptScripts).await
     }
 
     /// Waits until shipped code has no call, timer or unanswered function under way on this node. Returns an error that the code
@@ -485,7 +485,7 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn scripts_idle(&self) -> Result<Option<CallError>, CallError> {
-        self.wiring().routes.deliver(ScriptsIdle).await
+        self.wiring().actors.routes.deliver(ScriptsIdle).await
     }
 
     /// Does what [`scripts_idle`](Self::scripts_idle) does, and also waits while a script of this program subscribes to a topic or watches

@@ -22,7 +22,7 @@ use chinwag_protocol::call::ErrorKind;
 impl NodeHandle {
     /// Where the node is in its life.
     pub fn phase(&self) -> Phase {
-        self.wiring().phase()
+        self.wiring().stage.phase()
     }
 
     /// Waits until the node has joined, and all its parts have caught up. It then has the shared values of its groups, knows the offers of
@@ -40,7 +40,7 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn ready(&self) -> Result<(), CallError> {
-        self.wiring().until(|machine| !matches!(machine.phase(), Phase::Starting | Phase::CatchingUp)).await;
+        self.wiring().stage.until(|machine| !matches!(machine.phase(), Phase::Starting | Phase::CatchingUp)).await;
         match self.phase() {
             Phase::Ready => Ok(()),
             phase => Err(CallError::stopping(format!("the node does not become ready: its phase is \"{phase}\""))),
@@ -67,13 +67,13 @@ impl NodeHandle {
     /// Waits until the node has left its cluster and has handed over.
     #[doc(hidden)]
     pub async fn until_left(&self) {
-        self.wiring().until(Lifecycle::is_outside).await;
+        self.wiring().stage.until(Lifecycle::is_outside).await;
     }
 
     /// How much is left of the time of a drain, or all of it if none has begun.
     #[doc(hidden)]
     pub fn time_to_drain(&self) -> Duration {
-        self.wiring().stage.borrow().time_left(self.wiring().now())
+        self.wiring().stage.borrow().time_left(self.wiring().time.now())
     }
 
     /// Declares the node ready although it has not caught up, because the seeds or members that it waits for are gone. Reads then take what
@@ -82,7 +82,7 @@ impl NodeHandle {
     /// # Errors
     /// [`ErrorKind::Stopping`] if the node has ended.
     pub async fn declare_ready(&self) -> Result<(), CallError> {
-        self.wiring().lifecycle.deliver(Advance(Input::Override)).await
+        self.wiring().actors.lifecycle.deliver(Advance(Input::Override)).await
     }
 
     /// Adds a [`Part`] to the node's lifecycle. A node that was ready catches up until the part has. `Builder::part` adds one before the
@@ -91,7 +91,7 @@ impl NodeHandle {
     /// # Errors
     /// [`ErrorKind::Reserved`] if another part has the name, and [`ErrorKind::Stopping`] if the node has ended.
     pub async fn add_part(&self, name: impl Into<Text>, part: impl Part + Send) -> Result<(), CallError> {
-        self.wiring().lifecycle.deliver(AddPart(name.into(), Box::new(part))).await?
+        self.wiring().actors.lifecycle.deliver(AddPart(name.into(), Box::new(part))).await?
     }
 
     /// Runs a task on the node's thread, until it is done or the node ends. It must not block. In a simulation, the task also pauses and
@@ -131,7 +131,7 @@ impl NodeHandle {
             crate::runtime::task::spawn(async move {
                 tokio::select! {
                     biased;
-                    () = wiring.until(|machine| machine.phase() == Phase::Ended) => {}
+                    () = wiring.stage.until(|machine| machine.phase() == Phase::Ended) => {}
                     () = task => {}
                 }
             });

@@ -46,7 +46,7 @@ impl NodeHandle {
     /// Does what [`events`](NodeHandle::events) does, for a client of the node, which has a share of the places for subscribers.
     #[doc(hidden)]
     pub async fn events_for(&self, client: Client) -> Result<Events, CallError> {
-        self.wiring().ask_membership(Subscribe(client)).await?
+        self.wiring().actors.ask_membership(Subscribe(client)).await?
     }
 
     /// Passes a call that has a context of its own on to another node, which answers it with the rights of the caller.
@@ -69,7 +69,7 @@ impl NodeHandle {
     pub async fn pass_on(&self, to: &NodeAddr, call: Call) -> Reply {
         self.check_admits(&call)?;
         check_rights(&call)?;
-        let origin = Origin::within(call.context.clone(), self.wiring().clock);
+        let origin = Origin::within(call.context.clone(), self.wiring().time.clock);
         self.on_behalf_of(origin).call_on(to, call).await
     }
 
@@ -79,7 +79,7 @@ impl NodeHandle {
     /// [`ErrorKind::UnknownMethod`] if the node does not take part in membership, and any error of gossip and membership.
     #[doc(hidden)]
     pub async fn answer(&self, request: peer::Request, time_left: Duration) -> peer::Reply {
-        self.wiring().answer(FromPeer::new(request, time_left, self.wiring().clock)).await?
+        self.wiring().actors.answer(FromPeer::new(request, time_left, self.wiring().time.clock)).await?
     }
 
     /// Does the same for a request that a node of this process has made, with its arc.
@@ -90,7 +90,8 @@ impl NodeHandle {
     pub async fn answer_outgoing(&self, request: peer::Outgoing, time_left: Duration) -> peer::Reply {
         let arc = request.handover().cloned();
         self.wiring()
-            .answer(FromPeer { arc, ..FromPeer::new(request.into_request(), time_left, self.wiring().clock) })
+            .actors
+            .answer(FromPeer { arc, ..FromPeer::new(request.into_request(), time_left, self.wiring().time.clock) })
             .await?
     }
 
@@ -107,7 +108,7 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub fn is_stopping(&self) -> bool {
-        self.wiring().is_stopping()
+        self.wiring().stage.is_stopping()
     }
 
     /// Returns whether the node also refuses the calls of its own program. One that drains takes them while its handlers have work.
@@ -158,7 +159,7 @@ impl NodeHandle {
     /// ```
     #[doc(hidden)]
     pub fn check_admits(&self, call: &Call) -> Result<(), CallError> {
-        self.wiring().check_admits(Source::Server, call)
+        self.wiring().stage.check_admits(Source::Server, call)
     }
 
     /// Tells the node that a peer's kept connection to it has closed. The node probes the peer at once, because a process that
@@ -174,7 +175,7 @@ impl NodeHandle {
     #[doc(hidden)]
     pub async fn probe_closed(&self, peer: NodeAddr) {
         // on an error, the node takes no part in membership or has ended
-        let _ = self.wiring().ask_membership(Inputs::of([Input::Closed(peer.key())])).await;
+        let _ = self.wiring().actors.ask_membership(Inputs::of([Input::Closed(peer.key())])).await;
     }
 
     /// Begins to stop the node. The node performs no call that arrives after this returns. The program that started the
@@ -195,7 +196,7 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn begin_stop(&self) -> Result<(), CallError> {
-        self.wiring().lifecycle.deliver(Stop).await
+        self.wiring().actors.lifecycle.deliver(Stop).await
     }
 
     /// Begins to drain the node, and returns at once. The node leaves the members that get messages for any member or by key, finishes
@@ -216,7 +217,7 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn begin_drain(&self) -> Result<(), CallError> {
-        self.wiring().lifecycle.deliver(Advance(lifecycle::Input::Drain)).await
+        self.wiring().actors.lifecycle.deliver(Advance(lifecycle::Input::Drain)).await
     }
 
     /// Says farewell to the other members, if the node takes part in membership. A node that stops does this first. Its parts hand over
@@ -234,10 +235,10 @@ impl NodeHandle {
     /// ```
     pub async fn farewell(&self) -> bool {
         let input = if self.is_stopping() { lifecycle::Input::Stop } else { lifecycle::Input::Leave };
-        if self.wiring().lifecycle.deliver(Advance(input)).await.is_ok() {
-            self.wiring().until(Lifecycle::has_departed).await;
+        if self.wiring().actors.lifecycle.deliver(Advance(input)).await.is_ok() {
+            self.wiring().stage.until(Lifecycle::has_departed).await;
         }
-        self.wiring().ask_membership(Farewell).await.is_ok()
+        self.wiring().actors.ask_membership(Farewell).await.is_ok()
     }
 
     /// Saves the node's state for the last time, if the node has a folder for it. A node that stops does this after the calls under
@@ -245,7 +246,7 @@ impl NodeHandle {
     #[doc(hidden)]
     pub async fn finish_saving(&self) {
         // a node that has ended saves nothing
-        let _ = self.wiring().lifecycle.deliver(FinishSaving).await;
+        let _ = self.wiring().actors.lifecycle.deliver(FinishSaving).await;
     }
 
     /// Ends all of the node's actors at once and tells nobody, as a crash would.
@@ -260,6 +261,6 @@ impl NodeHandle {
     /// ```
     pub async fn close(&self) {
         // a node that is closed already has no actor left to answer
-        let _ = self.wiring().lifecycle.deliver(Close).await;
+        let _ = self.wiring().actors.lifecycle.deliver(Close).await;
     }
 }

@@ -53,19 +53,19 @@ impl NodeHandle {
     /// Begins to measure real time, with the sleep of this node's machine.
     #[doc(hidden)]
     pub fn stopwatch(&self) -> Uptime {
-        self.wiring().uptime.restarted()
+        self.wiring().time.uptime.restarted()
     }
 
     /// Returns the time of day on this node. It can be wrong, and it can jump.
     pub fn time_of_day(&self) -> SystemTime {
-        SystemTime::UNIX_EPOCH + Duration::from_micros(self.wiring().time_of_day())
+        SystemTime::UNIX_EPOCH + Duration::from_micros(self.wiring().time.time_of_day())
     }
 
     /// Waits until this node's clock has advanced by some time. On a real node, this is `tokio::time::sleep`. In a simulation, it also
     /// follows the rate of the node's clock, which the timers of tokio and actix do not.
     pub fn sleep(&self, time: Duration) -> tokio::time::Sleep {
         // a slow clock must not make the longest duration overflow
-        tokio::time::sleep(self.wiring().clock.to_real(time.min(Duration::MAX / 16)))
+        tokio::time::sleep(self.wiring().time.clock.to_real(time.min(Duration::MAX / 16)))
     }
 
     /// Draws a number that depends on the node's seed alone. It is not fit for secrets.
@@ -76,7 +76,7 @@ impl NodeHandle {
     /// Returns the memory to which the node is [fitted](crate::settings::Settings::fit_memory), in bytes. The node's own bounds take five
     /// eighths of it.
     pub fn memory(&self) -> Option<usize> {
-        self.wiring().memory
+        self.wiring().settings.memory
     }
 }
 

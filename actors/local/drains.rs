@@ -15,17 +15,17 @@ const LOOK: Duration = Duration::from_millis(5);
 pub(super) async fn acknowledge(wiring: Arc<NodeWiring>, request: Bytes) -> Reply {
     let (_, member, asked) = envelope::open::<Acknowledgement>(&request)?;
     if asked == Acknowledgement::Answered {
-        let calls = wiring.calls.on(wiring.now(), member, false);
+        let calls = wiring.traffic.calls.on(wiring.time.now(), member, false);
         while calls.under_way() > 0 {
-            wiring.clock.sleep(LOOK).await;
+            wiring.time.clock.sleep(LOOK).await;
         }
         return value(Value::Null);
     }
-    let mut facts = wiring.facts.changes();
+    let mut facts = wiring.cluster.facts.changes();
     // a node that knows no offers of the member routes nothing to it
     let told =
         facts.wait_for(|known| known.members.get(&member).is_none_or(|facts| facts.entries.contains_key(DRAINING)));
     let node = told.await.ok().and_then(|known| Some(known.members.get(&member)?.node.clone()));
-    join_all(node.iter().flat_map(|node| wiring.outboxes.arrivals_at(node))).await;
+    join_all(node.iter().flat_map(|node| wiring.traffic.outboxes.arrivals_at(node))).await;
     value(Value::Null)
 }

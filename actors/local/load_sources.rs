@@ -94,8 +94,14 @@ impl LoadSources {
                 put(name, fill);
             }
         }
-        for (name, fill) in
-            self.wiring.facts.fills().into_iter().chain(self.wiring.budgets.load()).chain(self.wiring.hubs.fills())
+        for (name, fill) in self
+            .wiring
+            .cluster
+            .facts
+            .fills()
+            .into_iter()
+            .chain(self.wiring.budgets.load())
+            .chain(self.wiring.hubs.fills())
         {
             put(name, fill);
         }

@@ -119,11 +119,11 @@ impl Page {
         let wiring = caller.wiring();
         // the list of one group need not wait for the others
         let is_early = |phase| phase == Phase::Starting || phase == Phase::CatchingUp && self.gid.is_none();
-        if in_time(caller.time_limit(), wiring.until(|machine| !is_early(machine.phase()))).await.is_none() {
+        if in_time(caller.time_limit(), wiring.stage.until(|machine| !is_early(machine.phase()))).await.is_none() {
             let awaited = wiring.stage.borrow().waits_for().next().map(|(_, what)| what.to_owned()).unwrap_or_default();
             return Err(catching_up::not_known(caller, &"what its groups share", &awaited));
         }
-        hubs::view::refuse_after_leaving(wiring, &self.gid.as_deref().unwrap_or("its groups"))
+        hubs::view::refuse_after_leaving(&wiring.me, &wiring.stage, &self.gid.as_deref().unwrap_or("its groups"))
     }
 
     /// Returns the group that is asked for, if this node is a member.

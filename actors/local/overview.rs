@@ -58,19 +58,19 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
     let (load, not_limits) = sources.read(state);
     Metrics {
         started: state.time_of_start,
-        phase: Some(sources.wiring.phase()),
+        phase: Some(sources.wiring.stage.phase()),
         calls: state.meters.read(),
         gossip: sources.gossip.heard().traffic(),
         requests: state.meters.requests(),
         message_failures: sources.wiring.reports.failures(),
-        zone_bytes: sources.wiring.zone_meter.read(),
+        zone_bytes: sources.wiring.traffic.zone_meter.read(),
         topics: sources.wiring.hubs.topic_figures(),
         values: sources.wiring.hubs.value_figures(),
         slow_subscribers: slow_subscribers(&sources.wiring.hubs),
         waiting_lines: waiting_lines(state, sources),
         refusing: sources.wiring.reports.refusing(),
-        ejected: sources.wiring.calls.ejected(state.now(), |member| {
-            let node = sources.wiring.facts.known().members.get(member)?.node.clone();
+        ejected: sources.wiring.traffic.calls.ejected(state.now(), |member| {
+            let node = sources.wiring.cluster.facts.known().members.get(member)?.node.clone();
             Some(format!("{} at {node}", node.sid()))
         }),
         part_counts,
@@ -88,7 +88,7 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
 }
 
 fn waiting_lines(state: &NodeState, sources: &LoadSources) -> Vec<WaitingLine> {
-    let of_outboxes = sources.wiring.outboxes.stuck().into_iter().map(|(actor, time)| {
+    let of_outboxes = sources.wiring.traffic.outboxes.stuck().into_iter().map(|(actor, time)| {
         WaitingLine::new(format!("the one-way messages for {actor}"), "that actor to take them", time)
     });
     let groups = sources.gossip.groups();

@@ -73,7 +73,11 @@ impl Relay {
     fn perform(&self, caller: &Caller, id: String, task: Task) -> Result<Kept, CallError> {
         let own = caller.clone();
         let wiring = caller.wiring();
-        let member = MemberTime { life: wiring.facts.life(), uptime: wiring.now(), clock: wiring.time_of_day() };
+        let member = MemberTime {
+            life: wiring.cluster.facts.life(),
+            uptime: wiring.time.now(),
+            clock: wiring.time.time_of_day(),
+        };
         let is_new = self.repeats.borrow().check(&id, task.lasts, member);
         let kept = self.keep(caller, (id.clone(), 1), task.lasts, async move {
             let reply = match is_new {
@@ -137,7 +141,7 @@ impl Relay {
         }
         let budgets = caller.wiring().budgets.clone();
         let client = caller.client();
-        let clock = caller.wiring().clock;
+        let clock = caller.wiring().time.clock;
         let full = |why| CallError::new(ErrorKind::Busy, format!("this node keeps too many answers for groups: {why}"));
         let place = budgets.answers.take(client, defaults::TASK_BYTES).map_err(full)?;
         let kept = work.boxed_local().shared();
@@ -159,7 +163,7 @@ async fn call_here(caller: &Caller, task: &Task, method: &str, arguments: Vec<Va
     let wiring = caller.wiring();
     let remote = &task.remote;
     let service = if remote.gid.is_local() {
-        OwnNames::new(&wiring.facts.known(), &task.gid, &remote.service).on(&wiring.me.key()).clone()
+        OwnNames::new(&wiring.cluster.facts.known(), &task.gid, &remote.service).on(&wiring.me.key()).clone()
     } else {
         remote.service.clone()
     };
@@ -172,8 +176,8 @@ pub(super) async fn deliver(caller: Caller, arguments: Vec<Value>) -> Reply {
     let (gid, actor, method, message) = <(Gid, String, String, Value)>::from_arguments("comm.deliver", arguments)?;
     let wiring = caller.wiring();
     let message = Packed::from_text(&message)?;
-    let service = OwnNames::new(&wiring.facts.known(), &gid, &actor.into()).on(&wiring.me.key()).clone();
+    let service = OwnNames::new(&wiring.cluster.facts.known(), &gid, &actor.into()).on(&wiring.me.key()).clone();
     let call = Call::new(Gid::local(), service, method, Vec::new()).within(caller.context()?);
-    let dispatch = DispatchPacked(Source::Nested, crate::request::Request::new(call, wiring.clock), message);
-    value(wiring.routes.deliver(dispatch).await??.to_text())
+    let dispatch = DispatchPacked(Source::Nested, crate::request::Request::new(call, wiring.time.clock), message);
+    value(wiring.actors.routes.deliver(dispatch).await??.to_text())
 }

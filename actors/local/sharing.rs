@@ -64,12 +64,14 @@ impl Sharing {
     /// Answers a question of a comparison. Also says whether this node has caught up, and whether it stays in the group.
     fn compare(&self, gid: &Gid, from: Nid, question: Question, purpose: Purpose) -> (Answer, bool, bool) {
         let hubs = &self.wiring.hubs;
-        let phase = self.wiring.phase();
+        let phase = self.wiring.stage.phase();
         let is_member = self.check_member(gid, &self.state.nid).is_ok();
         // a newcomer may read before this node has heard of it
         let is_known = self.check_member(gid, &from).is_ok();
-        let stays =
-            is_member && is_known && !self.wiring.is_stopping() && !matches!(phase, Phase::Draining | Phase::Left);
+        let stays = is_member
+            && is_known
+            && !self.wiring.stage.is_stopping()
+            && !matches!(phase, Phase::Draining | Phase::Left);
         if !is_member || hubs.values.find(gid).is_none() {
             let answer = Replica::new(0, None).answer(question.clone());
             let has_caught_up = is_member && hubs.was_whole(gid) == Some(true);

@@ -47,9 +47,10 @@ use crate::{
     request::{ReplyFuture, Request, Response, stub, value},
     runtime::errors::unknown_method,
     wiring::{
+        addresses::Addresses,
         caller::Caller,
         messages::{AddCallback, Advance, CallbackFuture, Greet, Lasting, Meet, Stop},
-        node_wiring::NodeWiring,
+        stage::Stage,
         state::NodeState,
     },
 };
@@ -101,7 +102,7 @@ impl Status {
             Some("calls") => overview::written(&state.meters.read()),
             Some("groups") => value(overview::groups(state)),
             Some("services") => value(overview::services(&self.load_sources.table.borrow())),
-            Some("offers") => value(overview::offers(state, &self.load_sources.wiring.facts.known())),
+            Some("offers") => value(overview::offers(state, &self.load_sources.wiring.cluster.facts.known())),
             Some("rumors") => {
                 value(overview::rumors(state, &self.load_sources.gossip.heard(), argument.and_then(Value::as_str)))
             }
@@ -155,22 +156,22 @@ impl Status {
                 |_| CallError::new(ErrorKind::DeadlineExceeded, "the new node did not start within the deadline");
             let booted = booted.map_err(late)??;
             let child = NodeAddr::from_value(&booted)?;
-            if let Some(membership) = &caller.wiring().membership {
+            if let Some(membership) = &caller.wiring().actors.membership {
                 membership
                     .deliver(Greet { child: child.clone(), timeout: request.origin().time_left() * 3 / 4 })
                     .await?;
             }
-            caller.wiring().groups.deliver(Meet(child)).await?;
+            caller.wiring().actors.groups.deliver(Meet(child)).await?;
             value(booted)
         })
     }
 }
 
 /// Drains the node, and answers with what it could not hand over. That is an error if the caller `is_strict`.
-async fn drain(wiring: Arc<NodeWiring>, is_strict: bool) -> Reply {
-    wiring.lifecycle.deliver(Advance(Input::Drain)).await?;
-    wiring.until(Lifecycle::has_departed).await;
-    let kept = wiring.stage.borrow().kept().clone();
+async fn drain(actors: Arc<Addresses>, stage: Arc<Stage>, is_strict: bool) -> Reply {
+    actors.lifecycle.deliver(Advance(Input::Drain)).await?;
+    stage.until(Lifecycle::has_departed).await;
+    let kept = stage.borrow().kept().clone();
     let answer = Object::from_iter([(
         "notHandedOver",
         kept.iter().map(|(part, what)| (part.as_str(), what.as_str())).collect::<Object>(),
@@ -200,7 +201,7 @@ async fn boot(state: &NodeState, caller: &Caller, mut config: Object, permit: Pe
         Box::pin(async { Ok(Value::Null) })
     };
     let message = AddCallback { lasting: Lasting::Once, callback: Box::new(callback) };
-    let name = caller.wiring().routes.deliver(message).await??;
+    let name = caller.wiring().actors.routes.deliver(message).await??;
     let callback = stub::function(&state.me, &name, "call");
     let on_start = compose_on_start(config.get("onStart"), callback);
     config.insert("onStart", Value::Function(on_start));
@@ -301,15 +302,16 @@ impl Handler<Request> for Status {
                 Response::Now(Err(CallError::argument("status.drain", 1, "options", "`strict` is true or false")))
             }
             "drain" if asks_for("wait") || asks_for("strict") => {
-                Response::Later(Box::pin(drain(self.caller.wiring().clone(), asks_for("strict"))))
+                let wiring = self.caller.wiring();
+                Response::Later(Box::pin(drain(wiring.actors.clone(), wiring.stage.clone(), asks_for("strict"))))
             }
-            "ready" if self.caller.wiring().phase() == Phase::Left => {
+            "ready" if self.caller.wiring().stage.phase() == Phase::Left => {
                 let why = format!("{} has left its cluster; `chinwag join HOST:PORT` brings it back", self.state.me);
                 Response::Now(Err(CallError::new(ErrorKind::Unsupported, why)))
             }
             change @ ("drain" | "ready" | "stop") => {
                 let me = self.state.me.to_value();
-                let lifecycle = &self.caller.wiring().lifecycle;
+                let lifecycle = &self.caller.wiring().actors.lifecycle;
                 let delivery = match change {
                     "drain" => lifecycle.deliver(Advance(Input::Drain)),
                     "ready" => lifecycle.deliver(Advance(Input::Override)),

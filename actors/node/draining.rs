@@ -30,7 +30,7 @@ use tokio::time::timeout_at;
 use crate::{
     lifecycle::Progress,
     persistence::saving::WORKING_OFF,
-    wiring::{caller::Caller, node_wiring::NodeWiring, state::NodeState},
+    wiring::{caller::Caller, node_wiring::NodeWiring, stage::Stage, state::NodeState},
 };
 
 /// How many members are asked at a time. A guess.
@@ -61,7 +61,7 @@ pub(super) async fn announce(
     acknowledged: &Acknowledged,
     progress: &Progress,
 ) {
-    let facts = wiring.facts.known();
+    let facts = wiring.cluster.facts.known();
     if !facts.members.get(&state.nid).is_some_and(|own| own.entries.keys().any(|key| key.starts_with("offer/"))) {
         return;
     }
@@ -69,7 +69,8 @@ pub(super) async fn announce(
         return log::warn!(target: "chinwag::node", cause:% = why; "the other members do not hear that this node drains: {why}");
     }
     // facts spread only through the membership
-    let all = state.groups.borrow().get(&Gid::all()).ok().filter(|_| wiring.membership.is_some()).unwrap_or_default();
+    let all =
+        state.groups.borrow().get(&Gid::all()).ok().filter(|_| wiring.actors.membership.is_some()).unwrap_or_default();
     let unheard = Caller::new(wiring.clone()).unreachable().await;
     let members = all.iter().filter(|(_, member)| member.nid != state.nid && !unheard.contains(&member.nid));
     let members = members.map(|(_, member)| member.node.bare()).collect();
@@ -78,15 +79,10 @@ pub(super) async fn announce(
 }
 
 /// Refuses further calls, and waits for those under way and for the one-way messages that have yet to leave.
-pub(super) async fn finish_calls(
-    state: &NodeState,
-    wiring: &NodeWiring,
-    acknowledged: &Acknowledged,
-    progress: &Progress,
-) {
-    wiring.stage.refuse_calls_from_outside();
+pub(super) async fn finish_calls(state: &NodeState, stage: &Stage, acknowledged: &Acknowledged, progress: &Progress) {
+    stage.refuse_calls_from_outside();
     let answered = ask_all(state, acknowledged.0.take(), Acknowledgement::Answered, progress, |_| {});
-    join(answered, finish_work(state, wiring, progress)).await;
+    join(answered, finish_work(state, stage, progress)).await;
     progress.waits_for("calls under way, and one-way messages to other nodes");
     let limiters = || state.admission.limiters().into_iter().chain([&state.budgets.posted]);
     while let Some(busy) = limiters().find(|limiter| limiter.held() > 0) {
@@ -95,32 +91,32 @@ pub(super) async fn finish_calls(
 }
 
 /// Waits for the handlers while there is time, and then refuses the program's sends.
-async fn finish_work(state: &NodeState, wiring: &NodeWiring, progress: &Progress) {
-    let has_work = || wiring.stage.work.unfinished() > 0 || state.budgets.has_messages_in_inbox();
+async fn finish_work(state: &NodeState, stage: &Stage, progress: &Progress) {
+    let has_work = || stage.work.unfinished() > 0 || state.budgets.has_messages_in_inbox();
     if has_work() {
         progress.waits_for("handlers to finish their work");
-        let time = wiring.stage.borrow().time_left(state.now()).saturating_sub(DELIVERY_TIME);
+        let time = stage.borrow().time_left(state.now()).saturating_sub(DELIVERY_TIME);
         let finished = async {
             if let Some(saving) = &state.saving {
-                let _ = timeout_at(state.clock.after(WORKING_OFF), until_idle(state, wiring)).await;
+                let _ = timeout_at(state.clock.after(WORKING_OFF), until_idle(state, stage)).await;
                 saving.begin_no_more();
             }
-            until_idle(state, wiring).await;
+            until_idle(state, stage).await;
             state.clock.sleep(LINGERING).await;
-            until_idle(state, wiring).await;
+            until_idle(state, stage).await;
         };
         if timeout_at(state.clock.after(time), finished).await.is_err() {
-            wiring.stage.note_cut_short();
+            stage.note_cut_short();
         }
     }
-    wiring.stage.refuse_calls();
+    stage.refuse_calls();
 }
 
 /// Waits for a moment in which no handler has work.
-async fn until_idle(state: &NodeState, wiring: &NodeWiring) {
+async fn until_idle(state: &NodeState, stage: &Stage) {
     loop {
         if !state.budgets.has_messages_in_inbox() {
-            wiring.stage.work.until_idle().await;
+            stage.work.until_idle().await;
             if !state.budgets.has_messages_in_inbox() {
                 return;
             }

@@ -109,7 +109,8 @@ impl Handler<Reconcile> for Lifecycle {
         if let Some(supervisor) = supervisor {
             supervisor.close();
         }
-        let deleting = join(wiring.routes.deliver(RemoveGroup(gid.clone())), wiring.gossip.deliver(Deleted(gid)));
+        let deleting =
+            join(wiring.actors.routes.deliver(RemoveGroup(gid.clone())), wiring.actors.gossip.deliver(Deleted(gid)));
         Box::pin(async move {
             // on an error, the replacement of the gossip actor finds out by itself
             let _ = deleting.await;
@@ -196,12 +197,12 @@ impl Handler<Close> for Lifecycle {
         let state = self.state.clone();
         let wiring = self.node.caller().wiring().clone();
         let running = self.running.clone();
-        let closing = wiring.routes.deliver(Close);
+        let closing = wiring.actors.routes.deliver(Close);
         Box::pin(async move {
             // on an error, the table is emptied when its actor ends
             let _ = closing.await;
             // wakes the callers that wait for a change: there will be none
-            wiring.group_changes.report();
+            wiring.cluster.group_changes.report();
             state.scripts.close();
             let Running { groups, closers, .. } = running.take();
             for supervisor in groups.into_values() {

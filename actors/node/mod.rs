@@ -80,11 +80,14 @@ use crate::{
     service::Scope,
     telemetry::reports::Reports,
     wiring::{
+        addresses::{Addresses, MembershipAddress, RoutesAddress},
         caller::Caller,
         group_changes::GroupChanges,
         messages::StartService,
-        node_wiring::{MembershipAddress, NodeWiring, PostQueue, RoutesAddress, Threads},
+        node_time::NodeTime,
+        node_wiring::{NodeWiring, PostQueue, SharedSettings, Shortcuts, Threads},
         outboxes::Outboxes,
+        peers::{ClusterView, PeerTraffic},
         stage::Stage,
         standing::Standing,
         state::{Given, NodeState},
@@ -162,53 +165,59 @@ pub fn start(environment: Environment) -> NodeHandle {
     let wiring = Arc::new(NodeWiring {
         me: state.me.clone(),
         nid: state.me.nid(),
-        paths: state.paths.clone(),
-        clock,
-        wall_clock: state.wall_clock.clone(),
-        fanout_rights: state.settings.rumors.and(Rights::TOOL),
-        most_direct: state.settings.most_direct,
-        tree_width: state.settings.tree_width,
-        routes: routes_address,
-        pipeline: OnceLock::new(),
-        comm: Arc::new(comm.clone()),
-
-        comm_here: environment
-            .transports
-            .map(|transports| -> Box<dyn Threads> { Box::new(CommHere { node: thread::current().id(), transports }) }),
-        transport: ThreadBound::new(state.transport.clone()),
-        outboxes: Outboxes::new((&state.settings).into()),
-        uptime: state.uptime,
-        groups: Arc::new(groups.clone()),
-        views: state.groups.clone(),
-        gossip: Arc::new(gossip.clone()),
-        gossip_here: Default::default(),
-
-        membership: members.clone().map(|members| Arc::new(members) as Arc<dyn MembershipAddress>),
-        lifecycle: Arc::new(lifecycle.clone()),
-        facts: state.facts.clone(),
-        group_changes,
-        offers: offers.publish(),
+        settings: SharedSettings {
+            fanout_rights: state.settings.rumors.and(Rights::TOOL),
+            most_direct: state.settings.most_direct,
+            tree_width: state.settings.tree_width,
+            has_threads: environment.threads,
+            memory: state.settings.memory,
+        },
+        time: NodeTime { clock, wall_clock: state.wall_clock.clone(), uptime: state.uptime },
         random: SharedRandom::new(&seed),
-        hubs: Hubs::new(&state.settings, state.incarnation, state.saving.is_some()),
-        budgets: state.budgets.clone(),
-        calls: Default::default(),
-        reports: Reports::default(),
-        zone_meter: Arc::new(ZoneMeter::new(state.facts.clone())),
-        has_threads: environment.threads,
-        extensions: Extensions::default(),
-        memory: state.settings.memory,
-        posted: PostQueue::default(),
-        standing: state.standing.clone(),
         stage: stage.publish(),
+        actors: Arc::new(Addresses {
+            routes: routes_address,
+            comm: Arc::new(comm.clone()),
+            groups: Arc::new(groups.clone()),
+            gossip: Arc::new(gossip.clone()),
+            membership: members.clone().map(|members| Arc::new(members) as Arc<dyn MembershipAddress>),
+            lifecycle: Arc::new(lifecycle.clone()),
+        }),
+        shortcuts: Shortcuts {
+            pipeline: OnceLock::new(),
+            comm_here: environment.transports.map(|transports| -> Box<dyn Threads> {
+                Box::new(CommHere { node: thread::current().id(), transports })
+            }),
+            transport: ThreadBound::new(state.transport.clone()),
+            gossip_here: Default::default(),
+        },
+        cluster: ClusterView {
+            facts: state.facts.clone(),
+            views: state.groups.clone(),
+            group_changes,
+            standing: state.standing.clone(),
+        },
+        traffic: PeerTraffic {
+            paths: state.paths.clone(),
+            outboxes: Outboxes::new((&state.settings).into()),
+            calls: Default::default(),
+            zone_meter: Arc::new(ZoneMeter::new(state.facts.clone())),
+        },
+        offers: offers.publish(),
+        hubs: Arc::new(Hubs::new(&state.settings, state.incarnation, state.saving.is_some())),
+        budgets: state.budgets.clone(),
+        reports: Arc::new(Reports::default()),
+        posted: PostQueue::default(),
+        extensions: Extensions::default(),
     });
     if state.settings.membership.on {
-        state.transport.count_bytes(wiring.zone_meter.counter());
+        state.transport.count_bytes(wiring.traffic.zone_meter.counter());
         // the first fact always has room
         let zone = state.settings.membership.zone.as_ref().map(|zone| zone.as_str().into());
-        drop(wiring.facts.set(state.nid, chinwag_protocol::zone::ZONE, zone));
+        drop(wiring.cluster.facts.set(state.nid, chinwag_protocol::zone::ZONE, zone));
     }
     for (name, value) in tags.iter().chain(&state.settings.membership.tags) {
-        if let Err(why) = wiring.facts.set(state.nid, &tag_key(name), Some(value.clone())) {
+        if let Err(why) = wiring.cluster.facts.set(state.nid, &tag_key(name), Some(value.clone())) {
             log::error!(target: "chinwag::node", cause:% = why; "this node starts without the tag {name:?}: {why}");
         }
     }
@@ -268,15 +277,23 @@ pub fn start(environment: Environment) -> NodeHandle {
                 inbox: inbox.clone(),
             }),
         ),
-        (SingletonsPart::NAME.into(), Rc::new(SingletonsPart(wiring.clone()))),
-        ("topics".into(), Rc::new(TopicsPart(wiring.clone()))),
+        (
+            SingletonsPart::NAME.into(),
+            Rc::new(SingletonsPart { offers: wiring.offers.clone(), reports: wiring.reports.clone() }),
+        ),
+        ("topics".into(), Rc::new(TopicsPart { hubs: wiring.hubs.clone(), stage: wiring.stage.clone() })),
         ("values".into(), Rc::new(ValuesPart { state: state.clone(), wiring: wiring.clone() })),
     ];
     let phases = Phases::new(
         state.clone(),
         wiring.clone(),
         stage,
-        Rc::new(MembershipPart { state: state.clone(), wiring: wiring.clone(), membership: membership_state.clone() }),
+        Rc::new(MembershipPart {
+            state: state.clone(),
+            stage: wiring.stage.clone(),
+            group_changes: wiring.cluster.group_changes.clone(),
+            membership: membership_state.clone(),
+        }),
         parts,
     );
 
@@ -287,7 +304,12 @@ pub fn start(environment: Environment) -> NodeHandle {
     let s = state.clone();
     let c = caller.clone();
     let r = gossip_state.clone();
-    let liveness = LivenessObserver::new(published_membership, wiring);
+    let liveness = LivenessObserver {
+        membership: published_membership,
+        address: wiring.actors.membership.clone(),
+        standing: state.standing.clone(),
+        stage: wiring.stage.clone(),
+    };
     gossip.start(move || Gossip::new(s.clone(), c.clone(), r.clone(), liveness.clone(), inbox.clone()));
     if let (Some(membership_state), Some(members)) = (membership_state.clone(), &members) {
         let s = state.clone();

@@ -68,7 +68,7 @@ impl Drop for EndGuard {
     fn drop(&mut self) {
         let Phases { stage, state, wiring, .. } = &*self.0;
         stage.change(|machine| drop(machine.handle(state.now(), Input::End)));
-        wiring.group_changes.report();
+        wiring.cluster.group_changes.report();
     }
 }
 
@@ -134,11 +134,11 @@ impl Phases {
             self.give(Input::Leave);
         }
         // a farewell also begins a departure
-        if leaves || self.wiring.phase() == Phase::Left {
-            self.wiring.until(|machine| machine.has_departed()).await;
+        if leaves || self.wiring.stage.phase() == Phase::Left {
+            self.wiring.stage.until(|machine| machine.has_departed()).await;
         }
         let reply = membership.invoke(request).reply().await;
-        if !leaves && self.wiring.phase() == Phase::Left {
+        if !leaves && self.wiring.stage.phase() == Phase::Left {
             self.give(Input::Start);
         }
         reply
@@ -147,10 +147,10 @@ impl Phases {
     /// Gives the machine an input, and carries out what it says.
     pub(crate) fn give(self: &Rc<Phases>, input: Input) {
         let mut outputs = Vec::new();
-        let former = self.wiring.phase();
+        let former = self.wiring.stage.phase();
         self.stage.change(|machine| outputs = machine.handle(self.state.now(), input));
-        if self.wiring.phase() != former {
-            log::debug!(target: "chinwag::node", "{} is {}", self.state.me, self.wiring.phase());
+        if self.wiring.stage.phase() != former {
+            log::debug!(target: "chinwag::node", "{} is {}", self.state.me, self.wiring.stage.phase());
         }
         for output in outputs {
             match output {
@@ -214,7 +214,7 @@ impl Phases {
             self.state.clock.sleep(pause).await;
             if *awaited.borrow_and_update() != said {
                 said.clone_from(&awaited.borrow());
-                log::info!(target: "chinwag::node", "this node is {}, and waits for {said}", self.wiring.phase());
+                log::info!(target: "chinwag::node", "this node is {}, and waits for {said}", self.wiring.stage.phase());
                 pause = (2 * pause).min(LATEST_NOTE);
             }
         }
@@ -230,7 +230,9 @@ impl Phases {
                 pending().await
             }
             Task::Announce => draining::announce(&self.state, &self.wiring, &self.acknowledged, progress).await,
-            Task::FinishCalls => draining::finish_calls(&self.state, &self.wiring, &self.acknowledged, progress).await,
+            Task::FinishCalls => {
+                draining::finish_calls(&self.state, &self.wiring.stage, &self.acknowledged, progress).await
+            }
             Task::CatchUp(name) => {
                 if let Some(part) = part(name) {
                     part.catch_up(progress).await;
@@ -252,8 +254,8 @@ impl Phases {
             log::warn!(target: "chinwag::node", "this node goes without having handed over everything; {part}: {kept}");
         }
         self.wiring.hubs.note_absence();
-        if self.wiring.phase() == Phase::Draining {
-            let stopping = self.wiring.lifecycle.deliver(Stop);
+        if self.wiring.stage.phase() == Phase::Draining {
+            let stopping = self.wiring.actors.lifecycle.deliver(Stop);
             // an error means that the node has ended
             spawn(stopping.map(drop));
         }

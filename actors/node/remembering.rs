@@ -94,8 +94,8 @@ pub(super) fn keep_saving(
     let wiring = caller.wiring().clone();
     let gossip = gossip.clone();
     let membership = membership.clone();
-    let mut facts = wiring.facts.changes();
-    let mut groups = wiring.group_changes.subscribe();
+    let mut facts = wiring.cluster.facts.changes();
+    let mut groups = wiring.cluster.group_changes.subscribe();
     // the state owns what saves it
     let weak = Rc::downgrade(state);
     saving.collect_with(move |recorder, is_frozen| {
@@ -112,7 +112,7 @@ pub(super) fn keep_saving(
         if let Some(swim) = swim {
             recorder.members(swim);
         }
-        if let Some(own) = wiring.facts.known().members.get(&state.nid) {
+        if let Some(own) = wiring.cluster.facts.known().members.get(&state.nid) {
             recorder.tags(own, &state.settings.membership.tags);
         }
         gossip.record(recorder, state.now());

@@ -37,7 +37,7 @@ impl Supervisor {
         log::debug!(target: "chinwag::groups", "{} runs {} services", scope.gid(), running.len());
         let adding = AddGroup(scope.gid().clone(), ThreadBound::new(running.clone()));
         // an error means that the node has ended
-        let routed = scope.caller().wiring().routes.deliver(adding).map(drop).boxed().shared();
+        let routed = scope.caller().wiring().actors.routes.deliver(adding).map(drop).boxed().shared();
         spawn(routed.clone());
         Supervisor { running, routed }
     }

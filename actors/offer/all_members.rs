@@ -84,9 +84,10 @@ impl<M: RemoteMessage> AllMembers<M> {
     /// ```
     pub async fn send(&self, message: M) -> Result<GroupReply<M::Result>, CallError> {
         let offering = self.0.0.offering()?;
-        offering.check_for_all(self.0.0.caller.wiring(), &message)?;
+        offering.check_for_all(&self.0.0.caller.wiring().cluster, &message)?;
         let message = pack(&message)?;
-        let is_large = offering.members.len() > self.0.0.caller.wiring().most_direct && offering.unknown.is_empty();
+        let is_large =
+            offering.members.len() > self.0.0.caller.wiring().settings.most_direct && offering.unknown.is_empty();
         if is_large && message.bytes().len() <= MAX_RELAYED {
             self.send_down_a_tree(&offering, message).await
         } else {
@@ -107,13 +108,13 @@ impl<M: RemoteMessage> AllMembers<M> {
             offering.members.iter().map(|member| (&member.provider.sid, &member.address)).collect();
         // a relay could overtake what is under way to a member, so such a member is called directly
         let (busy, idle): (Vec<_>, Vec<_>) =
-            addresses.iter().partition(|(_, to)| wiring.outboxes.is_busy(&to.to.target.key));
+            addresses.iter().partition(|(_, to)| wiring.traffic.outboxes.is_busy(&to.to.target.key));
         let send = |(sid, to): (&&Sid, &&Endpoint)| {
             let sid = Sid::clone(sid);
             to.call_packed::<M>(message.clone()).map(move |result| (sid, result))
         };
         let of_busy: FuturesUnordered<_> = busy.into_iter().map(send).collect();
-        let caller = actor.caller.with_deadline(wiring.clock.until(end));
+        let caller = actor.caller.with_deadline(wiring.time.clock.until(end));
         let members = Arc::new(caller.members(gid).await?.among(idle.into_iter().map(|(sid, _)| *sid)));
         let arguments =
             [gid.as_str(), &actor.name, &actor.method].map(Value::from).into_iter().chain([message.to_text()]);
@@ -123,14 +124,17 @@ impl<M: RemoteMessage> AllMembers<M> {
             reading(&caller, || read_result(reply.and_then(|answer| Packed::from_text(&answer.into_value()))))
         };
         let directly = |member: Member| {
-            self.0.on(&member.node).0.with_deadline(wiring.clock.until(end)).call_packed::<M>(message.clone())
+            self.0.on(&member.node).0.with_deadline(wiring.time.clock.until(end)).call_packed::<M>(message.clone())
         };
         let lacks = |why: &CallError| why.is_refused_as(&ErrorKind::UnknownMethod);
         let mut replies = stream::select(of_busy, or_else_directly(replies, &members, lacks, read, directly));
         let mut results = GroupReply::default();
         while let Some((sid, result)) = replies.next().await {
             let to = addresses.get(&sid).map(|address| &address.to);
-            results.insert(sid, result.map_err(|why| to.into_iter().fold(why, |why, to| to.explain(wiring, why))));
+            results.insert(
+                sid,
+                result.map_err(|why| to.into_iter().fold(why, |why, to| to.explain(&wiring.traffic, why))),
+            );
         }
         Ok(results)
     }
@@ -152,7 +156,7 @@ impl<M: RemoteMessage> AllMembers<M> {
     /// ```
     pub async fn ask(&self, message: M) -> Result<Answers<M::Result>, CallError> {
         let offering = self.0.0.offering()?;
-        offering.check_for_all(self.0.0.caller.wiring(), &message)?;
+        offering.check_for_all(&self.0.0.caller.wiring().cluster, &message)?;
         Self::ask_each(&offering, &pack(&message)?)
     }
 

@@ -27,7 +27,7 @@ use super::{address::RemoteRecipient, receiver::RemoteMessage};
 use crate::{
     cluster::calls::locked,
     runtime::{errors::crashed, forwarding::Unforwarded, supervise::Delivery},
-    telemetry::reports::MessageKind,
+    telemetry::reports::{MessageKind, Reports},
     wiring::{
         closing::{Closing, OnClose},
         node_wiring::NodeWiring,
@@ -77,12 +77,12 @@ impl<M: RemoteMessage> Handler<M> for Bridge<M> {
 impl<M: RemoteMessage> MessageResponse<Bridge<M>, M> for Unsent<M> {
     fn handle(self, context: &mut BridgeContext<M>, caller: Option<OneshotSender<M::Result>>) {
         let Some(caller) = caller else {
-            return context.to.tell(self.0).unwrap_or_else(|why| report::<M>(&context.wiring, &why));
+            return context.to.tell(self.0).unwrap_or_else(|why| report::<M>(&context.wiring.reports, &why));
         };
-        let wiring = context.wiring.clone();
+        let reports = context.wiring.reports.clone();
         let mut answering = context.to.call(self.0).map(move |result| match result {
             Ok(result) => drop(caller.send(result)),
-            Err(why) => report::<M>(&wiring, &why),
+            Err(why) => report::<M>(&reports, &why),
         });
         // the first poll sends the message, so that the next one does not overtake it
         if (&mut answering).now_or_never().is_none() {
@@ -92,8 +92,8 @@ impl<M: RemoteMessage> MessageResponse<Bridge<M>, M> for Unsent<M> {
     }
 }
 
-fn report<M>(wiring: &NodeWiring, why: &CallError) {
-    wiring.reports.message_failed(MessageKind::OneWay, &type_name::<M>(), why);
+fn report<M>(reports: &Reports, why: &CallError) {
+    reports.message_failed(MessageKind::OneWay, &type_name::<M>(), why);
 }
 
 /// A message in the mailbox of a bridge.
@@ -115,7 +115,7 @@ impl<M: RemoteMessage> EnvelopeProxy<Bridge<M>> for Passenger<M> {
             // the code that writes a message is the application's, and may panic
             let forward = || bridge.handle(message, context).handle(context, self.caller.take());
             if catch_unwind(AssertUnwindSafe(forward)).is_err() {
-                report::<M>(&context.wiring, &crashed(&type_name::<M>()));
+                report::<M>(&context.wiring.reports, &crashed(&type_name::<M>()));
             }
         });
     }
@@ -159,7 +159,7 @@ impl<M: RemoteMessage> BridgeWaker<M> {
             while let Poll::Ready(Some(mut envelope)) = mailbox.poll_next_unpin(task) {
                 envelope.handle(&mut Bridge(std::marker::PhantomData), context);
             }
-            if !has_addresses || self.is_closing.load(Ordering::Relaxed) || context.wiring.has_ended() {
+            if !has_addresses || self.is_closing.load(Ordering::Relaxed) || context.wiring.stage.has_ended() {
                 *open = None;
                 return;
             }
@@ -213,7 +213,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// [`MailboxError::Closed`](actix::MailboxError::Closed).
     pub fn recipient(&self) -> Recipient<M> {
         let wiring = self.0.caller().ok().map(|caller| caller.wiring());
-        bridge(wiring, self.clone(), wiring.and_then(|wiring| self.0.to.closing(wiring)))
+        bridge(wiring, self.clone(), wiring.and_then(|wiring| self.0.to.closing(&wiring.traffic)))
     }
 }
 

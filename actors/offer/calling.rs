@@ -147,7 +147,7 @@ impl<M: RemoteMessage> Future for Calling<M> {
 
 impl PackedCall {
     fn poll_reply(&mut self, task: &mut Context<'_>) -> Poll<Result<Packed, CallError>> {
-        self.answer.poll_unpin(task).map_err(|why| self.to.explain(self.caller.wiring(), why))
+        self.answer.poll_unpin(task).map_err(|why| self.to.explain(&self.caller.wiring().traffic, why))
     }
 }
 
@@ -172,7 +172,7 @@ impl LocalWait {
             limit,
             timer: LazyTimer::default(),
             borrowed_timer: None,
-            began: wiring.is_own_thread().then(Instant::now),
+            began: wiring.shortcuts.is_own_thread().then(Instant::now),
             _work: wiring.stage.work.begin(),
         }
     }

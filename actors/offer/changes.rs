@@ -28,7 +28,7 @@ impl Group {
     /// ```
     pub async fn offers(&self, name: &str) -> Result<Vec<Provider>, CallError> {
         let members = self.members().await?;
-        Ok(providers(&self.caller().wiring().facts.known(), &members, self.gid()?, name, &[]))
+        Ok(providers(&self.caller().wiring().cluster.facts.known(), &members, self.gid()?, name, &[]))
     }
 
     /// Reports who offers an actor, now and whenever that changes.
@@ -46,8 +46,8 @@ impl Group {
     pub fn offer_changes(&self, name: &str) -> Result<OfferChanges, CallError> {
         self.gid()?;
         let wiring = self.caller().wiring();
-        let facts = wiring.facts.changes();
-        let groups = wiring.group_changes.subscribe();
+        let facts = wiring.cluster.facts.changes();
+        let groups = wiring.cluster.group_changes.subscribe();
         Ok(OfferChanges { group: self.clone(), name: name.to_owned(), facts, groups, last: None })
     }
 }

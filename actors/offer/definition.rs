@@ -533,16 +533,16 @@ impl AnyOffer {
         let methods = Value::from(methods.collect::<Vec<Value>>());
         let name = service.clone();
         let trait_key = self.trait_key.map(|key| key(&service));
-        wiring.routes.deliver(AddOffer(Box::new(move || (self.start)(&scope, &name)))).await??;
+        wiring.actors.routes.deliver(AddOffer(Box::new(move || (self.start)(&scope, &name)))).await??;
         wiring.watch_offers();
         // these facts leave together
-        let state = |key: &str| wiring.facts.set(wiring.me.key(), key, Some(true.into()));
+        let state = |key: &str| wiring.cluster.facts.set(wiring.me.key(), key, Some(true.into()));
         let stated = match state(BUNDLES).and_then(|is_new| trait_key.map_or(Ok(is_new), |key| state(&key))) {
             Ok(_) => wiring.set_fact(&offer_key(&service), Some(methods)).await,
             Err(why) => Err(why),
         };
         if stated.is_err() {
-            wiring.routes.deliver(RemoveOffer(service)).await?;
+            wiring.actors.routes.deliver(RemoveOffer(service)).await?;
         }
         stated
     }

@@ -18,6 +18,7 @@ use tokio::sync::oneshot;
 
 use super::{definition::AnyOffer, keeper::withdraw};
 use crate::{
+    cluster::offered::Offers,
     cluster::{offered::Offered, providers::name_in},
     runtime::watch,
     wiring::{
@@ -49,20 +50,20 @@ pub(super) async fn offer(wiring: &Arc<NodeWiring>, offer: AnyOffer) -> Result<(
         crate::runtime::task::spawn(instances.keep(all.clone(), changes, begin));
         (all, Box::new(|| {}))
     };
-    wiring.routes.deliver(AddOffer(Box::new(start))).await??;
+    wiring.actors.routes.deliver(AddOffer(Box::new(start))).await??;
     let ended = |_| CallError::new(ErrorKind::Stopping, "the node has ended");
     let begun = begun.await.map_err(ended)?;
     if let (Err(_), Some(all)) = (&begun, wiring.offers.find(&name)) {
-        withdraw_all(wiring, &all).await;
+        withdraw_all(&wiring.offers, &all).await;
     }
     begun
 }
 
 /// Withdraws all instances. Returns once they are gone.
-pub(super) async fn withdraw_all(wiring: &NodeWiring, all: &Offered) {
+pub(super) async fn withdraw_all(offers: &Offers, all: &Offered) {
     let mut changes = all.changes();
     all.withdraw();
-    while wiring.offers.find(&all.name).is_some() && changes.changed().await.is_ok() {}
+    while offers.find(&all.name).is_some() && changes.changed().await.is_ok() {}
 }
 
 /// The instances of one actor, by group.
@@ -97,12 +98,12 @@ impl Instances {
             self.end(&gid).await;
         }
         // an error means that the node has ended
-        let _ = self.wiring.routes.deliver(RemoveOffer(all.name.clone())).await;
+        let _ = self.wiring.actors.routes.deliver(RemoveOffer(all.name.clone())).await;
     }
 
     /// Starts and ends instances, as the map of groups says.
     async fn follow(&mut self) -> Result<(), CallError> {
-        let groups = self.wiring.groups.deliver(OwnGroups).await?;
+        let groups = self.wiring.actors.groups.deliver(OwnGroups).await?;
         let gone: Vec<Gid> = self.running.difference(&groups).cloned().collect();
         for gid in gone {
             self.running.remove(&gid);

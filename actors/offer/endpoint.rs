@@ -25,7 +25,10 @@ use crate::{
         providers::{OwnNames, is_unlisted},
     },
     runtime::{errors::has_stopped, forwarding::wait_for_earlier},
-    wiring::{caller::Caller, closing::Closing, node_wiring::NodeWiring, outboxes::Target, reading::reader},
+    wiring::{
+        caller::Caller, closing::Closing, node_wiring::NodeWiring, outboxes::Target, peers::PeerTraffic,
+        reading::reader,
+    },
 };
 
 /// A method of an actor on any node, and the node that calls it.
@@ -70,7 +73,7 @@ impl Endpoint {
         method: Text,
     ) -> Endpoint {
         let service = match gid {
-            Some(gid) => OwnNames::new(&caller.wiring().facts.known(), gid, name).on(&member.key()).clone(),
+            Some(gid) => OwnNames::new(&caller.wiring().cluster.facts.known(), gid, name).on(&member.key()).clone(),
             None => name.clone(),
         };
         Endpoint::new(Some(caller.clone()), member, service, method)
@@ -103,7 +106,7 @@ impl Endpoint {
         wait_for_earlier();
         caller.refuse_new_work()?;
         let local = self.to.local(caller.wiring())?;
-        if local.is_none() && self.to.closing(caller.wiring()).is_some_and(Closing::is_closed) {
+        if local.is_none() && self.to.closing(&caller.wiring().traffic).is_some_and(Closing::is_closed) {
             return Err(has_stopped(&self.to));
         }
         Ok((caller, local))
@@ -124,14 +127,14 @@ impl Destination {
     }
 
     /// Returns what says whether the actor has ended, unless it has a name, under which another one can be offered.
-    pub(super) fn closing(&self, wiring: &NodeWiring) -> Option<&Closing> {
-        let outbox = is_unlisted(self.service()).then(|| self.target.outbox(&wiring.outboxes))?;
+    pub(super) fn closing(&self, traffic: &PeerTraffic) -> Option<&Closing> {
+        let outbox = is_unlisted(self.service()).then(|| self.target.outbox(&traffic.outboxes))?;
         Some(&outbox.ok()?.closing)
     }
 
     /// Notes that the actor's node has said that it lacks the actor.
-    pub(super) fn note_end(&self, wiring: &NodeWiring) {
-        if let Some(closing) = self.closing(wiring) {
+    pub(super) fn note_end(&self, traffic: &PeerTraffic) {
+        if let Some(closing) = self.closing(traffic) {
             closing.close();
         }
     }
@@ -159,7 +162,7 @@ impl Destination {
             // it may be a service
             None if known.is_none() && !is_unlisted(self.service()) => Ok(None),
             _ => {
-                self.note_end(wiring);
+                self.note_end(&wiring.traffic);
                 Err(has_stopped(self))
             }
         }
@@ -170,11 +173,11 @@ impl Destination {
     }
 
     /// Returns the error of a call as the caller of the actor sees it.
-    pub(super) fn explain(&self, wiring: &NodeWiring, error: CallError) -> CallError {
+    pub(super) fn explain(&self, traffic: &PeerTraffic, error: CallError) -> CallError {
         if error.performed() != Performed::No || !matches!(error.kind, ErrorKind::UnknownService | ErrorKind::NoOffer) {
             return error;
         }
-        self.note_end(wiring);
+        self.note_end(traffic);
         match error.kind {
             ErrorKind::UnknownService => CallError::new(ErrorKind::NoOffer, format!("{self} is not offered there")),
             _ => error,

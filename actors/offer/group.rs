@@ -153,8 +153,8 @@ impl ActorInGroup {
     fn find_offering(&self) -> Result<Arc<Offering<Endpoint>>, CallError> {
         let gid = self.gid()?;
         // a change after this is a reason to ask again
-        let groups = self.caller.wiring().group_changes.subscribe();
-        let facts = self.caller.wiring().facts.changes();
+        let groups = self.caller.wiring().cluster.group_changes.subscribe();
+        let facts = self.caller.wiring().cluster.facts.changes();
         let address = |provider: &Provider| {
             Endpoint::new(Some(self.caller.clone()), &provider.node, provider.service.clone(), self.method.clone())
         };
@@ -248,7 +248,7 @@ impl<M: RemoteMessage> GroupActor<M> {
             }
             RumorForm::Value(message) => self.rumor_of(message),
         };
-        bundling::until_started(wiring, to).await;
+        bundling::until_started(&wiring.traffic, to).await;
         let broadcast = Broadcast {
             gid: self.0.gid()?.clone(),
             message,
@@ -257,7 +257,7 @@ impl<M: RemoteMessage> GroupActor<M> {
             replay: false,
             started: None,
         };
-        let spreading = wiring.gossip.deliver(broadcast);
+        let spreading = wiring.actors.gossip.deliver(broadcast);
         drop(turn);
         let replies = GroupReply::try_from(spreading.await??)?;
         // the rumor has left, so the members are read only if they are needed
@@ -296,13 +296,14 @@ impl<M: RemoteMessage> GroupActor<M> {
             RumorForm::Letter(message) => message,
             RumorForm::Value(message) => {
                 let alone = async {
-                    bundling::until_started(caller.wiring(), to).await;
+                    bundling::until_started(&caller.wiring().traffic, to).await;
                     bundling::spread_alone(caller, to.0, || self.rumor_of(message.clone())).await
                 };
                 return Box::pin(alone).await;
             }
         };
-        let outbox = self.0.outbox.get_or_init(|| caller.wiring().outboxes.of(&Key::of_group(to.0, to.1.clone())));
+        let outbox =
+            self.0.outbox.get_or_init(|| caller.wiring().traffic.outboxes.of(&Key::of_group(to.0, to.1.clone())));
         let room = bundling::spread(caller, to, outbox, &self.0.method, message, self.options()).await?;
         drop(turn);
         if let Some(room) = room {
@@ -316,10 +317,10 @@ impl<M: RemoteMessage> GroupActor<M> {
     fn form_of(&self, offering: &Offering<Endpoint>, message: M) -> Result<RumorForm, CallError> {
         let wiring = self.0.caller.wiring();
         offering.check_method()?;
-        offering.check_for_all(wiring, &message)?;
+        offering.check_for_all(&wiring.cluster, &message)?;
         self.0.caller.refuse_new_work()?;
         wiring.check_inside(self.0.gid()?)?;
-        if !offering.takes_bundles(wiring) {
+        if !offering.takes_bundles(&wiring.time) {
             let message = Value::from_serialize(&message).map_err(unsendable)?;
             self.rumor_of(message.clone()).size()?;
             return Ok(RumorForm::Value(message));
@@ -382,8 +383,8 @@ impl<M: RemoteMessage> GroupActor<M> {
     pub async fn offered(&self) -> Result<(), CallError> {
         let deadline = self.0.caller.time_limit().instant();
         let wiring = self.0.caller.wiring();
-        let mut facts = wiring.facts.changes();
-        let mut groups = wiring.group_changes.subscribe();
+        let mut facts = wiring.cluster.facts.changes();
+        let mut groups = wiring.cluster.group_changes.subscribe();
         loop {
             let offering = self.0.offering()?;
             if !offering.members.is_empty() {

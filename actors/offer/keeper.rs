@@ -43,8 +43,8 @@ pub(super) async fn withdraw(wiring: &Arc<NodeWiring>, service: Text) -> Result<
     }
     let why = if has_stopped { Down::Stopped } else { Down::Withdrawn };
     if is_unlisted(&service) {
-        wiring.outboxes.close(&Key::of_node(&wiring.me, service.clone()));
-        wiring.routes.deliver(RemoveOffer(service.clone())).await?;
+        wiring.traffic.outboxes.close(&Key::of_node(&wiring.me, service.clone()));
+        wiring.actors.routes.deliver(RemoveOffer(service.clone())).await?;
         // not before, because a monitor can ask for the actor until it is removed
         if offered.is_some_and(|offered| offered.is_monitored.load(Ordering::Relaxed)) {
             wiring.tell_monitors(|endings| endings.add(&service, why));
@@ -53,14 +53,14 @@ pub(super) async fn withdraw(wiring: &Arc<NodeWiring>, service: Text) -> Result<
     }
     // these facts leave together
     if offered.is_some() {
-        wiring.facts.change_endings(wiring.me.key(), |endings| endings.add(&service, why));
+        wiring.cluster.facts.change_endings(wiring.me.key(), |endings| endings.add(&service, why));
     }
     for key in [keyed_key(&service), program_key(&service)] {
         // an error means that the name is too long for such a fact
-        let _ = wiring.facts.set(wiring.me.key(), &key, None);
+        let _ = wiring.cluster.facts.set(wiring.me.key(), &key, None);
     }
     let stated = wiring.set_fact(&offer_key(&service), None).await;
-    wiring.routes.deliver(RemoveOffer(service)).await?;
+    wiring.actors.routes.deliver(RemoveOffer(service)).await?;
     stated
 }
 
@@ -95,7 +95,7 @@ pub(super) fn observer(wiring: &Arc<NodeWiring>, service: Text) -> Observer {
 /// Runs until the node ends.
 pub(crate) async fn keep(wiring: Arc<NodeWiring>, mut posted: mpsc::UnboundedReceiver<Posted>) {
     let mut under_way = FuturesUnordered::new();
-    let mut look = Box::pin(wiring.clock.sleep(LOOK));
+    let mut look = Box::pin(wiring.time.clock.sleep(LOOK));
     loop {
         tokio::select! {
             biased;
@@ -108,7 +108,7 @@ pub(crate) async fn keep(wiring: Arc<NodeWiring>, mut posted: mpsc::UnboundedRec
                 for stopped in wiring.offers.stopped() {
                     withdraw_stopped(&wiring, stopped).await;
                 }
-                look = Box::pin(wiring.clock.sleep(LOOK));
+                look = Box::pin(wiring.time.clock.sleep(LOOK));
             }
         }
     }

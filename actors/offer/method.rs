@@ -108,7 +108,7 @@ pub(super) fn of_function(method: &Text, function: &Function, node: Weak<NodeWir
         // a function has no mailbox that abandoned messages could fill
         place.answered();
         let Some(wiring) = node.upgrade() else { return Response::Now(Err(stopping(&call))) };
-        if let Err(refused) = check_tags(&wiring, &call, call.arguments.get(1)) {
+        if let Err(refused) = check_tags(&wiring.me, &wiring.cluster.facts, &call, call.arguments.get(1)) {
             return Response::Now(Err(refused));
         }
         let Call { service, method, arguments, context, .. } = call;
@@ -221,7 +221,7 @@ fn perform<F: Form>(typed: Arc<dyn Performs<F>>, name: Arc<Name>, node: Weak<Nod
     Box::new(move |request: Request, form: F, seat: MailboxSeat| {
         let Some(wiring) = node.upgrade() else { return Response::Now(Err(stopping(&name))) };
         let mut call = Invocation { wiring, name: &name, request: &request, seat: Some(seat) };
-        let response = check_tags(&call.wiring, &name, request.call.arguments.get(1))
+        let response = check_tags(&call.wiring.me, &call.wiring.cluster.facts, &name, request.call.arguments.get(1))
             .and_then(|()| reading_as(Caller::new(call.wiring.clone()), || typed.perform(form, &mut call)));
         if let Some(seat) = call.seat {
             seat.refused();

@@ -134,7 +134,7 @@ impl NodeHandle {
     pub async fn withdraw(&self, name: &str) -> Result<(), CallError> {
         let wiring = self.caller().wiring();
         if let Some(all) = wiring.offers.find(&each_group::name_of_all(name)) {
-            each_group::withdraw_all(wiring, &all).await;
+            each_group::withdraw_all(&wiring.offers, &all).await;
             return Ok(());
         }
         match wiring.offers.find(name) {

@@ -101,7 +101,7 @@ impl Endpoint {
         match self.to.local(wiring) {
             Err(_) => false,
             Ok(Some(_)) => true,
-            Ok(None) => match self.to.closing(wiring) {
+            Ok(None) => match self.to.closing(&wiring.traffic) {
                 Some(closing) => !closing.is_closed() && !self.to.lacks_node(wiring),
                 None => self.to.stated(caller, |_| ()).0,
             },
@@ -134,7 +134,7 @@ struct Watch {
 impl Destination {
     /// Returns whether the node of the actor is a member and says that it offers the actor, and what `read` finds in its other facts.
     fn stated<T>(&self, caller: &Caller, read: impl FnOnce(&MemberFacts) -> T) -> (bool, Option<T>) {
-        let known = caller.wiring().facts.known();
+        let known = caller.wiring().cluster.facts.known();
         let member = known.members.get(&self.node().key());
         let is_listed = member.is_some_and(|member| member.entries.contains_key(offer_key(self.service()).as_str()));
         (is_listed, member.map(|member| read(member)))
@@ -163,7 +163,7 @@ impl Watch {
         let Some((offered, restarts)) = self.here.take() else {
             let why = self.until_told().await;
             match why {
-                Down::Stopped | Down::Withdrawn => self.to.note_end(self.caller.wiring()),
+                Down::Stopped | Down::Withdrawn => self.to.note_end(&self.caller.wiring().traffic),
                 Down::Restarted => {}
                 _ => self.to.has_lost_node.store(true, Ordering::Relaxed),
             }
@@ -174,7 +174,7 @@ impl Watch {
         match () {
             () if offered.restarts() != restarts => Down::Restarted,
             () if offered.has_stopped.load(Ordering::Relaxed) => Down::Stopped,
-            () if self.caller.wiring().has_ended() => Down::NodeGone,
+            () if self.caller.wiring().stage.has_ended() => Down::NodeGone,
             () => Down::Withdrawn,
         }
     }
@@ -182,8 +182,8 @@ impl Watch {
     /// Waits for the end of an actor of another node.
     async fn until_told(&mut self) -> Down {
         let wiring = self.caller.wiring().clone();
-        let mut facts = wiring.facts.changes();
-        let mut groups = wiring.group_changes.subscribe();
+        let mut facts = wiring.cluster.facts.changes();
+        let mut groups = wiring.cluster.group_changes.subscribe();
         let mut was_member = false;
         let mut has_asked = false;
         let mut unanswered = 0;
@@ -196,12 +196,12 @@ impl Watch {
                 Some(News::Nothing) => {}
                 Some(News::Unknown) | None => has_asked &= self.seen.is_none(),
             }
-            if wiring.has_ended() || was_member && !is_member {
+            if wiring.stage.has_ended() || was_member && !is_member {
                 return Down::NodeGone;
             }
             if self.was_listed && !is_listed {
                 // the facts of a member can vanish before it leaves the groups, and a node of an earlier release states no endings
-                let has_facts = wiring.facts.known().members.contains_key(&self.to.node().key());
+                let has_facts = wiring.cluster.facts.known().members.contains_key(&self.to.node().key());
                 return if has_facts { Down::Absent } else { Down::NodeGone };
             }
             self.was_listed = is_listed;
@@ -226,7 +226,7 @@ impl Watch {
                 biased;
                 changed = facts.changed() => if changed.is_err() { return Down::NodeGone },
                 changed = groups.changed() => if changed.is_err() { return Down::NodeGone },
-                () = wiring.clock.sleep(INQUIRY), if !is_told => {}
+                () = wiring.time.clock.sleep(INQUIRY), if !is_told => {}
             }
         }
     }
@@ -235,7 +235,7 @@ impl Watch {
     /// holds if this node cannot tell now.
     async fn is_on_a_member(&self, before: bool) -> bool {
         let caller = &self.caller;
-        let is_watched = caller.wiring().membership.is_some();
+        let is_watched = caller.wiring().actors.membership.is_some();
         is_watched && caller.members(&Gid::all()).await.map_or(before, |all| all.contains(&self.to.node().key()))
     }
 
@@ -248,7 +248,7 @@ impl Watch {
             Err(why) if why.is_refusal() => false,
             Err(why) => match why.kind {
                 ErrorKind::UnknownService => {
-                    self.to.note_end(caller.wiring());
+                    self.to.note_end(&caller.wiring().traffic);
                     false
                 }
                 ErrorKind::Stopping => false,

@@ -24,6 +24,7 @@ use crate::{
     outbound::{
         attempts::{Attempts, Retry, Try},
         choice::{Choice, Offering},
+        gauges::Gauges,
     },
     runtime::supervise::Delivery,
     wiring::outboxes::Pacing,
@@ -78,7 +79,7 @@ impl Chooser {
             Some(deadline) => actor.caller.with_deadline(deadline).time_limit(),
             None => actor.caller.time_limit(),
         };
-        Attempts::new(actor.caller.wiring(), offering, self.choice()?, retry, limit)
+        Attempts::new(Gauges::of(actor.caller.wiring()), offering, self.choice()?, retry, limit)
     }
 
     /// Sends a message to the member of an attempt.
@@ -95,9 +96,9 @@ impl Chooser {
     ) -> Result<&'a Endpoint, CallError> {
         let wiring = actor.caller.wiring();
         let choice = self.choice()?;
-        let member = offering.one(wiring, choice, &[])?;
+        let member = offering.one(Gauges::of(wiring), choice, &[])?;
         if choice == Choice::Any && member.address.to.local(wiring).is_err() {
-            return Ok(&offering.one(wiring, choice, &[member.provider.key]).unwrap_or(member).address);
+            return Ok(&offering.one(Gauges::of(wiring), choice, &[member.provider.key]).unwrap_or(member).address);
         }
         Ok(&member.address)
     }
@@ -149,7 +150,9 @@ impl<M: RemoteMessage> GroupActor<M> {
         key: &K,
     ) -> impl Future<Output = Result<Provider, CallError>> + Send + use<M, K> {
         let OneMember { actor, chooser } = self.by_key(key);
-        async move { Ok(actor.0.offering()?.one(actor.0.caller.wiring(), chooser.choice()?, &[])?.provider.clone()) }
+        async move {
+            Ok(actor.0.offering()?.one(Gauges::of(actor.0.caller.wiring()), chooser.choice()?, &[])?.provider.clone())
+        }
     }
 }
 

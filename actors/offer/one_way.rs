@@ -119,7 +119,7 @@ impl Endpoint {
         let context = caller.one_way_context()?;
         let wiring = caller.wiring();
         let bytes = LOCAL_BYTES.saturating_sub(LETTER_BYTES) + size_of::<M>();
-        let permit = match room.map_or_else(|| reserve(wiring, self.destination(), bytes), Ok) {
+        let permit = match room.map_or_else(|| reserve(&wiring.budgets, self.destination(), bytes), Ok) {
             Ok(permit) => permit,
             Err(why) if pacing == Pacing::None => return Err(why),
             Err(_) => {
@@ -130,7 +130,7 @@ impl Endpoint {
         let sent = match address {
             LocalAddress::Plain(receiver) => receiver.send(message),
             LocalAddress::Scoped(send) => {
-                send(message, NodeHandle::new(wiring.clone()).on_behalf_of(Origin::one_way(context, wiring.clock)))
+                send(message, NodeHandle::new(wiring.clone()).on_behalf_of(Origin::one_way(context, wiring.time.clock)))
             }
         };
         let mut sent = sent.ok_or_else(|| has_stopped(&self.to))?;
@@ -162,7 +162,7 @@ impl Endpoint {
             tokio::select! {
                 biased;
                 () = wiring.budgets.posted.until(|posted| posted.held_by(destination) <= MAX_LOCAL_BACKLOG) => {}
-                () = wiring.until(|lifecycle| lifecycle.phase() == Phase::Ended) => {}
+                () = wiring.stage.until(|lifecycle| lifecycle.phase() == Phase::Ended) => {}
             }
             Ok(())
         }))
@@ -172,7 +172,7 @@ impl Endpoint {
     fn post(&self, caller: &Caller, message: Vec<u8>, pacing: Pacing) -> Result<Pause, CallError> {
         let wiring = caller.wiring();
         let draft = Draft { method: &self.to.method, message, context: caller.one_way_context()?, options: None };
-        if let Some(appended) = self.to.target.outbox(&wiring.outboxes)?.append(&draft, pacing) {
+        if let Some(appended) = self.to.target.outbox(&wiring.traffic.outboxes)?.append(&draft, pacing) {
             return Ok(appended.room.map_or(Pause::None, Pause::Room));
         }
         let bytes = draft.message.len();
@@ -181,7 +181,7 @@ impl Endpoint {
             let outgoing = Outgoing { letters: letter.into(), context, options, outcome: None, permit };
             Ok(post(to.caller()?.wiring(), &to.to.target, outgoing, pacing)?.map_or(Pause::None, Pause::Room))
         };
-        match reserve(wiring, self.destination(), bytes) {
+        match reserve(&wiring.budgets, self.destination(), bytes) {
             Ok(permit) => accept(self, permit),
             Err(why) if pacing == Pacing::None => Err(why),
             Err(_) => Ok(self.with_room(bytes, Box::new(accept))),
@@ -192,7 +192,8 @@ impl Endpoint {
     fn with_room(&self, bytes: usize, send: Box<SendWithRoom>) -> Pause {
         let to = self.clone();
         Pause::Other(Box::pin(async move {
-            let permit = wait_for_room(to.caller()?.wiring(), to.destination(), bytes).await?;
+            let wiring = to.caller()?.wiring();
+            let permit = wait_for_room(&wiring.budgets, &wiring.stage, to.destination(), bytes).await?;
             Pause::wait(send(&to, permit)).await
         }))
     }

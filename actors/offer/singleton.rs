@@ -36,9 +36,11 @@ use super::{
     whole_actor::RemoteActor,
 };
 use crate::{
+    cluster::offered::Offers,
     cluster::{offered::Offered, providers::name_in},
     handle::Group,
     lifecycle::{Part, PartReport, Progress},
+    telemetry::reports::Reports,
     wiring::{
         caller::Caller,
         messages::{AddOffer, Members, RemoveOffer},
@@ -70,7 +72,10 @@ pub type Term = singleton::Term<Nid>;
 const LOOK: Duration = Duration::from_millis(500);
 
 /// The singletons of a node as a [`Part`] of its lifecycle. Their candidates follow [`is_active`](chinwag_protocol::lifecycle::Lifecycle::is_active).
-pub(crate) struct SingletonsPart(pub Arc<NodeWiring>);
+pub(crate) struct SingletonsPart {
+    pub offers: Arc<Offers>,
+    pub reports: Arc<Reports>,
+}
 
 impl SingletonsPart {
     /// It has two words, so that the part of no application has it already.
@@ -80,8 +85,8 @@ impl SingletonsPart {
 impl Part for SingletonsPart {
     /// Ends once no instance runs here. An instance takes the last calls of a drain, so it ends only after them.
     async fn hand_over(&self, progress: &Progress) -> Result<(), CallError> {
-        let names = if progress.is_last() { self.0.offers.names() } else { Vec::new() };
-        for instance in names.iter().filter_map(|name| self.0.offers.find(name.strip_suffix('@')?)) {
+        let names = if progress.is_last() { self.offers.names() } else { Vec::new() };
+        for instance in names.iter().filter_map(|name| self.offers.find(name.strip_suffix('@')?)) {
             progress.waits_for(format!("{} to end", instance.name));
             instance.withdrawn().await;
         }
@@ -89,7 +94,7 @@ impl Part for SingletonsPart {
     }
 
     fn report(&self, report: &mut PartReport) {
-        if let Some(why) = self.0.reports.idle() {
+        if let Some(why) = self.reports.idle() {
             report.trouble(why);
         }
     }
@@ -202,7 +207,7 @@ impl Group {
                 format!("this node does not run the singleton {name} of {gid}"),
             ));
         };
-        withdraw_all(wiring, &candidacy).await;
+        withdraw_all(&wiring.offers, &candidacy).await;
         Ok(())
     }
 }
@@ -304,7 +309,7 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
         let offer = AnyOffer::from(offer.only_in(gid.clone()));
         caller.refuse_new_offer()?;
         offer.check_names()?;
-        if wiring.membership.is_none() {
+        if wiring.actors.membership.is_none() {
             let why = "a node that takes no part in membership cannot run a singleton";
             return Err(CallError::new(ErrorKind::Unsupported, why));
         }
@@ -320,14 +325,14 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
         let key = format!("singleton/{gid}/{}", offer.name());
         let machine = singleton::Singleton::new(wiring.me.key());
         let roll_call = RollCall::new(min_members);
-        let began = wiring.now();
+        let began = wiring.time.now();
         let candidate = Candidate { wiring: wiring.clone(), gid, key, offer, term, machine, roll_call, began };
         let start = move || -> (Arc<Offered>, Box<dyn Fn()>) {
             let candidacy = Arc::new(Offered::new(name, Vec::new(), Box::new(|| true)));
             crate::runtime::task::spawn(candidate.keep(candidacy.clone()));
             (candidacy, Box::new(|| {}))
         };
-        wiring.routes.deliver(AddOffer(Box::new(start))).await?
+        wiring.actors.routes.deliver(AddOffer(Box::new(start))).await?
     }
 }
 
@@ -350,11 +355,11 @@ type Questions = FuturesUnordered<BoxFuture<'static, Option<(Nid, Duration)>>>;
 impl Candidate {
     /// Runs until the node resigns or ends.
     async fn keep(mut self, candidacy: Arc<Offered>) {
-        let mut facts = self.wiring.facts.changes();
-        let mut groups = self.wiring.group_changes.subscribe();
+        let mut facts = self.wiring.cluster.facts.changes();
+        let mut groups = self.wiring.cluster.group_changes.subscribe();
         let mut phases = self.wiring.stage.subscribe();
         let mut questions = Questions::new();
-        while self.is_candidate() || !matches!(self.wiring.phase(), Phase::Draining | Phase::Ended) {
+        while self.is_candidate() || !matches!(self.wiring.stage.phase(), Phase::Draining | Phase::Ended) {
             let pause = self.follow(&mut questions).await.unwrap_or_else(|why| {
                 log::warn!(target: "chinwag::offers", "the singleton {}: {why}", self.key);
                 LOOK
@@ -366,7 +371,7 @@ impl Candidate {
                 _ = facts.changed() => {}
                 _ = groups.changed() => {}
                 _ = phases.changed() => {}
-                () = self.wiring.clock.sleep(pause) => {}
+                () = self.wiring.time.clock.sleep(pause) => {}
                 () = take_answers(&mut questions, &mut self.roll_call) => {}
             }
         }
@@ -374,7 +379,7 @@ impl Candidate {
         // errors mean that the node has ended
         let _ = self.end().await;
         let _ = self.wiring.set_fact(&self.key, None).await;
-        let _ = self.wiring.routes.deliver(RemoveOffer(candidacy.name.clone())).await;
+        let _ = self.wiring.actors.routes.deliver(RemoveOffer(candidacy.name.clone())).await;
     }
 
     /// Whether the lifecycle lets this node run the actor. A node that drains keeps its instance, and starts none.
@@ -390,8 +395,8 @@ impl Candidate {
             log::warn!(target: "chinwag::offers", "{service} has stopped; another instance is started");
             self.machine.stopped();
         }
-        let members = self.wiring.groups.deliver(Members(self.gid.clone())).await?.unwrap_or_default();
-        let now = self.wiring.now() - self.began;
+        let members = self.wiring.actors.groups.deliver(Members(self.gid.clone())).await?.unwrap_or_default();
+        let now = self.wiring.time.now() - self.began;
         let others = self.others();
         let least = self.roll_call.least();
         let may_run = self.is_candidate() && members.contains(&self.wiring.nid) && members.len() >= least;
@@ -427,7 +432,7 @@ impl Candidate {
                 return Ok(LOOK);
             }
         }
-        let step = self.machine.step(now, self.wiring.facts.life(), &others);
+        let step = self.machine.step(now, self.wiring.cluster.facts.life(), &others);
         let highest = Value::from_serialize(&self.machine.highest())?;
         self.wiring.set_fact(&self.key, Some(highest)).await?;
         match step {
@@ -452,12 +457,12 @@ impl Candidate {
 
     /// Returns the other members that can run the actor, and the highest term that each has heard of.
     fn others(&self) -> BTreeMap<Nid, Option<Term>> {
-        let known = self.wiring.facts.known();
+        let known = self.wiring.cluster.facts.known();
         let me = self.wiring.me.key();
         let stated = known.members.iter().filter(|(nid, _)| **nid != me);
         let stated = stated.filter_map(|(nid, facts)| Some((*nid, facts.entries.get(self.key.as_str())?.clone())));
         // Terms begin at lives, so a later one is made up. Otherwise one number could leave no room for the next term.
-        let latest = self.wiring.facts.latest_life();
+        let latest = self.wiring.cluster.facts.latest_life();
         let term = |value: Value| value.deserialize::<Term>().ok().filter(|term| term.number <= latest);
         stated.map(|(nid, value)| (nid, term(value))).collect()
     }

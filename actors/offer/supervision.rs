@@ -37,7 +37,7 @@ impl Supervision {
         let scope = scope.clone();
         let make = move || make(&scope);
         if self.has_own_thread
-            && wiring.has_threads
+            && wiring.settings.has_threads
             && let Err(why) = actor.start_on_own_thread(make.clone())
         {
             log::error!(target: "chinwag::offers", cause:% = why; "{name} runs on the node's thread, because it gets none of its own: {why}");
@@ -52,7 +52,7 @@ impl Supervision {
         let Some(wiring) = node.upgrade().filter(|_| !self.ends_at_once && actor.0.work.unfinished() > 0) else {
             return;
         };
-        let end = wiring.clock.after(FINISHING_TIME);
+        let end = wiring.time.clock.after(FINISHING_TIME);
         // A node that ends drops the task.
         let _ = wiring.post(Box::pin(async move {
             let _ = timeout_at(end, actor.0.work.until_idle()).await;

@@ -65,7 +65,7 @@ impl UnnamedActor {
     pub(super) async fn publish(self, caller: &Caller, naming: Naming) -> Result<Endpoint, CallError> {
         caller.refuse_new_work()?;
         let wiring = caller.wiring();
-        let (unique, _) = wiring.routes.deliver(NameAndChance).await?;
+        let (unique, _) = wiring.actors.routes.deliver(NameAndChance).await?;
         let scope = Scope::new(NodeHandle::new(wiring.clone()), Gid::local());
         let (say, names) = oneshot::channel();
         let start = move || -> (Arc<Offered>, End) {
@@ -83,7 +83,7 @@ impl UnnamedActor {
             let _ = say.send((offered.name.clone(), method));
             (offered, Box::new(|| {}))
         };
-        wiring.routes.deliver(AddOffer(Box::new(start))).await??;
+        wiring.actors.routes.deliver(AddOffer(Box::new(start))).await??;
         wiring.watch_offers();
         let (service, method) = names.await.map_err(|_| not_running())?;
         Ok(Endpoint::new(Some(caller.clone()), &wiring.me, service, method?))

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use super::{
     balancer::Timing,
     choice::{Choice, Offering},
+    gauges::Gauges,
     keyed,
 };
 use crate::{
@@ -23,7 +24,7 @@ use crate::{
     request::options::Options,
     runtime::time_limit::TimeLimit,
     telemetry::reports::is_missing,
-    wiring::{caller::Caller, node_wiring::NodeWiring},
+    wiring::caller::Caller,
 };
 
 /// The most members that get one message. A guess: nodes that are restarted one after another are rarely more than two at a time.
@@ -57,7 +58,7 @@ impl Retry {
 
 /// The members that one call has gone to. It knows nothing of the message, so its code is not compiled again for each type.
 pub(crate) struct Attempts<'a, A> {
-    wiring: &'a NodeWiring,
+    gauges: Gauges<'a>,
     offering: &'a Offering<A>,
     choice: Choice,
     retry: Retry,
@@ -81,7 +82,7 @@ pub(crate) struct Try<'a, A> {
 
 impl<'a, A> Attempts<'a, A> {
     pub(crate) fn new(
-        wiring: &'a NodeWiring,
+        gauges: Gauges<'a>,
         offering: &'a Offering<A>,
         choice: Choice,
         retry: Retry,
@@ -91,7 +92,7 @@ impl<'a, A> Attempts<'a, A> {
         let began = Instant::now();
         let deadline = limit.counted_from(began);
         Ok(Attempts {
-            wiring,
+            gauges,
             offering,
             choice,
             retry,
@@ -109,11 +110,11 @@ impl<'a, A> Attempts<'a, A> {
     /// That of the last member, if no other one may get the call.
     #[inline(never)]
     pub(crate) fn next(&mut self) -> Result<Try<'a, A>, CallError> {
-        let Attempts { wiring, offering, choice, .. } = *self;
+        let Attempts { gauges, offering, choice, .. } = *self;
         self.earlier.extend(self.last.take());
         let most = if choice == Choice::Any && self.retry == Retry::IfRefused { MAX_REFUSALS } else { MAX_TRIES };
         let may_try = self.earlier.len() < most as usize;
-        let member = match may_try.then(|| offering.choose(wiring, (choice, false), &self.earlier)).flatten() {
+        let member = match may_try.then(|| offering.choose(gauges, choice, false, &self.earlier)).flatten() {
             Some(member) if member.has_method => member,
             owner => {
                 let refusal = || owner.map_or_else(|| offering.no_offer(), |owner| offering.lacks_method(owner));
@@ -124,10 +125,10 @@ impl<'a, A> Attempts<'a, A> {
         Ok(Try {
             provider: &member.provider,
             address: &member.address,
-            time_left: (!self.earlier.is_empty()).then(|| wiring.clock.until(self.deadline)),
+            time_left: (!self.earlier.is_empty()).then(|| gauges.time.clock.until(self.deadline)),
             timing: offering
                 .balancer(choice)
-                .map(|balancer| balancer.time(wiring, member.candidate(), offering.members.len())),
+                .map(|balancer| balancer.time(gauges, member.candidate(), offering.members.len())),
             under_way: member.count_call(),
         })
     }
@@ -165,14 +166,14 @@ pub(crate) async fn call_one_member(caller: Caller, mut call: Call, unknown: Cal
         if !offering.members.is_empty() || !with.is_empty() {
             break offering;
         }
-        if !was_keyed(&wiring.facts.known(), &call.gid, &call.service) {
+        if !was_keyed(&wiring.cluster.facts.known(), &call.gid, &call.service) {
             return Err(unknown);
         }
         // the second pause lets the reason reach the caller
         if Instant::now() + 2 * keyed::PAUSE >= end {
             return Err(offering.no_offer());
         }
-        wiring.clock.sleep(keyed::PAUSE).await;
+        wiring.time.clock.sleep(keyed::PAUSE).await;
     };
     offering.check_method()?;
     let keyed =
@@ -182,7 +183,7 @@ pub(crate) async fn call_one_member(caller: Caller, mut call: Call, unknown: Cal
         return Box::pin(keyed::call(&caller, &call, &with, keyed)).await;
     }
     call.arguments.truncate(1);
-    let mut attempts = Attempts::new(wiring, &offering, choice, Retry::IfRefused, caller.time_limit())?;
+    let mut attempts = Attempts::new(Gauges::of(wiring), &offering, choice, Retry::IfRefused, caller.time_limit())?;
     loop {
         let attempt = attempts.next()?;
         let Provider { node, service, .. } = attempt.provider;

@@ -32,12 +32,13 @@ use crate::{
     limits::limiter::{Permit, client_of},
     request::Origin,
     runtime::errors::stopping,
-    telemetry::reports::MessageKind,
+    telemetry::reports::{MessageKind, Reports},
     wiring::{
         caller::Caller,
         messages::Broadcast,
         node_wiring::NodeWiring,
         outboxes::{Draft, Item, Key, OF_NODE, Outbox, Outgoing, Pacing, Queue, bytes_of, runs_of},
+        peers::PeerTraffic,
     },
 };
 
@@ -109,15 +110,15 @@ pub(crate) async fn spread_alone(caller: &Caller, gid: &Gid, message: impl Fn() 
 }
 
 /// Waits until the bundles for an actor have started, so that a rumor of another kind follows them.
-pub(crate) async fn until_started(wiring: &NodeWiring, (gid, actor): Actor<'_>) {
-    if let Some(started) = wiring.outboxes.of(&Key::of_group(gid, actor.clone())).with(OF_NODE, Queue::watch) {
+pub(crate) async fn until_started(traffic: &PeerTraffic, (gid, actor): Actor<'_>) {
+    if let Some(started) = traffic.outboxes.of(&Key::of_group(gid, actor.clone())).with(OF_NODE, Queue::watch) {
         // nothing is sent, and the channel closes
         let _ = started.await;
     }
 }
 
 async fn reserve(wiring: &Arc<NodeWiring>, gid: &Gid, bytes: usize) -> Result<Permit, CallError> {
-    wait_for_room(wiring, client_of(Client::origin(0), gid.as_str()), bytes).await
+    wait_for_room(&wiring.budgets, &wiring.stage, client_of(Client::origin(0), gid.as_str()), bytes).await
 }
 
 /// A rumor has nothing of its sender's context but the rights.
@@ -138,13 +139,13 @@ async fn accept(
 ) -> Result<Option<oneshot::Receiver<()>>, CallError> {
     let wiring = caller.wiring();
     let permit = reserve(wiring, gid, letter.message.bytes().len()).await?;
-    if wiring.has_ended() {
+    if wiring.stage.has_ended() {
         return Err(stopping(&"this message"));
     }
     let pacing = if outcome.is_none() { Pacing::UntilRoom } else { Pacing::None };
     let letter =
         Item::Letter(Outgoing { letters: letter.into(), context: context_of(caller), options, outcome, permit });
-    let outbox = wiring.outboxes.of(&Key::of_group(gid, actor.clone()));
+    let outbox = wiring.traffic.outboxes.of(&Key::of_group(gid, actor.clone()));
     let (room, needs_task) = outbox.with(OF_NODE, |queue| (queue.room(pacing), queue.push(letter)));
     if needs_task {
         let bundling =
@@ -157,10 +158,10 @@ async fn accept(
 /// Starts a rumor, and returns the future of the first peers' replies. Returns `None` after a pause if a member is too far behind.
 async fn try_start(wiring: &NodeWiring, gid: &Gid, context: CallContext, message: Message) -> Option<Replies> {
     let (signal, started) = oneshot::channel();
-    let origin = Origin::within(context, wiring.clock);
+    let origin = Origin::within(context, wiring.time.clock);
     let broadcast =
         Broadcast { gid: gid.clone(), message, origin, urgency: Urgency::Normal, replay: false, started: Some(signal) };
-    let mut replies = wiring.gossip.deliver(broadcast).map(|reply| reply?).boxed();
+    let mut replies = wiring.actors.gossip.deliver(broadcast).map(|reply| reply?).boxed();
     let reply = tokio::select! {
         biased;
         Ok(()) = started => return Some(replies),
@@ -169,7 +170,7 @@ async fn try_start(wiring: &NodeWiring, gid: &Gid, context: CallContext, message
     if !reply.as_ref().is_err_and(|why| why.is_refused_as(&ErrorKind::Busy)) {
         return Some(std::future::ready(reply).boxed());
     }
-    wiring.clock.sleep(RETRY_PAUSE).await;
+    wiring.time.clock.sleep(RETRY_PAUSE).await;
     None
 }
 
@@ -178,9 +179,9 @@ fn outcome_of(reply: Reply) -> Result<(), CallError> {
 }
 
 /// Reports the failure of messages that nobody waits for. Members that refuse a rumor report that themselves.
-fn report(wiring: &NodeWiring, count: usize, actor: &str, method: &str, why: &CallError) {
+fn report(reports: &Reports, count: usize, actor: &str, method: &str, why: &CallError) {
     if why.kind != ErrorKind::Partial {
-        wiring.reports.messages_failed(count, MessageKind::Rumor, &format_args!("{actor}.{method}"), why);
+        reports.messages_failed(count, MessageKind::Rumor, &format_args!("{actor}.{method}"), why);
     }
 }
 
@@ -271,7 +272,7 @@ impl Bundling {
             // nothing is sent, and the channel closes
             let _ = letter.await;
         }
-        let due = *due.get_or_insert_with(|| self.wiring.clock.after(FILLING));
+        let due = *due.get_or_insert_with(|| self.wiring.time.clock.after(FILLING));
         drop(timeout_at(due, self.with(|queue| queue.arrival_of(MOST_LETTERS))).await);
     }
 
@@ -285,7 +286,9 @@ impl Bundling {
             match (sender, &outcome) {
                 // an error means that the sender no longer waits
                 (Some(sender), _) => drop(sender.send(outcome.clone())),
-                (None, Err(why)) => report(&self.wiring, letters.count(), &self.actor, &letters.first().method, why),
+                (None, Err(why)) => {
+                    report(&self.wiring.reports, letters.count(), &self.actor, &letters.first().method, why)
+                }
                 (None, Ok(())) => {}
             }
         }

@@ -16,14 +16,17 @@ use chinwag_protocol::{
 };
 use serde::Serialize;
 
-use super::balancer::{Balancer, Candidate};
+use super::{
+    balancer::Balancer,
+    gauges::{Candidate, Gauges},
+};
 use crate::{
     cluster::{
         calls::{CallsOn, UnderWay},
         providers::{BUNDLES, Provider, check_for_many, providers},
     },
     runtime::{errors::unknown_method, supervise::not_running},
-    wiring::{caller::Caller, node_wiring::NodeWiring, outboxes::Key},
+    wiring::{caller::Caller, node_time::NodeTime, peers::ClusterView},
 };
 
 /// How long a node that starts may take to learn what the members offer. A guess: it takes less than half a second.
@@ -50,7 +53,7 @@ pub(crate) struct Offering<A> {
     is_keyed: bool,
     /// Whether all members that offer the actor perform bundles, and whether this node knows no facts of some member.
     takes_bundles: bool,
-    has_silent_members: bool,
+    lacks_facts: bool,
     balancer: Balancer,
 }
 
@@ -70,7 +73,7 @@ impl<A> Offerer<A> {
     }
 
     pub(super) fn candidate(&self) -> Candidate<'_> {
-        (&self.provider, &self.calls)
+        Candidate { provider: &self.provider, calls: &self.calls }
     }
 }
 
@@ -84,24 +87,24 @@ impl<A> Offering<A> {
     ) -> Result<Offering<A>, CallError> {
         let Remote { gid, service: name, method, .. } = remote;
         let wiring = caller.wiring();
-        if wiring.has_ended() {
+        if wiring.stage.has_ended() {
             return Err(not_running());
         }
-        let group = wiring.views.borrow().get(&gid)?;
+        let group = wiring.cluster.views.borrow().get(&gid)?;
         let offerer = |provider: Provider| Offerer {
             address: address(&provider),
             has_method: provider.methods.iter().any(|offered| *offered == *method),
-            calls: wiring.calls.on(wiring.now(), provider.key, provider.draining),
+            calls: wiring.traffic.calls.on(wiring.time.now(), provider.key, provider.draining),
             provider,
         };
-        let known = wiring.facts.known();
+        let known = wiring.cluster.facts.known();
         let members: Vec<_> = providers(&known, &group, &gid, &name, with).into_iter().map(offerer).collect();
         let facts = |key| known.members.get(key).map(|member| &member.entries).filter(|entries| !entries.is_empty());
         let takes_bundles =
             members.iter().all(|member| facts(&member.provider.key).is_some_and(|facts| facts.contains_key(BUNDLES)));
-        let has_silent_members =
+        let lacks_facts =
             group.iter().any(|(_, member)| facts(&member.nid).is_none() && !member.node.is_same_node(&wiring.me));
-        let unknown = match wiring.membership {
+        let unknown = match wiring.actors.membership {
             Some(_) => Vec::new(),
             None => group
                 .iter()
@@ -111,7 +114,7 @@ impl<A> Offering<A> {
         };
         Ok(Offering {
             is_keyed: members.iter().any(|member| member.provider.is_keyed),
-            balancer: Balancer::new(wiring, [name.clone(), method.clone()]),
+            balancer: Balancer::new(Gauges::of(wiring), [name.clone(), method.clone()]),
             members,
             unknown,
             gid,
@@ -119,13 +122,13 @@ impl<A> Offering<A> {
             method,
             is_filtered: !with.is_empty(),
             takes_bundles,
-            has_silent_members,
+            lacks_facts,
         })
     }
 
     /// Whether every member that may offer the actor performs bundles. A node that has just started may lack the facts of some.
-    pub(crate) fn takes_bundles(&self, wiring: &NodeWiring) -> bool {
-        self.takes_bundles && self.unknown.is_empty() && !(self.has_silent_members && wiring.now() < FACTS_TIME)
+    pub(crate) fn takes_bundles(&self, time: &NodeTime) -> bool {
+        self.takes_bundles && self.unknown.is_empty() && !(self.lacks_facts && time.now() < FACTS_TIME)
     }
 
     /// Checks that a member offers the actor, and one of them the method.
@@ -134,10 +137,10 @@ impl<A> Offering<A> {
     }
 
     /// Checks that a message may go to all members.
-    pub(crate) fn check_for_all(&self, wiring: &NodeWiring, message: &impl Serialize) -> Result<(), CallError> {
+    pub(crate) fn check_for_all(&self, cluster: &ClusterView, message: &impl Serialize) -> Result<(), CallError> {
         match self.is_keyed.then(|| Value::from_serialize(message)) {
             Some(Ok(message)) => check_for_many(
-                &wiring.facts.known(),
+                &cluster.facts.known(),
                 &self.gid,
                 &Remote::new(self.name.clone(), self.method.clone()),
                 Some(&message),
@@ -179,59 +182,56 @@ impl<A> Offering<A> {
     }
 
     /// Chooses the member for a one-way message, which is sent once.
-    pub(crate) fn one(&self, wiring: &NodeWiring, choice: Choice, excluded: &[Nid]) -> Result<&Offerer<A>, CallError> {
+    pub(crate) fn one(&self, gauges: Gauges<'_>, choice: Choice, excluded: &[Nid]) -> Result<&Offerer<A>, CallError> {
         self.check_choice(choice)?;
-        let member = self.choose(wiring, (choice, true), excluded).ok_or_else(|| self.no_offer())?;
+        let member = self.choose(gauges, choice, true, excluded).ok_or_else(|| self.no_offer())?;
         if let Some(balancer) = self.balancer(choice) {
             balancer.count(&member.provider, self.members.len());
         }
         Ok(member)
     }
 
-    /// Chooses among the members that have not been tried. The flag says whether the message is one-way.
+    /// Chooses among the members that have not been tried.
     pub(super) fn choose(
         &self,
-        wiring: &NodeWiring,
-        how @ (choice, _): (Choice, bool),
+        gauges: Gauges<'_>,
+        choice: Choice,
+        is_one_way: bool,
         tried: &[Nid],
     ) -> Option<&Offerer<A>> {
         let fits = |member: &&Offerer<A>| {
             (member.has_method || choice != Choice::Any) && !tried.contains(&member.provider.key)
         };
-        let may_be_held_up = choice == Choice::Any && (wiring.outboxes.has_stuck() || wiring.paths.stalled().is_some());
+        let may_be_held_up =
+            choice == Choice::Any && (gauges.traffic.outboxes.has_stuck() || gauges.traffic.paths.stalled().is_some());
         if !may_be_held_up && self.members.iter().all(|member| fits(&member)) {
-            return self.choose_among(wiring, how, &self.members);
+            return self.choose_among(gauges, choice, is_one_way, &self.members);
         }
         let mut members = Vec::from_iter(self.members.iter().filter(fits));
         if may_be_held_up {
-            let rank = |member: &Offerer<A>| (member.provider.draining, holdup(wiring, &member.provider));
+            let rank = |member: &Offerer<A>| (member.provider.draining, gauges.holdup(&member.provider));
             let ranks = Vec::from_iter(members.iter().map(|member| rank(member)));
             let least = ranks.iter().min();
             let mut ranks = ranks.iter();
             members.retain(|_| ranks.next() == least);
         }
-        self.choose_among(wiring, how, &members).copied()
+        self.choose_among(gauges, choice, is_one_way, &members).copied()
     }
 
     fn choose_among<'a, T: std::borrow::Borrow<Offerer<A>>>(
         &self,
-        wiring: &NodeWiring,
-        (choice, is_one_way): (Choice, bool),
+        gauges: Gauges<'_>,
+        choice: Choice,
+        is_one_way: bool,
         members: &'a [T],
     ) -> Option<&'a T> {
         let members = open(members, |member| member.borrow().provider.draining);
         let member = |index: usize| members[index].borrow().candidate();
         members.get(match choice {
             Choice::Owner(hash) => of_key(hash, members.iter().map(|member| &member.borrow().provider.key)),
-            Choice::Any => self.balancer.choose(wiring, members.len(), is_one_way, &member),
+            Choice::Any => self.balancer.choose(gauges, members.len(), is_one_way, &member),
         }?)
     }
-}
-
-/// Returns whether the path to a member has stalled, and else for how long the one-way messages to its actor have been stuck.
-fn holdup(wiring: &NodeWiring, member: &Provider) -> (bool, Duration) {
-    let stuck = wiring.outboxes.stuck_for(&Key::of_node(&member.node, member.service.clone()));
-    (wiring.paths.is_avoided(wiring.now(), member.key), stuck)
 }
 
 /// Returns the error of a node that cannot know what other members offer.

@@ -45,9 +45,10 @@ impl Detour<'_> {
         read: impl Fn(Answer) -> Option<T>,
     ) -> Result<T, CallError> {
         let wiring = self.wiring;
-        let sent = self.wiring.now();
-        let direct = direct.inspect(|reply| wiring.paths.note(wiring.now(), self.to.0, sent, Outcome::of(reply)));
-        let has_stalled = wiring.paths.has_stalled(self.to.0);
+        let sent = self.wiring.time.now();
+        let direct =
+            direct.inspect(|reply| wiring.traffic.paths.note(wiring.time.now(), self.to.0, sent, Outcome::of(reply)));
+        let has_stalled = wiring.traffic.paths.has_stalled(self.to.0);
         let stalls =
             if has_stalled { std::future::ready(()).left_future() } else { std::future::pending().right_future() };
         race(direct, stalls, || self.take(&relayed, &read), has_stalled).await
@@ -62,25 +63,25 @@ impl Detour<'_> {
         let wiring = self.wiring;
         let (member, node) = self.to;
         let caller = &Caller::new(wiring.clone());
-        let end = wiring.clock.after(self.time_left);
+        let end = wiring.time.clock.after(self.time_left);
         let relayed = &relayed;
         let read = &read;
         let through = |via: Member| async move {
             let Call { service, method, arguments, .. } = relayed(&via);
             let arguments = vec![Value::from(arguments), Remote::new(service, method).on(node.clone()).to_value()];
-            let call =
-                Call::new(Gid::local(), "comm", "send", arguments).within(CallContext::new(wiring.clock.until(end)));
+            let call = Call::new(Gid::local(), "comm", "send", arguments)
+                .within(CallContext::new(wiring.time.clock.until(end)));
             caller.send(&via.node, call).await.ok().and_then(read).map(|answer| (via.nid, answer)).ok_or(())
         };
         let attempts = Vec::from_iter(third_members(wiring, member).await.into_iter().map(through));
         // a way through a third member has two paths
-        let pause = 2 * wiring.paths.patience(Some(member)).stall();
+        let pause = 2 * wiring.traffic.paths.patience(Some(member)).stall();
         let pause = pause + Duration::from_secs_f64(self.bytes as f64 / BYTES_IN_A_SECOND);
-        let trying = timeout_at(end, first_success(wiring.clock, HedgePolicy { pause, at_once: TRIED }, attempts));
+        let trying = timeout_at(end, first_success(wiring.time.clock, HedgePolicy { pause, at_once: TRIED }, attempts));
         let (via, answer) = trying.await.ok().and_then(Result::ok).unzip();
         match via {
-            Some(via) => wiring.paths.note_detour(wiring.now(), member, via),
-            None => wiring.paths.note_no_detour(member),
+            Some(via) => wiring.traffic.paths.note_detour(wiring.time.now(), member, via),
+            None => wiring.traffic.paths.note_no_detour(member),
         }
         answer
     }
@@ -112,11 +113,11 @@ pub(super) async fn race<T, F: Future<Output = Option<T>>>(
 /// Returns whether any other member of the cluster answers, which shows that this node is not the one that is cut off.
 pub(super) async fn has_witness(wiring: &Arc<NodeWiring>, but: Nid) -> bool {
     let caller = &Caller::new(wiring.clone());
-    let context = CallContext::new(wiring.paths.patience(None).timeout());
+    let context = CallContext::new(wiring.traffic.paths.patience(None).timeout());
     let call = &Call::new(Gid::local(), "status", "get", vec!["sid".into()]).within(context);
     let ask = |member: Member| async move { caller.send(&member.node, call.clone()).await }.boxed();
     let asking: Vec<_> = third_members(wiring, but).await.into_iter().map(ask).collect();
-    first_success(wiring.clock, HedgePolicy { pause: Duration::ZERO, at_once: TRIED }, asking).await.is_ok()
+    first_success(wiring.time.clock, HedgePolicy { pause: Duration::ZERO, at_once: TRIED }, asking).await.is_ok()
 }
 
 /// Draws a few members of the cluster that may reach a peer: the one that has, and then those of a third zone whose paths move.
@@ -124,14 +125,14 @@ async fn third_members(wiring: &Arc<NodeWiring>, peer: Nid) -> Vec<Member> {
     let all = Caller::new(wiring.clone()).members(&Gid::all()).await.unwrap_or_default();
     let first = wiring.random.draw() as usize % all.len().max(1);
     let me = wiring.me.key();
-    let via = wiring.paths.via(peer);
+    let via = wiring.traffic.paths.via(peer);
     let drawn = (0..all.len().min(DRAWN)).filter_map(|step| all.member((first + step) % all.len()));
     let mut members = Vec::from_iter(via.and_then(|via| all.by_nid(&via)));
     members.extend(
         drawn.map(|(_, member)| member).filter(|member| ![Some(me), Some(peer), via].contains(&Some(member.nid))),
     );
-    let zones = wiring.facts.zones();
-    let stalled = wiring.paths.stalled();
+    let zones = wiring.cluster.facts.zones();
+    let stalled = wiring.traffic.paths.stalled();
     let rank = |Member { nid, .. }: &Member| {
         let is_beside = |end: &Nid| zones.as_ref().is_some_and(|zones| zones.distance(end, nid) == Distance::Near);
         (

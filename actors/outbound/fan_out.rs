@@ -42,7 +42,7 @@ pub(crate) async fn call_members(
 ) -> (impl Stream<Item = (Sid, Reply)> + Send + Unpin + use<>, usize) {
     let once = members.iter().filter(|(sid, member)| members.sid_of(&member.nid) == Some(sid));
     let unreachable = caller.unreachable().await;
-    let known = caller.wiring().facts.known();
+    let known = caller.wiring().cluster.facts.known();
     let names = OwnNames::new(&known, gid, &remote.service);
     let targets: Vec<_> = once
         .map(|(sid, member)| {
@@ -148,22 +148,23 @@ async fn bring(
     arguments: Vec<Value>,
     reduce: Option<Reduce>,
 ) -> Result<BoxStream<'static, Brought>, CallError> {
-    check_for_many(&caller.wiring().facts.known(), gid, remote, arguments.first())?;
+    check_for_many(&caller.wiring().cluster.facts.known(), gid, remote, arguments.first())?;
     let as_brought = |(sid, reply)| Brought::Reply(sid, reply);
-    if group.len() <= caller.wiring().most_direct {
+    if group.len() <= caller.wiring().settings.most_direct {
         return Ok(call_members(caller, gid, group, remote, arguments).await.0.map(as_brought).boxed());
     }
     caller.refuse_new_work()?;
     let wiring = caller.wiring();
     let end = caller.time_limit().instant();
     let unreachable = caller.unreachable().await;
-    let (name, _) = wiring.routes.deliver(NameAndChance).await?;
-    let task = Task { gid: gid.clone(), remote: remote.clone(), arguments, reduce, lasts: wiring.clock.until(end) };
+    let (name, _) = wiring.actors.routes.deliver(NameAndChance).await?;
+    let task =
+        Task { gid: gid.clone(), remote: remote.clone(), arguments, reduce, lasts: wiring.time.clock.until(end) };
     let directly = {
         let caller = caller.clone();
         let task = task.clone();
         move |members: Group| {
-            let caller = caller.with_deadline(caller.wiring().clock.until(end));
+            let caller = caller.with_deadline(caller.wiring().time.clock.until(end));
             let task = task.clone();
             let calling =
                 async move { call_members(&caller, &task.gid, &members, &task.remote, task.arguments).await.0 };
@@ -173,8 +174,8 @@ async fn bring(
     let unheard = (!unreachable.is_empty()).then(|| directly(group.only(|member| unreachable.contains(&member.nid))));
     let in_tree = group.in_key_order(..).filter(|(_, member)| !unreachable.contains(&member.nid));
     let (sids, members): (Vec<Sid>, Vec<_>) = in_tree.map(|(sid, member)| (sid.clone(), member.node.clone())).unzip();
-    let latest_life = wiring.ask_membership(LatestLife).await.unwrap_or_default();
-    let id = call_id(&wiring.me.sid(), &name, wiring.time_of_day(), latest_life);
+    let latest_life = wiring.actors.ask_membership(LatestLife).await.unwrap_or_default();
+    let id = call_id(&wiring.me.sid(), &name, wiring.time.time_of_day(), latest_life);
     let group = group.clone();
     let parts = Branches { caller: caller.clone(), id, task, members, end }.gather(0, false).map(move |gathered| {
         let replies = gathered.replies.into_iter();

@@ -51,11 +51,11 @@ pub(super) async fn call(caller: &Caller, call: &Call, with: &[(Text, Value)], f
     let hash = hash_key(key).unwrap_or_default();
     let name = format!("{}/{}/{key}", call.gid, call.service);
     let numbers =
-        wiring.extensions.find_or_add(|| Numbers::new(wiring.random.draw(), &wiring.me, wiring.time_of_day()));
+        wiring.extensions.find_or_add(|| Numbers::new(wiring.random.draw(), &wiring.me, wiring.time.time_of_day()));
     let end = caller.time_limit().instant();
     let number_from = async |least: u64| {
         let busy = |_| CallError::new(ErrorKind::Busy, format!("too many calls wait for one key of {}", call.service));
-        timeout_at(end, numbers.open(&name, least.max(wiring.time_of_day()))).await.map_err(busy)
+        timeout_at(end, numbers.open(&name, least.max(wiring.time.time_of_day()))).await.map_err(busy)
     };
     let mut number = number_from(0).await?;
     let mut members = first;
@@ -87,7 +87,7 @@ pub(super) async fn call(caller: &Caller, call: &Call, with: &[(Text, Value)], f
             is_repeat |= why.performed() != Performed::No;
             tried.push(member.key);
         } else {
-            wiring.clock.sleep(PAUSE).await;
+            wiring.time.clock.sleep(PAUSE).await;
             tried.clear();
         }
         // an attempt without time could only turn a clear reason into an unknown outcome
@@ -95,7 +95,7 @@ pub(super) async fn call(caller: &Caller, call: &Call, with: &[(Text, Value)], f
             break;
         }
         if let Ok(group) = caller.members(&call.gid).await {
-            members = providers(&wiring.facts.known(), &group, &call.gid, &call.service, with);
+            members = providers(&wiring.cluster.facts.known(), &group, &call.gid, &call.service, with);
             members.retain(|member| takes(member, &call.method));
         }
     }
@@ -115,11 +115,11 @@ fn passes_on(why: &CallError) -> bool {
 /// Fails once a member does not answer, soon enough for the next member to find that out for itself. One whose handlers are slow answers,
 /// and keeps the call.
 async fn watch(caller: &Caller, member: &Provider) -> Result<Infallible, CallError> {
-    let patience = caller.wiring().paths.patience(Some(member.key));
+    let patience = caller.wiring().traffic.paths.patience(Some(member.key));
     let own = Caller::new(caller.wiring().clone()).despite_drain().with_deadline(patience.timeout());
     let mut pause = 2 * patience.stall();
     loop {
-        caller.wiring().clock.sleep(pause).await;
+        caller.wiring().time.clock.sleep(pause).await;
         let ping = own.call_on(&member.node, Call::new(Gid::local(), "status", "get", vec!["sid".into()])).await;
         // a member that drains refuses the ping, and still answers the call
         if ping.is_err_and(|why| matches!(why.kind, ErrorKind::DeadlineExceeded | ErrorKind::Unreachable)) {

@@ -28,10 +28,11 @@ use crate::{
     request::{ReplyFuture, Response, Source, ready},
     runtime::clock::Clock,
     wiring::{
+        addresses::Addresses,
         caller::Caller,
         messages::{Inputs, SendCall},
-        node_wiring::NodeWiring,
         outboxes::{CallBounds, Key},
+        peers::ClusterView,
     },
 };
 
@@ -70,9 +71,12 @@ impl Lanes {
 
     /// Returns the most calls that are under way to one peer or one of its actors, and the most that wait for one.
     pub(crate) fn fullest(&self) -> (usize, usize) {
-        self.lanes.borrow().values().fold(self.caller.wiring().outboxes.fullest(), |(under_way, waiting), lane| {
-            (under_way.max(lane.under_way.held()), waiting.max(lane.waiting.held()))
-        })
+        self.lanes
+            .borrow()
+            .values()
+            .fold(self.caller.wiring().traffic.outboxes.fullest(), |(under_way, waiting), lane| {
+                (under_way.max(lane.under_way.held()), waiting.max(lane.waiting.held()))
+            })
     }
 
     /// Makes a call, with the context that it has.
@@ -92,8 +96,8 @@ impl Lanes {
         let transport = self.transport.clone();
         let wiring = self.caller.wiring().clone();
         Box::pin(async move {
-            let reply = lane.make_call(&to, call, wiring.clock, |to, call| transport.call(to, call)).await;
-            note_answer(&wiring, &to, &reply).await;
+            let reply = lane.make_call(&to, call, wiring.time.clock, |to, call| transport.call(to, call)).await;
+            note_answer(&wiring.cluster, &wiring.actors, &to, &reply).await;
             reply
         })
     }
@@ -106,7 +110,7 @@ impl Lanes {
         // An address from the wire has been checked already, but one from this program has not.
         to.check().map_err(|why| CallError::argument("comm.send", 2, "remote", why))?;
         self.drop_unused_lanes();
-        let CallBounds { under_way, waiting } = self.caller.wiring().outboxes.bounds;
+        let CallBounds { under_way, waiting } = self.caller.wiring().traffic.outboxes.bounds;
         let lane = Rc::new(Lane { under_way: Limiter::new(under_way), waiting: Limiter::new(waiting) });
         self.lanes.borrow_mut().insert(key.clone(), lane.clone());
         Ok(lane)
@@ -122,10 +126,15 @@ impl Lanes {
 }
 
 /// Tells the membership of an answer, which is a sign of life of a node that no member has heard from yet.
-pub(super) async fn note_answer<T>(wiring: &NodeWiring, from: &NodeAddr, reply: &Result<T, CallError>) {
-    if wiring.standing.has_unheard() && reply.as_ref().err().is_none_or(CallError::is_answer) {
+pub(super) async fn note_answer<T>(
+    cluster: &ClusterView,
+    actors: &Addresses,
+    from: &NodeAddr,
+    reply: &Result<T, CallError>,
+) {
+    if cluster.standing.has_unheard() && reply.as_ref().err().is_none_or(CallError::is_answer) {
         // A node with membership off returns an error, which is ignored.
-        let _ = Box::pin(wiring.ask_membership(Inputs::of([Input::Answered(from.key())]))).await;
+        let _ = Box::pin(actors.ask_membership(Inputs::of([Input::Answered(from.key())]))).await;
     }
 }
 

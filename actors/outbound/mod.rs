@@ -8,6 +8,7 @@ pub(crate) mod choice;
 pub(crate) mod detours;
 pub(crate) mod fan_out;
 mod following;
+pub(crate) mod gauges;
 pub(crate) mod hubs;
 mod keyed;
 pub(crate) mod lanes;

@@ -22,12 +22,14 @@ use super::following::Following;
 use crate::{
     cluster::providers::is_unlisted,
     lifecycle::Phase,
+    limits::budgets::Budgets,
     limits::limiter::{Permit, client_of},
     runtime::{backoff::Backoff, errors::stopping, task::spawn},
-    telemetry::reports::MessageKind,
+    telemetry::reports::{MessageKind, Reports},
     wiring::{
-        node_wiring::NodeWiring,
+        node_time::NodeTime,
         outboxes::{Batch, Item, LETTER_BYTES, Outbox, Outgoing, Queue, Stream, Target, bytes_of, runs_of},
+        stage::Stage,
     },
 };
 
@@ -49,9 +51,9 @@ pub(crate) const LOCAL_BYTES: usize = 512;
 ///
 /// # Errors
 /// [`ErrorKind::Busy`] if too many wait, or too many for this destination.
-pub(crate) fn reserve(wiring: &NodeWiring, destination: Client, bytes: usize) -> Result<Permit, CallError> {
+pub(crate) fn reserve(budgets: &Budgets, destination: Client, bytes: usize) -> Result<Permit, CallError> {
     let full = |why| CallError::new(ErrorKind::Busy, format!("too many bytes of messages wait already: {why}"));
-    wiring.budgets.posted.take(destination, LETTER_BYTES + bytes).map_err(full)
+    budgets.posted.take(destination, LETTER_BYTES + bytes).map_err(full)
 }
 
 /// Returns whose share of that room the one-way messages to an actor take.
@@ -64,27 +66,30 @@ pub(crate) fn destination(node: &NodeAddr, actor: &str) -> Client {
 /// # Errors
 /// [`ErrorKind::Busy`] if the message is larger than all room, and [`ErrorKind::Stopping`].
 pub(crate) async fn wait_for_room(
-    wiring: &Arc<NodeWiring>,
+    budgets: &Budgets,
+    stage: &Stage,
     destination: Client,
     bytes: usize,
 ) -> Result<Permit, CallError> {
     let mut reserved = Err(stopping(&"this message"));
-    let room = wiring.budgets.posted.until(|posted| {
+    let room = budgets.posted.until(|posted| {
         // read first: a permit that is dropped in between would otherwise make the message look too large
         let is_empty = posted.held() == 0;
-        reserved = reserve(wiring, destination, bytes);
+        reserved = reserve(budgets, destination, bytes);
         reserved.is_ok() || is_empty
     });
     tokio::select! {
         biased;
         () = room => reserved,
-        () = wiring.until(|lifecycle| lifecycle.phase() == Phase::Ended) => Err(stopping(&"this message")),
+        () = stage.until(|lifecycle| lifecycle.phase() == Phase::Ended) => Err(stopping(&"this message")),
     }
 }
 
 /// Sends the one-way messages of a queue.
 pub(super) struct Posting<'a, E, K> {
-    pub wiring: &'a NodeWiring,
+    pub me: &'a NodeAddr,
+    pub time: &'a NodeTime,
+    pub reports: &'a Reports,
     pub target: &'a Target,
     pub queue: (&'a Outbox, usize),
     /// Makes a call in the actor's lane, past the queue.
@@ -116,7 +121,7 @@ where
 {
     /// Sends the letters at the front of the queue until the actor has them, or its node refuses some or is gone.
     pub(super) async fn send(&self) {
-        let clock = self.wiring.clock;
+        let clock = self.time.clock;
         let mut heard = Instant::now();
         let mut backoff = SILENCE;
         loop {
@@ -194,7 +199,7 @@ where
         let Some(call) = self.with(first) else { return Ok(()) };
         let post = Post { stream: None, first: WINDOWED, actor: self.target.key.actor.clone(), letters: Vec::new() };
         let (id, update) = self.post(call, post.pack()).await?;
-        let window = SendWindow::with_credit(self.wiring.now(), self.usable(update).map_or(0, |update| update.credit));
+        let window = SendWindow::with_credit(self.time.now(), self.usable(update).map_or(0, |update| update.credit));
         self.with(|queue| queue.stream = Some(Stream { id, is_windowed: update.is_some(), window }));
         Ok(())
     }
@@ -207,7 +212,7 @@ where
         let Some(mut stream) = queue.stream.take() else { return Next::Wait(None) };
         let Stream { id, is_windowed, ref mut window } = stream;
         // Only within this node does a context also say who the client is. A post for `comm` is refused as a whole if it is too deep.
-        let has_causes = is_windowed && !self.target.is_of(&self.wiring.me) && self.target.key.actor != "comm";
+        let has_causes = is_windowed && !self.target.is_of(self.me) && self.target.key.actor != "comm";
         let shares = |first: &Outgoing, next: &Outgoing| {
             if has_causes { first.context.rights == next.context.rights } else { first.is_like(next) }
         };
@@ -233,7 +238,7 @@ where
                 batch.iter().flat_map(|outgoing| std::iter::repeat_n(&outgoing.context, outgoing.letters.count()));
             Next::Send(ticket, call, post.pack_before(&runs, Some(&Causes::of(contexts))))
         };
-        let now = self.wiring.now();
+        let now = self.time.now();
         let next = if let Some((ticket, batch)) = window.send(now, fill) {
             write(ticket, &batch.letters, &batch.letters[0].context)
         } else if let Some(follow) =
@@ -259,14 +264,14 @@ where
         let letter = Letter { method: call.typed.call.method.clone(), message: call.typed.message.clone() };
         let post = Post { stream: Some(stream), first, actor: call.typed.call.service.clone(), letters: vec![letter] };
         let mut outer = Call::new(Gid::local(), "comm", "follow", Vec::new()).within(call.typed.call.context.clone());
-        outer.context.time_left = self.wiring.clock.until(call.deadline);
+        outer.context.time_left = self.time.clock.until(call.deadline);
         let (follower, following) = Following::new(call);
         batch.followers.push(follower);
         Some(Next::Follow(following, outer, post.pack()))
     }
 
     fn note_answer(&self, ticket: Ticket, update: Option<WindowUpdate>) {
-        let now = self.wiring.now();
+        let now = self.time.now();
         let update = self.usable(update);
         // their permits are given back outside of the lock
         drop(self.with(|queue| queue.stream.as_mut().map(|stream| stream.window.answered(now, ticket, update))));
@@ -341,7 +346,7 @@ where
     fn report_lost(&self, count: usize, method: &str, why: &CallError) {
         let Target { key, node, .. } = self.target;
         let name = format!("{}.{method} of {node}", key.actor);
-        self.wiring.reports.messages_failed(count, MessageKind::OneWay, &name, why);
+        self.reports.messages_failed(count, MessageKind::OneWay, &name, why);
     }
 
     /// Sends the letters as calls, because their node has refused a post for this reason.
@@ -356,7 +361,7 @@ where
                 Call::new(Gid::local(), self.target.key.actor.clone(), method.clone(), Vec::new()).within(context);
             call.context.time_left = PATIENCE;
             match (self.exchange)(call, message).await {
-                Err(why) if why.is_refused_as(&ErrorKind::Busy) => self.wiring.clock.sleep(RETRY_PAUSE).await,
+                Err(why) if why.is_refused_as(&ErrorKind::Busy) => self.time.clock.sleep(RETRY_PAUSE).await,
                 Err(why) if why.is_refusal() => return self.give_up(&why),
                 reply => {
                     self.with(Queue::drop_letter);

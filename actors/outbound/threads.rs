@@ -69,7 +69,9 @@ impl CommHere {
                 let (_, transport) = found.running.as_ref().filter(|(of, _)| *of == runtime)?;
                 return Some(look(found, transport.upgrade()?));
             }
-            here.retain(|here| here.comm.connected() && here.node.upgrade().is_some_and(|node| !node.has_ended()));
+            here.retain(|here| {
+                here.comm.connected() && here.node.upgrade().is_some_and(|node| !node.stage.has_ended())
+            });
             here.push(self.start(wiring)?);
             None
         })
@@ -82,7 +84,7 @@ impl CommHere {
             context.set_mailbox_capacity(0);
             let transport = transports();
             let runtime = Handle::try_current().ok();
-            transport.count_bytes(node.zone_meter.counter());
+            transport.count_bytes(node.traffic.zone_meter.counter());
             HERE.with_borrow_mut(|here| {
                 let is_new =
                     |here: &&mut Here| Weak::as_ptr(&here.node) == Arc::as_ptr(&node) && here.running.is_none();

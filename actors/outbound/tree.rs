@@ -33,7 +33,7 @@ impl Branches {
     pub(crate) fn gather(self, first: usize, is_repeated: bool) -> impl Stream<Item = Gathered> + Send + use<> {
         let (at_once, spent) = calls_at_once(&self.caller, &self.task.arguments, self.members.len());
         // A part with a silent member takes nearly all the time, so none may wait for another. Large arguments make the tree deeper.
-        let width = at_once.max(NARROWEST).min(self.caller.wiring().tree_width);
+        let width = at_once.max(NARROWEST).min(self.caller.wiring().settings.tree_width);
         let at_once = at_once.max(width + NARROWEST);
         let waiting: VecDeque<Part> = cut(first..self.members.len(), width, is_repeated).collect();
         let state = (Arc::new(self), waiting, FuturesUnordered::new(), spent);
@@ -53,13 +53,14 @@ impl Branches {
 
     async fn ask(&self, part: &Part) -> Verdict {
         let wiring = self.caller.wiring();
-        let is_avoided =
-            |relay: &NodeAddr| wiring.paths.stalled().is_some() && wiring.paths.is_avoided(wiring.now(), relay.key());
+        let is_avoided = |relay: &NodeAddr| {
+            wiring.traffic.paths.stalled().is_some() && wiring.traffic.paths.is_avoided(wiring.time.now(), relay.key())
+        };
         if part.places.len() > 1 && self.members.get(part.places.start).is_some_and(is_avoided) {
             // it is then asked alone, and others relay for the rest
             return Verdict::Failed(CallError::new(ErrorKind::Unreachable, "the path to the relay has stalled"));
         }
-        let clock = self.caller.wiring().clock;
+        let clock = self.caller.wiring().time.clock;
         let began = Instant::now();
         let mut requests = FuturesUnordered::new();
         let (mut asking, mut step) = Asking::begin(part.places.len(), clock.until(self.end));
@@ -89,7 +90,7 @@ impl Branches {
         // one process can be a member under several addresses
         let id = format!("{}/{}", self.id, relay.sid());
         let arguments = Request { id, count: members.len(), work }.into_arguments()?;
-        let caller = self.caller.with_deadline(self.caller.wiring().clock.until(self.end));
+        let caller = self.caller.with_deadline(self.caller.wiring().time.clock.until(self.end));
         let answer = caller.call_on(relay, Call::new(Gid::local(), "comm", "relay", arguments)).await?;
         Answer::read(answer.into_value(), members.len())
     }

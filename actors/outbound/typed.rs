@@ -56,10 +56,11 @@ enum Here {
 
 impl Here {
     fn of(wiring: &Arc<NodeWiring>, target: &Target) -> Here {
-        if let Some(transport) = wiring.transport.get() {
+        if let Some(transport) = wiring.shortcuts.transport.get() {
             return Here::Node(transport);
         }
         let threads = wiring
+            .shortcuts
             .comm_here
             .as_ref()
             .filter(|_| !target.is_of(&wiring.me) && forwarding() != Some(Author::OtherThread));
@@ -83,22 +84,22 @@ impl Here {
 /// Sends a message from any thread, and returns the future of its answer. `call` has its context.
 pub(crate) fn send(wiring: &Arc<NodeWiring>, target: &Arc<Target>, call: Call, message: Packed) -> Answering {
     let is_waiting = |outbox: &Arc<Outbox>| outbox.with(OF_NODE, |queue| queue.is_pumped);
-    if target.is_of(&wiring.me) && !target.outbox(&wiring.outboxes).is_ok_and(is_waiting) {
+    if target.is_of(&wiring.me) && !target.outbox(&wiring.traffic.outboxes).is_ok_and(is_waiting) {
         return Answering::Boxed(Box::pin(to_itself(wiring, call, message).map(|reply| reply?)));
     }
     let (replier, answer) = Replier::with_answer();
-    match call.check_names().and_then(|()| target.outbox(&wiring.outboxes)) {
+    match call.check_names().and_then(|()| target.outbox(&wiring.traffic.outboxes)) {
         Ok(outbox) => enqueue_call((wiring, target, outbox), Typed { call, message, lane: target.lane }, replier),
         Err(why) => replier.reply(Err(why)),
     }
-    if !wiring.standing.has_unheard() {
+    if !wiring.cluster.standing.has_unheard() {
         return Answering::Awaited(answer);
     }
     let wiring = wiring.clone();
     let target = target.clone();
     Answering::Boxed(Box::pin(async move {
         let reply = answer.await;
-        note_answer(&wiring, &target.node, &reply).await;
+        note_answer(&wiring.cluster, &wiring.actors, &target.node, &reply).await;
         reply.map(Packed::from)
     }))
 }
@@ -121,7 +122,7 @@ impl Future for Answering {
 }
 
 fn to_itself(wiring: &NodeWiring, call: Call, message: Packed) -> Delivery<Result<Packed, CallError>> {
-    wiring.routes.deliver(DispatchPacked(Source::Nested, Request::new(call, wiring.clock), message))
+    wiring.actors.routes.deliver(DispatchPacked(Source::Nested, Request::new(call, wiring.time.clock), message))
 }
 
 type Destination<'a> = (&'a Arc<NodeWiring>, &'a Arc<Target>, &'a Arc<Outbox>);
@@ -141,10 +142,10 @@ fn enqueue_call(to: Destination<'_>, typed: Typed, mut replier: Replier) {
             return Either::Left((transport, typed, replier));
         }
         // a queue has room for what it could send at once, if it did not have to start a task first
-        let is_next = queue.under_way.held() + queue.waiting.held() < wiring.outboxes.bounds.under_way;
+        let is_next = queue.under_way.held() + queue.waiting.held() < wiring.traffic.outboxes.bounds.under_way;
         match if is_next { Ok(queue.waiting.charge(client, 1)) } else { queue.waiting.take(client, 1) } {
             Ok(permit) => {
-                let deadline = wiring.clock.after(typed.call.context.time_left);
+                let deadline = wiring.time.clock.after(typed.call.context.time_left);
                 Either::Right(
                     queue
                         .push(Item::Call(Box::new(Queued { typed, deadline, replier, waiting: Some(permit) })))
@@ -180,10 +181,10 @@ pub(crate) fn post(
     outgoing: Outgoing,
     pacing: Pacing,
 ) -> Result<Option<oneshot::Receiver<()>>, CallError> {
-    if wiring.has_ended() {
+    if wiring.stage.has_ended() {
         return Err(stopping(&"this message"));
     }
-    let outbox = target.outbox(&wiring.outboxes)?;
+    let outbox = target.outbox(&wiring.traffic.outboxes)?;
     let here = Here::of(wiring, target);
     let (new, room) = outbox.with_next(here.carrier(), false, |queue, index| {
         let room = queue.room(pacing);
@@ -266,7 +267,7 @@ impl Pump {
                     });
                     if let Some(Some(Item::Call(queued))) = first {
                         let Queued { mut typed, deadline, mut replier, .. } = *queued;
-                        typed.call.context.time_left = self.wiring.clock.until(deadline);
+                        typed.call.context.time_left = self.wiring.time.clock.until(deadline);
                         replier.permit = Some(permit);
                         self.send_now(typed, replier);
                     }
@@ -283,7 +284,7 @@ impl Pump {
             let target = self.target.clone();
             async move {
                 let reply = answer.await;
-                note_answer(&wiring, &target.node, &reply).await;
+                note_answer(&wiring.cluster, &wiring.actors, &target.node, &reply).await;
                 reply.map(Packed::from)
             }
         };
@@ -292,14 +293,15 @@ impl Pump {
             node.is_same_node(&self.wiring.me) || self.transport().is_some_and(|transport| transport.is_linked(node))
         };
         let queue = (&*self.outbox, self.index);
-        let posting = Posting { wiring: &self.wiring, target: &self.target, queue, exchange, keeps_order };
+        let NodeWiring { me, time, reports, .. } = &*self.wiring;
+        let posting = Posting { me, time, reports, target: &self.target, queue, exchange, keeps_order };
         let mut lag = Lag { pump: self, moved: None, released: Duration::ZERO };
         self.expiring(posting.send(), || lag.look()).await;
     }
 
     /// Returns the transport of this thread, unless the node has ended.
     fn transport(&self) -> Option<Rc<dyn Transport>> {
-        self.own.as_ref().unwrap_or(&self.wiring.transport).get()
+        self.own.as_ref().unwrap_or(&self.wiring.shortcuts.transport).get()
     }
 
     fn send_now(&self, typed: Typed, replier: Replier) {
@@ -353,17 +355,19 @@ struct Lag<'a> {
 impl Lag<'_> {
     fn look(&mut self) {
         let Pump { wiring, target, outbox, index, .. } = self.pump;
-        let now = wiring.now();
+        let now = wiring.time.now();
         let (taken, lag) =
             outbox.with(*index, |queue| (queue.taken, queue.stream.as_ref().map(|stream| stream.window.lag(now))));
         let (_, since) = *self.moved.insert(self.moved.filter(|(known, _)| *known == taken).unwrap_or((taken, now)));
         let lag = lag.unwrap_or(now - since);
         let explains = |patience: Patience| lag <= patience.stall() + patience.distance;
         // the key of a node is a hash, which most looks do not need
-        if lag <= wiring.paths.patience(None).margin || explains(wiring.paths.patience(Some(target.node.key()))) {
+        if lag <= wiring.traffic.paths.patience(None).margin
+            || explains(wiring.traffic.paths.patience(Some(target.node.key())))
+        {
             return self.end();
         }
-        wiring.outboxes.note_stuck((&target.key, *index), Some(lag));
+        wiring.traffic.outboxes.note_stuck((&target.key, *index), Some(lag));
         // if all members are slow, a sender thus gains few messages
         if lag >= 2 * self.released {
             self.released = lag;
@@ -373,7 +377,7 @@ impl Lag<'_> {
 
     fn end(&mut self) {
         if !std::mem::take(&mut self.released).is_zero() {
-            self.pump.wiring.outboxes.note_stuck((&self.pump.target.key, self.pump.index), None);
+            self.pump.wiring.traffic.outboxes.note_stuck((&self.pump.target.key, self.pump.index), None);
         }
     }
 }

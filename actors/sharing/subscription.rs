@@ -97,7 +97,7 @@ impl Subscription {
             worked: Duration::ZERO,
             work: None,
         };
-        let thread = actix::Arbiter::try_current().filter(|_| wiring.has_threads);
+        let thread = actix::Arbiter::try_current().filter(|_| wiring.settings.has_threads);
         wiring.post(Box::pin(Abortable::new(forwarder.run(thread), registration).map(drop)))?;
         Ok(Subscription { forwarding, gaps })
     }
@@ -175,7 +175,7 @@ impl<M: Message<Result: Send> + DeserializeOwned + Send + 'static> Forwarder<M> 
     async fn wait_while_blocked(&mut self, thread: &ArbiterHandle) {
         let (running, runs) = oneshot::channel::<()>();
         thread.spawn_fn(move || drop(running));
-        let patience = self.wiring.clock.to_real(self.wiring.hubs.config.stall_time / 2);
+        let patience = self.wiring.time.clock.to_real(self.wiring.hubs.config.stall_time / 2);
         let _ = timeout(patience, select(poll_fn(|task| self.collect(task)), runs)).await;
     }
 

@@ -139,9 +139,9 @@ impl Caller {
     /// Hands a call that has its context to `comm`: to the actor of this thread if it has one, or else to that of the node.
     pub(crate) async fn send(&self, to: &NodeAddr, call: Call) -> Reply {
         let message = SendCall { to: to.clone(), call };
-        match self.wiring.comm_here.as_ref().and_then(|threads| threads.comm(&self.wiring)) {
+        match self.wiring.shortcuts.comm_here.as_ref().and_then(|threads| threads.comm(&self.wiring)) {
             Some(comm) => comm.send(message).await.map_err(|_| crashed(&"comm"))?,
-            None => self.wiring.comm.deliver(message).await?,
+            None => self.wiring.actors.comm.deliver(message).await?,
         }
     }
 
@@ -154,7 +154,7 @@ impl Caller {
     /// Calls a function on the node's own initiative, which a node does until it has ended.
     pub(crate) async fn run(&self, function: Function, arguments: Vec<Value>) -> Reply {
         let message = Apply { function, arguments, origin: self.origin() };
-        self.wiring.routes.deliver(message).await?
+        self.wiring.actors.routes.deliver(message).await?
     }
 
     /// Calls a subscribed function with each event, one at a time, until it has failed often in a row: its subscriber may be gone.
@@ -183,19 +183,19 @@ impl Caller {
     {
         let callback = move |arguments| -> CallbackFuture { Box::pin(callback(arguments)) };
         let message = AddCallback { lasting, callback: Box::new(callback) };
-        let name = self.wiring.routes.deliver(message).await??;
+        let name = self.wiring.actors.routes.deliver(message).await??;
         Ok(stub::function(&self.wiring.me, &name, "call"))
     }
 
     /// The members of a group, as this node sees it.
     pub(crate) async fn members(&self, gid: &Gid) -> Result<Arc<Group>, CallError> {
-        self.wiring.groups.deliver(Members(gid.clone())).await?
+        self.wiring.actors.groups.deliver(Members(gid.clone())).await?
     }
 
     /// The members that have never answered anybody, although they were asked.
     pub(crate) async fn unreachable(&self) -> BTreeSet<Nid> {
-        if self.wiring.standing.has_unheard() {
-            self.wiring.ask_membership(Unreachable).await.unwrap_or_default()
+        if self.wiring.cluster.standing.has_unheard() {
+            self.wiring.actors.ask_membership(Unreachable).await.unwrap_or_default()
         } else {
             BTreeSet::new()
         }
@@ -215,7 +215,7 @@ impl Caller {
 
     /// Does the same from the moment at which the node refuses the calls of others.
     pub(crate) fn refuse_new_offer(&self) -> Result<(), CallError> {
-        if self.wiring.refuses(|| self.origin.is_none() && !self.outlasts_drain) {
+        if self.wiring.stage.refuses(|| self.origin.is_none() && !self.outlasts_drain) {
             Err(stopping(&"this call"))
         } else {
             Ok(())
@@ -224,20 +224,20 @@ impl Caller {
 
     /// The call on whose behalf calls are made, or one that begins now.
     pub(crate) fn origin(&self) -> Origin {
-        self.origin.as_deref().cloned().unwrap_or_else(|| Origin::within(self.new_context(), self.wiring.clock))
+        self.origin.as_deref().cloned().unwrap_or_else(|| Origin::within(self.new_context(), self.wiring.time.clock))
     }
 
     /// How long a message that is sent now can wait for its answer.
     pub(crate) fn time_limit(&self) -> TimeLimit {
         match &self.origin {
-            None => TimeLimit::After(self.wiring.clock.to_real(self.deadline())),
-            Some(origin) => TimeLimit::At(self.wiring.clock.after(origin.time_for_a_call().min(self.deadline()))),
+            None => TimeLimit::After(self.wiring.time.clock.to_real(self.deadline())),
+            Some(origin) => TimeLimit::At(self.wiring.time.clock.after(origin.time_for_a_call().min(self.deadline()))),
         }
     }
 
     /// Returns the origin of the calls that are made to answer a message sent now.
     pub(crate) fn nested_origin(&self) -> Result<Origin, CallError> {
-        Ok(Origin::within(self.context()?, self.wiring.clock))
+        Ok(Origin::within(self.context()?, self.wiring.time.clock))
     }
 
     /// Returns the context of a message that nobody waits for, and that outlives the call on whose behalf it is sent.

@@ -2,9 +2,15 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use chinwag_protocol::lifecycle::{Lifecycle, Phase};
+use chinwag_protocol::{
+    call::{Call, CallError},
+    lifecycle::{Lifecycle, Phase},
+};
 
-use crate::runtime::{owner::Owner, watch, work::Work};
+use crate::{
+    request::Source,
+    runtime::{errors::stopping, owner::Owner, watch, work::Work},
+};
 
 /// Where the node is in its life. `node/phases.rs` owns it.
 pub(crate) struct Stage {
@@ -81,7 +87,34 @@ impl Stage {
         self.is_being_built.load(Ordering::Acquire)
     }
 
-    pub(crate) fn refuses_calls(&self) -> bool {
+    pub(crate) fn phase(&self) -> Phase {
+        self.borrow().phase()
+    }
+
+    /// Waits until something holds of the node's lifecycle.
+    pub(crate) async fn until(&self, holds: impl FnMut(&Lifecycle) -> bool) {
+        // this cannot fail, because `self` has the sender
+        drop(self.subscribe().wait_for(holds).await);
+    }
+
+    /// Checks that the node takes a call. One that is stopping takes those of work that it has begun, and of gossip, membership and
+    /// hand-overs.
+    pub(crate) fn check_admits(&self, source: Source, call: &Call) -> Result<(), CallError> {
+        let is_new = || match source {
+            Source::Server => !call.outlasts_calls(),
+            Source::Handle => !call.outlasts_calls() && self.refuses_sends(),
+            Source::Nested | Source::Inbox => false,
+        };
+        if self.refuses(is_new) { Err(stopping(call)) } else { Ok(()) }
+    }
+
+    /// Returns whether the node refuses some work: new work once it has been told to stop, and all work once it has ended.
+    pub(crate) fn refuses(&self, is_new: impl FnOnce() -> bool) -> bool {
+        self.is_stopping() && (self.has_ended() || is_new())
+    }
+
+    /// Whether the node has been told to stop, and so refuses calls from outside.
+    pub(crate) fn is_stopping(&self) -> bool {
         self.refuses_calls.load(Ordering::Acquire)
     }
 

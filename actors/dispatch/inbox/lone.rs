@@ -71,7 +71,7 @@ impl Wake for Lone {
         rumor.count.end(rumor.began.elapsed(), result.is_err());
         // a node that ends reports its messages together
         if let Err(why) = result
-            && let Some(wiring) = rumor.node.upgrade().filter(|wiring| !wiring.has_ended())
+            && let Some(wiring) = rumor.node.upgrade().filter(|wiring| !wiring.stage.has_ended())
         {
             wiring.reports.message_failed(MessageKind::Rumor, &rumor.names, &why);
         }

@@ -84,7 +84,7 @@ impl Gossip {
         gid: &Gid,
         act: impl FnOnce(&mut GroupGossip, &Entry, &NodeState, &mut Vec<Output<Nid, Shared>>) -> Result<T, CallError>,
     ) -> Result<(T, Vec<PendingOutcome>), CallError> {
-        if let Some(saving) = self.state.saving.as_ref().filter(|_| self.caller.wiring().is_stopping()) {
+        if let Some(saving) = self.state.saving.as_ref().filter(|_| self.caller.wiring().stage.is_stopping()) {
             // what arrives from now on is not performed, and must not be stored as if it were
             saving.freeze();
         }
@@ -259,7 +259,7 @@ impl Actor for Gossip {
         }
         self.take_over();
         let for_links = Rc::new(self.clone());
-        *self.caller.wiring().gossip_here.lock().unwrap_or_else(PoisonError::into_inner) =
+        *self.caller.wiring().shortcuts.gossip_here.lock().unwrap_or_else(PoisonError::into_inner) =
             Some(ThreadBound::new(for_links.clone()));
         self.for_links = Some(for_links);
         self.search_groups(context);

@@ -16,16 +16,17 @@ use crate::wiring::{
 /// as the group's fan-out.
 pub(crate) async fn compute_fanout(caller: &Caller, gid: &Gid) -> Result<(), CallError> {
     let wiring = caller.wiring();
-    let entry = wiring.groups.deliver(Configuration(gid.clone())).await??;
+    let entry = wiring.actors.groups.deliver(Configuration(gid.clone())).await??;
     let FanoutOption::Computed(function) = Options::read(&entry.config)?.fanout else { return Ok(()) };
     let sids: Vec<Value> = entry.members.iter().map(|(sid, _)| Value::from(sid.as_str())).collect();
     let members = sids.len();
-    let answer = caller.limited_to(wiring.fanout_rights).apply(function, vec![Value::from(sids)]).await?.into_value();
+    let answer =
+        caller.limited_to(wiring.settings.fanout_rights).apply(function, vec![Value::from(sids)]).await?.into_value();
     let bad = || {
         let shown = answer.as_f64().map_or_else(|| answer.type_name().to_owned(), |number| number.to_string());
         CallError::new(ErrorKind::BadAnswer, format!("the group's subset answered {shown}, not a number of peers"))
     };
     let peers = answer.as_f64().filter(|peers| *peers >= 0.0).ok_or_else(bad)?;
     let fanout = SetFanout { gid: gid.clone(), members, peers: peers.min(members as f64).ceil() as usize };
-    wiring.gossip.deliver(fanout).await
+    wiring.actors.gossip.deliver(fanout).await
 }

@@ -126,7 +126,7 @@ impl Gossip {
             let unfinished = self.inbox.unfinished(client_of(Some(from), &entry.members, state.nid)) as u64;
             Ok(Reply::Behind(begun.wrapping_mul(1 << 16).wrapping_add(unfinished)))
         })?;
-        if matches!(question, Question::Progress { .. }) && self.caller.wiring().is_stopping() {
+        if matches!(question, Question::Progress { .. }) && self.caller.wiring().stage.is_stopping() {
             return Err(stopping(&"gossip.progress"));
         }
         questions::write_reply(reply)

@@ -61,7 +61,8 @@ pub(super) fn can_ask(origin: Nid, members: &Group, state: &NodeState) -> bool {
 /// Returns whether the inbox takes a rumor of this node. One that stops exceeds its share, so that the members get its last ones.
 pub(super) fn has_room_for_own(inbox: &Inbox) -> bool {
     let budgets = &inbox.pipeline.state.budgets;
-    budgets.has_room_in_inbox(Client::NODE) || inbox.pipeline.caller.wiring().is_stopping() && !budgets.is_inbox_full()
+    budgets.has_room_in_inbox(Client::NODE)
+        || inbox.pipeline.caller.wiring().stage.is_stopping() && !budgets.is_inbox_full()
 }
 
 pub(super) struct FlowHost<'a> {
@@ -116,7 +117,7 @@ impl flow::Host<Nid, NewRumor, Box<OwnRumor>> for FlowHost<'_> {
     }
 
     fn is_stopping(&self) -> bool {
-        self.inbox.pipeline.caller.wiring().is_stopping()
+        self.inbox.pipeline.caller.wiring().stage.is_stopping()
     }
 
     fn has_room_for(&self, origin: Nid) -> bool {

@@ -5,11 +5,7 @@
 //! its actor gets a message only if something changes. The membership reads of gossip only its hashes, which need none of this, so the
 //! state is never being changed while gossip reads it.
 
-use std::{
-    cell::Ref,
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use std::{cell::Ref, sync::Arc, time::Duration};
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
@@ -26,30 +22,36 @@ use crate::{
     local::membership::{MembershipState, PublishedMembership, wire},
     runtime::task::spawn,
     wiring::{
+        addresses::MembershipAddress,
         messages::{Inputs, Observed},
-        node_wiring::NodeWiring,
+        stage::Stage,
+        standing::Standing,
         state::NodeState,
     },
 };
 
 /// What membership knows of the lives of nodes, for gossip, whose messages are numbered by life.
-pub(crate) struct KnownLives(Option<PublishedMembership>, Weak<NodeWiring>);
+pub(crate) struct KnownLives {
+    membership: Option<PublishedMembership>,
+    standing: Arc<Standing>,
+    stage: Arc<Stage>,
+}
 
 impl KnownLives {
     /// Returns whether this node starts, and has yet to reach its seeds.
     pub(crate) fn is_joining(&self) -> bool {
-        self.1.upgrade().is_some_and(|wiring| !wiring.standing.has_joined() && wiring.phase() == Phase::Starting)
+        !self.standing.has_joined() && self.stage.phase() == Phase::Starting
     }
 
     /// Returns which lives of other nodes this node accepts. Without membership, nothing shows whether its clock is right, so
     /// it accepts all.
     pub(crate) fn limits(&self, now: Duration) -> LifeLimits {
-        self.0.as_ref().map(|membership| membership.borrow().swim().life_limits(now)).unwrap_or_default()
+        self.membership.as_ref().map(|membership| membership.borrow().swim().life_limits(now)).unwrap_or_default()
     }
 
     /// Returns the life that a member states.
     pub(crate) fn of(&self, peer: &Nid) -> Option<u64> {
-        let incarnation = self.0.as_ref()?.borrow().swim().incarnation_of(peer)?;
+        let incarnation = self.membership.as_ref()?.borrow().swim().incarnation_of(peer)?;
         (!incarnation.is_passive()).then_some(incarnation.life)
     }
 }
@@ -57,21 +59,19 @@ impl KnownLives {
 /// Reports signs of life to the membership actor. Does nothing if membership is off.
 #[derive(Clone)]
 pub(crate) struct LivenessObserver {
-    membership: Option<PublishedMembership>,
-    wiring: Arc<NodeWiring>,
+    pub membership: Option<PublishedMembership>,
+    pub address: Option<Arc<dyn MembershipAddress>>,
+    pub standing: Arc<Standing>,
+    pub stage: Arc<Stage>,
 }
 
 impl LivenessObserver {
-    pub(crate) fn new(membership: Option<PublishedMembership>, wiring: Arc<NodeWiring>) -> LivenessObserver {
-        LivenessObserver { membership, wiring }
-    }
-
     fn read(&self) -> Option<Ref<'_, MembershipState>> {
         self.membership.as_ref().map(|membership| membership.borrow())
     }
 
     fn report(&self, observed: Observed) {
-        if let Some(membership) = &self.wiring.membership {
+        if let Some(membership) = &self.address {
             // Delivery fails if the node has ended.
             spawn(membership.deliver(observed).map(drop));
         }
@@ -89,7 +89,7 @@ impl LivenessObserver {
 
     /// Returns what membership knows of the lives of nodes.
     pub(super) fn lives(&self) -> KnownLives {
-        KnownLives(self.membership.clone(), Arc::downgrade(&self.wiring))
+        KnownLives { membership: self.membership.clone(), standing: self.standing.clone(), stage: self.stage.clone() }
     }
 
     /// Makes membership state the later life that gossip has taken.

@@ -63,7 +63,7 @@ impl Part for GossipPart {
         progress.waits_for("members to tell which rumors its groups have had");
         let enter = async |gid: &Gid| {
             // if the actor panics, its replacement enters the group
-            let _ = self.wiring.gossip.deliver(Enter { gid: gid.clone(), through: None }).await;
+            let _ = self.wiring.actors.gossip.deliver(Enter { gid: gid.clone(), through: None }).await;
             if let Some(group) = self.gossip.groups.borrow_mut().get_mut(gid) {
                 group.promise(self.state.now());
             }
@@ -72,7 +72,9 @@ impl Part for GossipPart {
     }
 
     async fn hand_over(&self, progress: &Progress) -> Result<(), CallError> {
-        if let Some(saving) = self.state.saving.as_ref().filter(|_| progress.is_last() && self.wiring.is_stopping()) {
+        if let Some(saving) =
+            self.state.saving.as_ref().filter(|_| progress.is_last() && self.wiring.stage.is_stopping())
+        {
             let end = self.state.now() + WORKING_OFF;
             while self.state.budgets.has_messages() && self.state.now() < end {
                 self.state.clock.sleep(PAUSE).await;
@@ -83,7 +85,7 @@ impl Part for GossipPart {
         if progress.is_last() {
             while self.state.budgets.has_messages() {
                 let here = self.inbox.len() + self.state.budgets.held_back.held();
-                let count = here + self.wiring.stage.work.unfinished() + self.wiring.outboxes.letters();
+                let count = here + self.wiring.stage.work.unfinished() + self.wiring.traffic.outboxes.letters();
                 progress.waits_for(format!("{count} rumors and one-way messages to be performed"));
                 self.state.clock.sleep(PAUSE).await;
             }
@@ -98,7 +100,7 @@ impl Part for GossipPart {
         }
         // a node need not have the methods of its own rumors
         let parked = self.inbox.len() - self.inbox.unfinished(Client::NODE);
-        if progress.is_last() && self.wiring.is_stopping() && self.state.saving.is_none() && parked > 0 {
+        if progress.is_last() && self.wiring.stage.is_stopping() && self.state.saving.is_none() && parked > 0 {
             let why = format!("{parked} rumors wait for a service or a method that this node lacks");
             return Err(CallError::new(ErrorKind::UnknownService, why));
         }
@@ -175,7 +177,7 @@ impl GossipPart {
     /// Draws a member that does not drain and is not being asked.
     fn next_member(&self, gid: &Gid, Confirmations { open, excluded }: &Confirmations) -> Option<Member> {
         let members = self.state.groups.borrow().get(gid).ok()?;
-        let facts = self.wiring.facts.known();
+        let facts = self.wiring.cluster.facts.known();
         let drains = |nid: &Nid| facts.members.get(nid).is_some_and(|member| member.entries.contains_key(DRAINING));
         let fits = |nid: &Nid| *nid != self.state.nid && !open.contains(nid) && !excluded.contains(nid) && !drains(nid);
         let first = self.state.chance(|chance| chance.random_range(0..members.len().max(1) as u64)) as usize;

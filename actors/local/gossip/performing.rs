@@ -46,7 +46,7 @@ impl Gossip {
         }
         // A rumor that a stopping node never stores as seen is left to the next process. Earlier ones are still performed.
         if let Some(why) =
-            self.caller.wiring().check_admits(Source::Server, &call).err().filter(|_| held_back.is_none())
+            self.caller.wiring().stage.check_admits(Source::Server, &call).err().filter(|_| held_back.is_none())
         {
             return tell(outcome, Err(why));
         }

@@ -20,9 +20,9 @@ use futures_util::future::join_all;
 use crate::{
     runtime::owner::{Owner, Published, PublishedToAll},
     wiring::{
+        addresses::Addresses,
         group_changes::GroupChanges,
         messages::{Enter, Reconcile},
-        node_wiring::NodeWiring,
     },
 };
 
@@ -78,7 +78,7 @@ impl GroupMap {
 
 /// Starts and ends the services of groups, and tells gossip of those that this node has come into or was removed from.
 pub(crate) async fn follow(
-    wiring: Arc<NodeWiring>,
+    actors: Arc<Addresses>,
     changes: ServiceChanges,
     through: Option<NodeAddr>,
 ) -> Result<(), CallError> {
@@ -86,10 +86,10 @@ pub(crate) async fn follow(
         log::error!(target: "chinwag::groups", cause:% = why; "this node cannot hold the group {gid} as it was put: {why}");
     }
     for gid in changes.replaced {
-        wiring.lifecycle.deliver(Reconcile(gid)).await?;
+        actors.lifecycle.deliver(Reconcile(gid)).await?;
     }
     // If the gossip actor panics, its replacement enters the groups.
-    join_all(changes.entered.into_iter().map(|gid| wiring.gossip.deliver(Enter { gid, through: through.clone() })))
+    join_all(changes.entered.into_iter().map(|gid| actors.gossip.deliver(Enter { gid, through: through.clone() })))
         .await;
     Ok(())
 }

@@ -150,13 +150,13 @@ impl Groups {
     ) -> impl Future<Output = Result<(), CallError>> + use<> {
         let mut changes = self.map.take_service_changes();
         changes.entered.extend(entered);
-        let wiring = self.caller.wiring().clone();
+        let actors = self.caller.wiring().actors.clone();
         outlasting(async move {
-            if let Some(membership) = &wiring.membership {
+            if let Some(membership) = &actors.membership {
                 // If the membership actor panics, its replacement finds the change.
                 let _ = membership.deliver(GroupChanged { spawned }).await;
             }
-            follow(wiring, changes, None).await
+            follow(actors, changes, None).await
         })
     }
 }

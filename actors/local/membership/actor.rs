@@ -174,7 +174,7 @@ impl Membership {
         let changes = membership.owned.groups.take_service_changes();
         if !changes.is_empty() {
             // This fails if the node has ended.
-            crate::runtime::task::spawn(follow(self.handle.caller.wiring().clone(), changes, None).map(drop));
+            crate::runtime::task::spawn(follow(self.handle.caller.wiring().actors.clone(), changes, None).map(drop));
         }
         self.state.standing.hear_of_life(membership.swim.incarnation().life);
         let seen = (membership.swim.view_hash(), membership.swim.cluster());
@@ -221,7 +221,7 @@ impl Membership {
             return;
         }
         membership.entered_all = true;
-        let entering = self.handle.caller.wiring().gossip.deliver(Enter { gid: Gid::all(), through: None });
+        let entering = self.handle.caller.wiring().actors.gossip.deliver(Enter { gid: Gid::all(), through: None });
         crate::runtime::task::spawn(async move {
             // Delivery fails if the node has ended.
             let _ = entering.await;
@@ -271,7 +271,7 @@ impl Membership {
         let name = self.state.settings.membership.cluster.as_str().into();
         let calls: usize = self.state.admission.limiters().iter().map(|limiter| limiter.held()).sum();
         let messages = self.state.budgets.performing.held();
-        let facts = &self.handle.caller.wiring().facts;
+        let facts = &self.handle.caller.wiring().cluster.facts;
         let calls = u32::try_from(calls + messages).ok();
         facts.note_load(self.state.nid, calls);
         Stated { statement: membership.swim.statement_at(self.state.now()), name, facts: Some(facts.hash()), calls }

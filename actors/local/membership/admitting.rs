@@ -57,7 +57,7 @@ impl Membership {
         if changes.is_empty() {
             return Box::pin(std::future::ready(Ok(())));
         }
-        Box::pin(outlasting(follow(self.handle.caller.wiring().clone(), changes, None)))
+        Box::pin(outlasting(follow(self.handle.caller.wiring().actors.clone(), changes, None)))
     }
 }
 

@@ -75,7 +75,7 @@ impl Membership {
         drop(membership);
         if !stated.is_passive() {
             self.drive([Input::Heard { peer: member.nid, stated }], context);
-            self.handle.caller.wiring().facts.note_load(member.nid, *calls);
+            self.handle.caller.wiring().cluster.facts.note_load(member.nid, *calls);
         }
         Ok(Some(Sender { member, stated, facts: *facts }))
     }
@@ -220,7 +220,7 @@ impl Membership {
         };
         let about = farewell().or(own).or_else(|| self.correction_for(&sender)).or(inquired).map(Box::new);
         self.compare_gossip_hashes(sender.member.nid, ping.heard);
-        if sender.facts.is_some_and(|theirs| self.handle.caller.wiring().facts.differ(theirs)) {
+        if sender.facts.is_some_and(|theirs| self.handle.caller.wiring().cluster.facts.differ(theirs)) {
             let theirs = Stated { statement: sender.stated, facts: sender.facts, ..Stated::default() };
             Handler::handle(self, CompareFacts { peer: sender.member.nid, stated: theirs }, context);
         }

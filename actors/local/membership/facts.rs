@@ -94,7 +94,7 @@ impl Membership {
         let not_text = || CallError::argument("membership.tag", 1, "name", "a tag's name is text");
         let name = arguments.first().and_then(Value::as_str).ok_or_else(not_text)?;
         let value = arguments.get(1).filter(|value| **value != Value::Undefined);
-        let facts = &self.handle.caller.wiring().facts;
+        let facts = &self.handle.caller.wiring().cluster.facts;
         facts.set(self.state.nid, &tag_key(name), value.cloned()).map(drop)
     }
 
@@ -189,7 +189,7 @@ fn hashes(stated: &Stated) -> Option<(u64, u64)> {
 impl ActorHandle {
     /// Takes note of what a member states in an answer: how busy it is, and whether it holds other facts than this node.
     pub(super) async fn note_facts(&self, peer: Nid, stated: &Stated) {
-        let facts = &self.caller.wiring().facts;
+        let facts = &self.caller.wiring().cluster.facts;
         facts.note_load(peer, stated.calls);
         if stated.facts.is_some_and(|theirs| facts.differ(theirs)) {
             // delivery fails if the node has ended

@@ -54,7 +54,7 @@ impl Membership {
         let incarnation = membership.swim.incarnation();
         if membership.incarnation.replace(incarnation).is_some_and(|before| before != incarnation) {
             // Delivery fails if the node has ended.
-            spawn(self.handle.caller.wiring().gossip.deliver(Returned).map(drop));
+            spawn(self.handle.caller.wiring().actors.gossip.deliver(Returned).map(drop));
         }
     }
 
@@ -72,7 +72,7 @@ impl Membership {
         }
         if !hashes.is_empty() {
             // Delivery fails if the node has ended.
-            spawn(self.handle.caller.wiring().gossip.deliver(StatedHashes { peer, hashes }).map(drop));
+            spawn(self.handle.caller.wiring().actors.gossip.deliver(StatedHashes { peer, hashes }).map(drop));
         }
     }
 }

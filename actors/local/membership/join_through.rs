@@ -90,7 +90,7 @@ pub(super) async fn join_through_member(
         }
     };
     handle.ask(EndSync(seed.key())).await?;
-    let differ = facts.is_some_and(|facts| handle.caller.wiring().facts.differ(facts));
+    let differ = facts.is_some_and(|facts| handle.caller.wiring().cluster.facts.differ(facts));
     let compared = if differ { facts::compare(state, handle, seed).await } else { Ok(()) };
     if let Err(why) = &compared {
         // the answers to the next probes show that facts are missing
@@ -105,7 +105,7 @@ pub(super) async fn join_through_member(
     }
     // The pages of the view have been applied by now, so gossip knows the members of `all`.
     let enter = Enter { gid: Gid::all(), through: Some(seed.clone()) };
-    handle.caller.wiring().gossip.deliver(enter).await?;
+    handle.caller.wiring().actors.gossip.deliver(enter).await?;
     if compared.is_ok() && !matches!(through, Through::SeedAgain) {
         handle.ask(JoinedThrough(seed.clone(), began)).await?;
     }
@@ -141,7 +141,7 @@ async fn join_through_passive(state: &NodeState, handle: &ActorHandle, seed: &No
         }
         if gid.is_all() {
             for node in members.iter().map(|(_, member)| &member.node).chain([seed]) {
-                handle.caller.wiring().groups.deliver(Meet(node.clone())).await?;
+                handle.caller.wiring().actors.groups.deliver(Meet(node.clone())).await?;
             }
             continue;
         }

@@ -22,7 +22,7 @@ impl Membership {
         let all = self.state.groups.borrow().get(&Gid::all()).unwrap_or_default();
         let status = if membership.swim.has_left() { swim::Status::Left } else { swim::Status::Alive };
         let own = (self.state.nid, status, membership.swim.incarnation());
-        let facts = &self.handle.caller.wiring().facts;
+        let facts = &self.handle.caller.wiring().cluster.facts;
         let known = facts.known();
         let mut tag_bytes = 0;
         let cloned = |(name, value): (&str, &Value)| (name.to_owned(), value.clone());

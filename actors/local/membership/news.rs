@@ -201,7 +201,7 @@ impl Membership {
                     replay: true,
                     started: None,
                 };
-                match wiring.gossip.deliver(message).await {
+                match wiring.actors.gossip.deliver(message).await {
                     Ok(Err(busy)) if busy.kind == ErrorKind::Busy => clock.sleep(BUSY_PAUSE).await,
                     Ok(Err(why)) => {
                         // A later comparison spreads what this broadcast did not.

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use super::state::{MembershipState, SharedMembership, until};
 use crate::{
     lifecycle::{Part, Progress},
-    wiring::{node_wiring::NodeWiring, state::NodeState},
+    wiring::{group_changes::GroupChanges, stage::Stage, state::NodeState},
 };
 
 /// How long a member may take to answer and when it is asked again, and how many more are asked than are needed. Both are guesses.
@@ -20,7 +20,8 @@ const SPARE: usize = 4;
 /// Membership as the first part of the node's lifecycle.
 pub(crate) struct MembershipPart {
     pub state: Rc<NodeState>,
-    pub wiring: Arc<NodeWiring>,
+    pub stage: Arc<Stage>,
+    pub group_changes: Arc<GroupChanges>,
     /// `None` on a node that takes no part in membership.
     pub membership: Option<SharedMembership>,
 }
@@ -54,7 +55,7 @@ impl MembershipPart {
         let state = &self.state;
         let least = self.state.settings.membership.min_members;
         let mut answered = BTreeSet::from([state.nid]);
-        let mut changes = self.wiring.group_changes.subscribe();
+        let mut changes = self.group_changes.subscribe();
         while answered.len() < least {
             progress.waits_for(format!("{least} members (--min-members), and has {}", answered.len()));
             changes.mark_unchanged();
@@ -86,9 +87,9 @@ struct SettleIfReady<'a>(&'a MembershipPart);
 
 impl Drop for SettleIfReady<'_> {
     fn drop(&mut self) {
-        let MembershipPart { state, wiring, membership } = self.0;
+        let MembershipPart { state, stage, membership, .. } = self.0;
         if let Some(mut membership) = membership.as_ref().and_then(|membership| membership.try_borrow_mut())
-            && wiring.phase() == Phase::Ready
+            && stage.phase() == Phase::Ready
         {
             membership.settle(state.now());
         }

@@ -182,6 +182,6 @@ impl Membership {
             groups.into_iter().filter(|gid| !gid.is_all() && self.state.groups.borrow().lists(gid, &self.state.nid)),
         );
         self.drive([], context);
-        Box::pin(outlasting(follow(self.handle.caller.wiring().clone(), changes, Some(peer))))
+        Box::pin(outlasting(follow(self.handle.caller.wiring().actors.clone(), changes, Some(peer))))
     }
 }

@@ -64,7 +64,7 @@ impl Functions {
             return;
         }
         self.publish_unstarted_groups();
-        self.published.borrow_mut().refresh(self.caller.wiring(), &self.state, &self.table.borrow());
+        self.published.borrow_mut().refresh(&self.caller.wiring().cluster, &self.state, &self.table.borrow());
     }
 
     fn publish_unstarted_groups(&self) {
@@ -107,7 +107,7 @@ impl Functions {
     fn read_options(&self, call: &mut Call) -> Result<(), CallError> {
         if call.arguments.len() > 1 && call.gid.is_local() && self.stated_offer(&call.service).is_some() {
             let name = format!("{}.{}", call.service, call.method);
-            check_tags(self.caller.wiring(), &name, call.arguments.get(1))?;
+            check_tags(&self.caller.wiring().me, &self.caller.wiring().cluster.facts, &name, call.arguments.get(1))?;
             call.arguments.truncate(1);
         }
         Ok(())
@@ -116,7 +116,7 @@ impl Functions {
     /// Returns what this node says of a service that it offers: the names of the methods.
     pub(super) fn stated_offer(&self, name: &str) -> Option<Value> {
         let wiring = self.caller.wiring();
-        wiring.facts.known().members.get(&wiring.me.key())?.entries.get(offer_key(name).as_str()).cloned()
+        wiring.cluster.facts.known().members.get(&wiring.me.key())?.entries.get(offer_key(name).as_str()).cloned()
     }
 }
 

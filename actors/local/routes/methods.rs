@@ -271,9 +271,9 @@ impl RouteMethods {
     /// of a group, which is not offered.
     fn state_offer(&self, gid: &Gid, name: &str, methods: Option<Value>) -> Result<(), CallError> {
         let wiring = self.caller.wiring();
-        if gid.is_local() && wiring.facts.set(wiring.me.key(), &offer_key(name), methods)? {
+        if gid.is_local() && wiring.cluster.facts.set(wiring.me.key(), &offer_key(name), methods)? {
             let wiring = wiring.clone();
-            crate::runtime::task::spawn(async move { wiring.spread_facts().await });
+            crate::runtime::task::spawn(async move { wiring.actors.spread_facts().await });
         }
         Ok(())
     }
@@ -291,7 +291,7 @@ impl RouteMethods {
     /// Returns an actor that members of a group offer, as other nodes see it.
     fn describe_offered(&self, gid: &Gid, name: &str) -> Option<Answer> {
         let members = self.state.groups.borrow().get(gid).ok().filter(|_| !gid.is_local())?;
-        let mut offered = offered_in(&self.caller.wiring().facts.known(), &members, gid);
+        let mut offered = offered_in(&self.caller.wiring().cluster.facts.known(), &members, gid);
         let methods = offered.remove(name)?;
         let stub = |method: &String| Value::Function(stub::function_of(&self.state.me, gid, name, method));
         let stubs: Object = methods.iter().map(|method| (method.as_str(), stub(method))).collect();

@@ -96,7 +96,7 @@ impl Actor for Routes {
         }
         self.expire_callbacks(context);
         // an error means that the actor was replaced, which shares the pipeline with this one
-        let _ = self.routes.caller.wiring().pipeline.set(ThreadBound::new(self.routes.pipeline.clone()));
+        let _ = self.routes.caller.wiring().shortcuts.pipeline.set(ThreadBound::new(self.routes.pipeline.clone()));
     }
 }
 

@@ -15,7 +15,7 @@ use crate::{
     dispatch::table::Table,
     runtime::watch,
     scripts::{Change, Directory},
-    wiring::{node_wiring::NodeWiring, state::NodeState},
+    wiring::{peers::ClusterView, state::NodeState},
 };
 
 /// The offered actors that shipped code sees.
@@ -28,8 +28,8 @@ pub(super) struct OfferedNames {
 
 impl OfferedNames {
     /// Changes the directory to what members offer now. This is cheap unless something has changed.
-    pub(super) fn refresh(&mut self, wiring: &NodeWiring, state: &NodeState, table: &Table) {
-        let subscribe = || (wiring.facts.changes(), wiring.group_changes.subscribe());
+    pub(super) fn refresh(&mut self, cluster: &ClusterView, state: &NodeState, table: &Table) {
+        let subscribe = || (cluster.facts.changes(), cluster.group_changes.subscribe());
         let is_new = self.changes.is_none();
         let (facts, groups) = self.changes.get_or_insert_with(subscribe);
         // an error means that the node ends

@@ -21,7 +21,7 @@ pub(crate) async fn values(caller: &Caller, hub: &Hub<Values>) -> Result<(), Cal
     let end = deadline(caller, hub);
     require_member(caller, hub).await?;
     hub.until(|values, now| match values.schedule.has_caught_up() {
-        false if now >= end || caller.wiring().is_stopping() => {
+        false if now >= end || caller.wiring().stage.is_stopping() => {
             let awaited: Vec<_> = values.schedule.awaited().take(3).map(|nid| nid.sid().to_string()).collect();
             let source = if awaited.is_empty() { "a member".to_owned() } else { awaited.join(", ") };
             Err(not_known(caller, &format_args!("the values of {}", hub.gid), &source))
@@ -51,7 +51,7 @@ pub(crate) async fn topics(
 }
 
 fn deadline<M: Machine>(caller: &Caller, hub: &Hub<M>) -> Duration {
-    hub.now() + caller.wiring().clock.until(caller.time_limit().instant())
+    hub.now() + caller.wiring().time.clock.until(caller.time_limit().instant())
 }
 
 /// Returns the error for a read whose answer the node does not know yet.

@@ -30,7 +30,7 @@ use crate::{
         backoff::Backoff,
         hedge::{HedgePolicy, first_success},
     },
-    wiring::{caller::Caller, node_wiring::NodeWiring, outboxes::Target},
+    wiring::{caller::Caller, node_wiring::NodeWiring, outboxes::Target, peers::PeerTraffic},
 };
 
 /// How many members are asked at a time. A guess.
@@ -54,7 +54,7 @@ pub(super) async fn ask(
     let target = target.clone();
     // the answer to the first question of a comparison is small
     let (answer_bytes, time_left) = if is_first {
-        (0, wiring.paths.patience(Some(member)).long_timeout())
+        (0, wiring.traffic.paths.patience(Some(member)).long_timeout())
     } else {
         (MOST_VALUE_BYTES, DEFAULT_DEADLINE)
     };
@@ -101,13 +101,13 @@ pub(super) async fn until_held(
         });
         let is_held = if !far.is_empty() {
             // one that cannot take them stays in the way until it leaves the view or drains
-            first_success(wiring.clock, hedge(wiring, &far), attempts(far)).await.is_ok()
+            first_success(wiring.time.clock, hedge(&wiring.traffic, &far), attempts(far)).await.is_ok()
         } else {
             // any of these may be the only member of another zone
             let outcomes = join_all(attempts(unknown)).await;
             !outcomes.contains(&Err(Failure::Silent))
                 && (outcomes.contains(&Ok(()))
-                    || match first_success(wiring.clock, hedge(wiring, &others), attempts(others)).await {
+                    || match first_success(wiring.time.clock, hedge(&wiring.traffic, &others), attempts(others)).await {
                         Ok(()) => true,
                         Err(failures) if failures.contains(&Failure::Silent) => false,
                         Err(_) => {
@@ -121,22 +121,22 @@ pub(super) async fn until_held(
         if is_held {
             return Ok(());
         }
-        wiring.clock.sleep(PAUSE[1]).await;
+        wiring.time.clock.sleep(PAUSE[1]).await;
     }
 }
 
 /// Returns those of some members that are at a distance and not draining. There are none in a cluster without zones.
 fn staying_at(wiring: &NodeWiring, distance: Distance, members: &[Nid]) -> Vec<Nid> {
-    let Some(zones) = wiring.facts.zones() else { return Vec::new() };
-    let known = wiring.facts.known();
+    let Some(zones) = wiring.cluster.facts.zones() else { return Vec::new() };
+    let known = wiring.cluster.facts.known();
     let me = wiring.me.key();
     let stays = |member: &Nid| known.members.get(member).is_none_or(|facts| !facts.entries.contains_key(DRAINING));
     members.iter().copied().filter(|member| zones.distance(&me, member) == distance && stays(member)).collect()
 }
 
 /// Returns after what time a further member is asked, and how many at a time. The first one has to answer, pull, and answer again.
-fn hedge(wiring: &NodeWiring, members: &[Nid]) -> HedgePolicy {
-    let patience = wiring.paths.patience(members.first().copied());
+fn hedge(traffic: &PeerTraffic, members: &[Nid]) -> HedgePolicy {
+    let patience = traffic.paths.patience(members.first().copied());
     HedgePolicy { pause: patience.stall() + 2 * patience.distance, at_once: AT_ONCE }
 }
 
@@ -165,7 +165,7 @@ async fn confirm(
     loop {
         match ask(wiring, gid, member, &target, (&question, Purpose::HandOver), true, false).await {
             Ok((answer, _, true)) if answer.covers(writes) => return Ok(()),
-            Ok((.., true)) => wiring.clock.sleep(backoff.pause()).await,
+            Ok((.., true)) => wiring.time.clock.sleep(backoff.pause()).await,
             Err(why) if Outcome::of_error(&why).may_pass() => return Err(Failure::Silent),
             _ => return Err(Failure::Unable),
         }

@@ -15,9 +15,10 @@ use super::{
     values,
 };
 use crate::{
+    cluster::hub::Hubs,
     cluster::hub::{Hub, Values},
     lifecycle::{Part, Phase, Progress},
-    wiring::{node_wiring::NodeWiring, state::NodeState},
+    wiring::{node_wiring::NodeWiring, stage::Stage, state::NodeState},
 };
 
 /// In how many groups a node catches up or hands over at a time. A guess.
@@ -139,19 +140,22 @@ impl ValuesPart {
 }
 
 /// The topics of all groups. They have no history, so there is nothing to catch up with.
-pub(crate) struct TopicsPart(pub Arc<NodeWiring>);
+pub(crate) struct TopicsPart {
+    pub hubs: Arc<Hubs>,
+    pub stage: Arc<Stage>,
+}
 
 impl Part for TopicsPart {
     /// Sends the last messages, and tells the members that there are no more. Their subscribers then get no gap.
     async fn hand_over(&self, progress: &Progress) -> Result<(), CallError> {
-        let hubs = if progress.is_last() { self.0.hubs.topics.all() } else { Vec::new() };
-        if !hubs.is_empty() && self.0.phase() != Phase::Left {
+        let hubs = if progress.is_last() { self.hubs.topics.all() } else { Vec::new() };
+        if !hubs.is_empty() && self.stage.phase() != Phase::Left {
             progress.waits_for("other parts to publish their last messages");
-            self.0.hubs.publishers.closed().await;
+            self.hubs.publishers.closed().await;
         }
         progress.waits_for("the members to take the last messages");
         let flushed = hubs.iter().map(|hub| {
-            hub.with(if self.0.phase() == Phase::Left { Topics::leave } else { Topics::end });
+            hub.with(if self.stage.phase() == Phase::Left { Topics::leave } else { Topics::end });
             hub.work.notify_one();
             hub.until(|topics, now| Ok(topics.is_flushed(now).then(|| topics.behind().count())))
         });

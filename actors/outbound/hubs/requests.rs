@@ -37,11 +37,11 @@ pub(super) struct Request {
 
 /// Returns whether the requests to a member take its link.
 pub(super) fn is_direct(wiring: &NodeWiring, member: Nid, node: &NodeAddr) -> bool {
-    !is_indirect(wiring, member) && wiring.transport.get().is_some_and(|transport| transport.is_linked(node))
+    !is_indirect(wiring, member) && wiring.shortcuts.transport.get().is_some_and(|transport| transport.is_linked(node))
 }
 
 fn is_indirect(wiring: &NodeWiring, member: Nid) -> bool {
-    wiring.paths.via(member).is_some() && wiring.paths.is_avoided(wiring.now(), member)
+    wiring.traffic.paths.via(member).is_some() && wiring.traffic.paths.is_avoided(wiring.time.now(), member)
 }
 
 /// Sends a request now, and returns the future of its answer. `on_progress` is called from time to time while a slow link carries it.
@@ -68,7 +68,8 @@ pub(super) fn send<P: Fn() + Send + Sync>(
                 () = stalls => Err(CallError::new(ErrorKind::DeadlineExceeded, "the link makes no progress")),
             };
         }
-        let moved = || wiring.transport.get().and_then(|transport| transport.stalled_for(&request.target.node));
+        let moved =
+            || wiring.shortcuts.transport.get().and_then(|transport| transport.stalled_for(&request.target.node));
         // the time of a transfer counts from its last progress
         let around =
             || request.go_around(&wiring, moved().map_or(began, |stalled| began.max(Instant::now() - stalled)));
@@ -84,9 +85,9 @@ impl Request {
         let call = Call::new(Gid::local(), "comm", self.method, Vec::new()).within(CallContext::new(self.time_left));
         let node = wiring.clone();
         let member = self.member;
-        let sent = wiring.now();
+        let sent = wiring.time.now();
         typed::send(wiring, &self.target, call, self.sealed.clone()).map(move |reply| {
-            node.paths.note(node.now(), member, sent, Outcome::of(&reply));
+            node.traffic.paths.note(node.time.now(), member, sent, Outcome::of(&reply));
             read_result::<String>(reply)
         })
     }
@@ -95,9 +96,10 @@ impl Request {
     async fn until_stalled(&self, wiring: &NodeWiring, on_progress: &(impl Fn() + Sync)) {
         let mut was_stalled = false;
         loop {
-            let stall = wiring.paths.patience(Some(self.member)).stall();
-            wiring.clock.sleep(stall).await;
-            let stalled_for = wiring.transport.get().and_then(|transport| transport.stalled_for(&self.target.node));
+            let stall = wiring.traffic.paths.patience(Some(self.member)).stall();
+            wiring.time.clock.sleep(stall).await;
+            let stalled_for =
+                wiring.shortcuts.transport.get().and_then(|transport| transport.stalled_for(&self.target.node));
             let is_stalled = stalled_for.is_none_or(|time| time >= stall);
             if !is_stalled {
                 on_progress();
@@ -110,7 +112,7 @@ impl Request {
 
     /// Tries third members for the time of a request that `began` then.
     async fn go_around(&self, wiring: &Arc<NodeWiring>, began: Instant) -> Option<String> {
-        let time_left = self.time_left.checked_sub(wiring.clock.since(began))?;
+        let time_left = self.time_left.checked_sub(wiring.time.clock.since(began))?;
         let bytes = self.sealed.bytes().len() + self.answer_bytes;
         let call = Call::new(Gid::local(), "comm", self.method, vec![Packed::from(self.sealed.as_blob()?).to_text()]);
         let read = |answer: Answer| answer.into_value().as_str().map(str::to_owned);

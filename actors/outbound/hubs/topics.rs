@@ -25,7 +25,7 @@ use crate::{cluster::hub::Hub, wiring::node_wiring::NodeWiring};
 pub(crate) fn hub(wiring: &Arc<NodeWiring>, gid: &Gid) -> Arc<Hub<Topics>> {
     let (hub, is_new) = wiring.hubs.topics.find_or(gid, || {
         let topics = Topics::new(wiring.me.key(), mix(wiring.hubs.epoch) ^ wiring.random.draw(), wiring.hubs.config);
-        Hub::new(gid.clone(), topics.within(&wiring.hubs.topic_bytes), wiring.uptime)
+        Hub::new(gid.clone(), topics.within(&wiring.hubs.topic_bytes), wiring.time.uptime)
     });
     if is_new {
         // a node that has ended drops the task, which closes the hub

@@ -44,7 +44,7 @@ pub(crate) fn hub(wiring: &Arc<NodeWiring>, gid: &Gid, saved: Saved) -> Arc<Hub<
             schedule.resume();
         }
         let values = Values { replica, schedule, member_since: None, is_used: false };
-        Hub::new(gid.clone(), values, wiring.uptime)
+        Hub::new(gid.clone(), values, wiring.time.uptime)
     });
     if is_new {
         // a node that has ended drops the task, which closes the hub
@@ -73,7 +73,7 @@ pub(crate) async fn write(
         let why = format!("nothing is written, because {} has no other member that could hold the value", hub.gid);
         return Err(CallError::new(ErrorKind::Unreachable, why));
     }
-    let written = hub.with(|values| write(&mut values.replica, hub.now(), wiring.time_of_day()))?;
+    let written = hub.with(|values| write(&mut values.replica, hub.now(), wiring.time.time_of_day()))?;
     wiring.hubs.touch();
     // only nodes may call `comm.merge`, whoever has asked for the write
     let letter = Letter { method: "merge".into(), message: envelope::seal(&hub.gid, &wiring.nid, &written) };
@@ -101,7 +101,7 @@ pub(crate) async fn write(
             let silent = || {
                 CallError::new(
                     ErrorKind::DeadlineExceeded,
-                    if node.facts.zones().is_some() {
+                    if node.cluster.facts.zones().is_some() {
                         "no member of another zone has answered in time"
                     } else {
                         "no other member has answered in time"
@@ -112,7 +112,8 @@ pub(crate) async fn write(
         }))?;
         told.await.unwrap_or_else(|_| Err(stopping(&"this write")))
     };
-    let saving = async { wiring.hubs.unsaved.is_none() || wiring.lifecycle.deliver(Save).await.unwrap_or(false) };
+    let saving =
+        async { wiring.hubs.unsaved.is_none() || wiring.actors.lifecycle.deliver(Save).await.unwrap_or(false) };
     let why = match join(sharing, saving).await {
         (Ok(()), true) => return Ok(()),
         (Err(why), _) => {
@@ -149,7 +150,7 @@ async fn run(mut view: View<Values>) {
         }
         let now = hub.now();
         if now >= swept + removal_time / 4 {
-            hub.with(|values| values.replica.forget_past_removals(now, removal_time, view.wiring.time_of_day()));
+            hub.with(|values| values.replica.forget_past_removals(now, removal_time, view.wiring.time.time_of_day()));
             swept = now;
         }
         if let Some(members) = view.members.clone().filter(|_| hub.with(|values| values.member_since.is_some())) {

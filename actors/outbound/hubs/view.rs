@@ -23,6 +23,7 @@ use crate::{
         messages::{Members, Subscribe},
         node_wiring::NodeWiring,
         outboxes::Target,
+        stage::Stage,
     },
 };
 
@@ -65,7 +66,7 @@ impl<M: Machine> Drop for View<M> {
 impl<M: Machine> View<M> {
     pub(super) fn new(wiring: &Arc<NodeWiring>, hub: Arc<Hub<M>>, method: &'static str) -> View<M> {
         let me = wiring.me.key();
-        let changes = wiring.group_changes.subscribe();
+        let changes = wiring.cluster.group_changes.subscribe();
         View {
             wiring: wiring.clone(),
             hub,
@@ -85,15 +86,15 @@ impl<M: Machine> View<M> {
     /// Waits briefly until the node has joined, so that it does not take itself for the only member.
     pub(super) async fn begin(&mut self) {
         // without events, a restart is noticed at the next contact
-        self.events = self.wiring.ask_membership(Subscribe(Client::NODE)).await.and_then(|events| events).ok();
+        self.events = self.wiring.actors.ask_membership(Subscribe(Client::NODE)).await.and_then(|events| events).ok();
         let joined = async {
             tokio::select! {
                 biased;
                 _ = self.wiring.until_joined() => {}
-                () = self.wiring.until(|machine| machine.phase() != Phase::Starting) => {}
+                () = self.wiring.stage.until(|machine| machine.phase() != Phase::Starting) => {}
             }
         };
-        let _ = timeout(self.wiring.clock.to_real(PATIENCE), joined).await;
+        let _ = timeout(self.wiring.time.clock.to_real(PATIENCE), joined).await;
         self.changes.mark_changed();
     }
 
@@ -126,7 +127,7 @@ impl<M: Machine> View<M> {
 
     /// Reads the members again, and returns whether they have changed.
     pub(super) async fn read(&mut self) -> bool {
-        let Ok(read) = self.wiring.groups.deliver(Members(self.hub.gid.clone())).await else { return false };
+        let Ok(read) = self.wiring.actors.groups.deliver(Members(self.hub.gid.clone())).await else { return false };
         let former = std::mem::replace(&mut self.members, read.ok());
         let (_, was_gone) = std::mem::replace(&mut self.standing, standing_of(&self.wiring.stage.borrow()));
         let has_changed =
@@ -152,7 +153,7 @@ impl<M: Machine> View<M> {
 
     /// Draws another member of this node's zone.
     pub(super) fn near_member(&self) -> Option<Nid> {
-        let zones = self.wiring.facts.zones()?;
+        let zones = self.wiring.cluster.facts.zones()?;
         let near = Vec::from_iter(
             self.keys().filter(|key| *key != self.me && zones.distance(&self.me, key) == Distance::Near),
         );
@@ -169,7 +170,7 @@ impl<M: Machine> View<M> {
     pub(super) fn sleep_until(&self, time: Option<Duration>) -> impl Future<Output = ()> + Send + use<M> {
         const SOON: Duration = Duration::from_millis(20);
         let time = time.into_iter().chain(self.hub.is_awaited().then_some(self.looked + SOON)).min();
-        let clock = self.wiring.clock;
+        let clock = self.wiring.time.clock;
         let left = time.map(|time| time.saturating_sub(self.hub.now()));
         async move {
             match left {
@@ -205,7 +206,7 @@ pub(crate) async fn require_member<M: Machine>(caller: &Caller, hub: &Hub<M>) ->
     let gid = &hub.gid;
     let me = &caller.wiring().me;
     loop {
-        refuse_after_leaving(caller.wiring(), gid)?;
+        refuse_after_leaving(&caller.wiring().me, &caller.wiring().stage, gid)?;
         if hub.with(|machine| machine.is_member()) {
             return Ok(());
         }
@@ -223,11 +224,14 @@ pub(crate) async fn require_member<M: Machine>(caller: &Caller, hub: &Hub<M>) ->
 }
 
 /// Refuses the topics and values of `groups` on a node that has left its cluster.
-pub(crate) fn refuse_after_leaving(wiring: &NodeWiring, groups: &dyn std::fmt::Display) -> Result<(), CallError> {
-    if wiring.phase() != Phase::Left {
+pub(crate) fn refuse_after_leaving(
+    me: &NodeAddr,
+    stage: &Stage,
+    groups: &dyn std::fmt::Display,
+) -> Result<(), CallError> {
+    if stage.phase() != Phase::Left {
         return Ok(());
     }
-    let me = &wiring.me;
     let why = format!(
         "{me} has left its cluster, and only members have the topics and values of {groups}; `chinwag join` brings it back"
     );
