@@ -45,7 +45,7 @@ pub(super) async fn offer(wiring: &Arc<NodeWiring>, offer: AnyOffer) -> Result<(
     let all = name.clone();
     let start = move || -> (Arc<Offered>, Box<dyn Fn()>) {
         let all = Arc::new(Offered::new(all, Vec::new(), Box::new(|| true)));
-        let changes = to.group_changes.subscribe();
+        let changes = to.cluster.group_changes.subscribe();
         let instances = Instances { wiring: to, offer, running: BTreeSet::new() };
         crate::runtime::task::spawn(instances.keep(all.clone(), changes, begin));
         (all, Box::new(|| {}))

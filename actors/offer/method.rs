@@ -207,7 +207,8 @@ fn create(service: &Text, method: &Text, typed: Arc<dyn TypedMethod>, node: Weak
         local: typed.clone(),
         perform_lone: Some(perform_lone(typed.clone(), name.clone(), node.clone())),
         perform_letters: Some(Box::new(move |letters: &Letters<'_>| {
-            check_tags(&*node.upgrade()?, &name, letters.call.arguments.get(1)).ok()?;
+            let wiring = node.upgrade()?;
+            check_tags(&wiring.me, &wiring.cluster.facts, &name, letters.call.arguments.get(1)).ok()?;
             Some(Delivering::begin(typed.sink(letters.indices.len())?, &name, &node, letters))
         })),
     }

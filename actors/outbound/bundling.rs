@@ -99,11 +99,11 @@ pub(crate) async fn spread_alone(caller: &Caller, gid: &Gid, message: impl Fn() 
             break replies;
         }
     };
-    let node = wiring.clone();
+    let reports = wiring.reports.clone();
     wiring.post(Box::pin(async move {
         let (service, method, _) = sample.calls();
         if let Err(why) = outcome_of(replies.await) {
-            report(&node, 1, service, method, &why);
+            report(&reports, 1, service, method, &why);
         }
         drop(permit);
     }))

@@ -132,7 +132,7 @@ pub(crate) async fn reduce_members(
             let bytes = value.memory_bytes();
             if bytes > LARGE_ANSWER {
                 let room = caller.wiring().budgets.answers.take(caller.client(), bytes);
-                held.push(room.map_err(|_| CallError::no_room_for_answer(group.0))?);
+                held.push(room.map_err(|_| CallError::no_room_for_answer(gid))?);
             }
             values.push(value);
         }

@@ -6,7 +6,7 @@
 //!
 //! A node without `comm.post`, such as a reference node, gets the messages as calls with a long deadline, one after the other.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use chinwag_protocol::{
     call::{Call, CallContext, CallError, Client, DEFAULT_DEADLINE, ErrorKind, Performed},
