@@ -101,6 +101,9 @@ mod engine;
 mod engine_config;
 mod errors;
 mod foreign;
+#[cfg(test)]
+#[path = "../tests/support/form.rs"]
+mod form;
 mod frames;
 mod globals;
 mod host_functions;

@@ -21,7 +21,10 @@ use chinwag_protocol::{
 };
 use futures_util::future::LocalBoxFuture;
 
-use crate::interpreter;
+use crate::{
+    form::{one_in, sized},
+    interpreter,
+};
 
 /// A host that records every call, and answers it with the name of its method.
 #[derive(Default)]
@@ -206,7 +209,8 @@ fn a_queued_call_is_freed_when_its_caller_gives_up() {
         let service = Value::Object([("m", Value::Function(Function::new("() => 1")))].into_iter().collect());
         let service = Rc::new(ShippedService::new(service));
         let held = Rc::downgrade(&service);
-        let busy = call(&scripts, "() => { const end = Date.now() + 1500; while (Date.now() < end); }");
+        let source = format!("() => {{ const end = Date.now() + {}; while (Date.now() < end); }}", sized(700, 1_500));
+        let busy = call(&scripts, &source);
         let waiting = async {
             let soon = Origin::starting(Duration::from_millis(50), Clock::default());
             let error = scripts.clone().run(Job::Method(service, "m".to_owned()), Vec::new(), soon).await.unwrap_err();
@@ -223,7 +227,7 @@ fn a_queued_call_is_freed_when_its_caller_gives_up() {
 fn calls_are_refused_while_two_abandoned_engines_run() {
     in_actix(false, async {
         let (scripts, _) = scripts(settings());
-        let stuck = "() => new Array(4e7) + ''";
+        let stuck = sized("() => new Array(2e7) + ''", "() => new Array(4e7) + ''");
         for _ in 0..2 {
             let error = call(&scripts, stuck).await.unwrap_err();
             assert_eq!(error.kind.name(), "LimitExceeded", "{error}");
@@ -335,7 +339,7 @@ fn a_function_that_runs_out_of_memory_fails_with_an_error_in_words() {
     in_actix(false, async {
         let minute = Duration::from_secs(60);
         let (scripts, _) = scripts(settings! { processor_time: minute, grace: minute });
-        for source in [
+        let sources = [
             "() => new Uint8Array(1 << 30)",
             "() => 'x'.repeat(2 ** 29)",
             "() => { const a = []; for (;;) a.push(new Uint8Array(1 << 20)); }",
@@ -349,7 +353,8 @@ fn a_function_that_runs_out_of_memory_fails_with_an_error_in_words() {
             "() => JSON.parse('[' + '{},'.repeat(1e6) + '{}]')",
             "() => 'x'.repeat(1e7).split('')",
             "(cb) => { try { new ArrayBuffer(2 ** 30); } catch (error) { cb(error); } }",
-        ] {
+        ];
+        for source in one_in(3, sources) {
             let error = call(&scripts, source).await.unwrap_err();
             let told = (error.kind.name(), &*error.message);
             assert!(

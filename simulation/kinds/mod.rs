@@ -822,6 +822,7 @@ fn sharing(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::form::sized;
 
     #[test]
     fn every_kind_is_drawn_and_gives_valid_scenarios() {
@@ -836,7 +837,7 @@ mod tests {
                 scenario.check().unwrap();
                 scenario != Scenario::drawn_with(*seed, &without)
             });
-            assert!(drawn.count() > 0, "{kind}");
+            assert!(drawn.take(sized(3, usize::MAX)).count() > 0, "{kind}");
         }
         assert!("late".parse::<Kind>().unwrap_err().to_string().contains("silent"));
     }

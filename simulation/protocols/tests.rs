@@ -3,7 +3,7 @@
 use super::*;
 use crate::{
     Overlay,
-    form::sized,
+    form::{one_in, sized},
     spread::{Run, Spread},
     theory,
 };
@@ -15,7 +15,7 @@ fn spread(nodes: usize, fanout: usize) -> Spread {
 /// With 300 runs, the standard deviation of a share is at most 0.029. The interval is three of these.
 #[test]
 fn push_to_ln_n_plus_c_peers_reaches_everybody_with_the_probability_of_kermarrec_massoulie_and_ganesh() {
-    for fanout in 4..=7 {
+    for fanout in sized(5..=5, 4..=7) {
         let spread = spread(150, fanout);
         let complete = (0..300).filter(|run| spread.run_protocol(&Push, *run).unwrap().convergence.is_some()).count();
         let (measured, expected) = (complete as f64 / 300.0, theory::everybody(150, fanout as f64, 0.0));
@@ -26,7 +26,7 @@ fn push_to_ln_n_plus_c_peers_reaches_everybody_with_the_probability_of_kermarrec
 /// Pittel's constant is about 1.18 (Doerr and Künnemann, 2014). The interval is three standard deviations of a mean of 20 runs.
 #[test]
 fn push_to_one_peer_a_round_takes_the_rounds_of_pittel() {
-    for nodes in [128, 1_024] {
+    for nodes in one_in(2, [128, 1_024]) {
         let rounds =
             |run| spread(nodes, 1).run_protocol(&PushInRounds, run).unwrap().convergence.unwrap().as_millis() / 2 + 1;
         let mean = (0..20).map(rounds).sum::<u128>() as f64 / 20.0;
@@ -78,7 +78,9 @@ fn assert_near(measured: f64, published: f64, interval: f64) {
 /// A blind node that loses interest with the probability 1/k sends k copies on average, as one with a fan-out of k does.
 #[test]
 fn push_has_the_residue_and_the_traffic_of_table_2_of_demers() {
-    for (fanout, residue, traffic) in [(2, 0.205, 1.59), (3, 0.060, 2.82), (4, 0.021, 3.91), (5, 0.008, 4.95)] {
+    for (fanout, residue, traffic) in
+        one_in(4, [(2, 0.205, 1.59), (3, 0.060, 2.82), (4, 0.021, 3.91), (5, 0.008, 4.95)])
+    {
         let measured = means(&Push, fanout);
         assert_near(measured.residue, residue, 0.01);
         assert_near(measured.traffic, traffic, 0.03);
@@ -94,7 +96,7 @@ fn mean_rounds_of_pushing(nodes: f64) -> f64 {
 #[test]
 fn mongering_has_the_figures_of_table_1_of_demers() {
     for (counter, residue, traffic, last_round) in
-        [(1, 0.176, 1.74, 16.8), (2, 0.037, 3.30, 16.9), (3, 0.011, 4.53, 17.4)]
+        one_in(3, [(1, 0.176, 1.74, 16.8), (2, 0.037, 3.30, 16.9), (3, 0.011, 4.53, 17.4)])
     {
         let measured = means(&Mongering::default(), counter);
         assert_near(measured.residue, residue, 0.01);
@@ -107,7 +109,7 @@ fn mongering_has_the_figures_of_table_1_of_demers() {
 #[test]
 fn push_pull_takes_the_rounds_of_karp_and_one_hop_in_each() {
     assert_near(means(&PushPull, 1).last_round, libm::log(1e3) / libm::log(3.0) + libm::log2(libm::log(1e3)), 0.5);
-    for run in (0..10).map(|run| spread(1_000, 1).run_protocol(&PushPull, run).unwrap()) {
+    for run in (0..sized(1, 10)).map(|run| spread(1_000, 1).run_protocol(&PushPull, run).unwrap()) {
         assert!(u128::from(run.last_hop) <= run.convergence.unwrap().as_millis().div_ceil(2), "{run:?}");
     }
 }
@@ -117,7 +119,7 @@ fn push_pull_takes_the_rounds_of_karp_and_one_hop_in_each() {
 fn plumtree_sends_each_node_one_payload_in_the_hops_of_a_flood_and_repairs_losses() {
     let nodes = sized(500, 10_000);
     let spread = Spread { overlay: Overlay::RandomRegular(5), ..spread(nodes, 4) };
-    for run in 0..3 {
+    for run in 0..sized(1, 3) {
         let tree = spread.run_protocol(&Plumtree::default(), run).unwrap();
         assert_eq!((tree.reached as usize, tree.payloads as usize), (nodes, nodes - 1));
         assert_eq!(tree.last_hop, spread.run_protocol(&Flood, run).unwrap().last_hop);

@@ -405,7 +405,7 @@ mod tests {
         };
         // each halving of the times takes a run
         for event in &mut scenario.events {
-            event.at /= sized(40, 1);
+            event.at /= sized(300, 1);
         }
         let found = scenario.run(false).unwrap().violations;
         assert_eq!(found.len(), 1, "{found:?}");

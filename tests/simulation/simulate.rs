@@ -23,8 +23,10 @@ fn file(name: &str) -> PathBuf {
 
 #[test]
 fn the_same_seed_prints_the_same_figures_as_json() {
+    let runs = sized(2, 6);
     let ask = || {
-        let (code, out, error) = simulate(&["--nodes", "20", "--runs", "6", "--loss", "0.2", "--seed", "9", "--json"]);
+        let (code, out, error) =
+            simulate(&["--nodes", "20", "--runs", &runs.to_string(), "--loss", "0.2", "--seed", "9", "--json"]);
         assert_eq!((code, error.as_str()), (Some(0), ""));
         let mut figures: Value = serde_json::from_str(&out).unwrap();
         let [wall, spreading] = ["wall_seconds", "spreading_seconds"].map(|key| figures[key].take().as_f64().unwrap());
@@ -32,7 +34,7 @@ fn the_same_seed_prints_the_same_figures_as_json() {
         figures
     };
     let figures = ask();
-    for (key, value) in [("nodes", 20), ("runs", 6), ("seed", 9), ("incomplete_runs", 0), ("payload_bytes", 4096)] {
+    for (key, value) in [("nodes", 20), ("runs", runs), ("seed", 9), ("incomplete_runs", 0), ("payload_bytes", 4096)] {
         assert_eq!(figures[key], value, "{key}");
     }
     for key in ["loss", "coverage", "payloads_per_node", "requests_per_node", "rmr", "ldh", "convergence_ticks"] {
@@ -221,7 +223,7 @@ fn invalid_arguments_print_one_line() {
 #[test]
 fn every_seed_of_a_swarm_keeps_the_guarantees() {
     // few seeds, because a debug build takes about thirty times as long as a release build: `cargo run --release -- simulate --swarm 1000`
-    let seeds: u64 = sized(2, 50);
+    let seeds: u64 = sized(1, 50);
     let (code, out, error) = simulate(&["--swarm", &seeds.to_string(), "--seed", "23", "--json"]);
     let report: Value = serde_json::from_str(&out).unwrap();
     assert_eq!(code, Some(0), "{report:#} {error}");
@@ -236,7 +238,7 @@ fn every_seed_of_a_swarm_keeps_the_guarantees() {
 /// Small networks show most faults, and take a fraction of the time. What adds further nodes is left to the test above.
 #[test]
 fn many_small_networks_keep_the_guarantees() {
-    let seeds = number("CHINWAG_SEED_COUNT", sized(6, 32));
+    let seeds = number("CHINWAG_SEED_COUNT", sized(2, 32));
     let kinds = [
         Kind::Silent,
         Kind::Restarts,

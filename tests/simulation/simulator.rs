@@ -19,7 +19,7 @@ use chinwag::{
 };
 use chinwag_actors::local::routes;
 use chinwag_protocol::peer;
-use chinwag_simulation::{GROUP, Latency, Net, Overlay, Simulation, Skew};
+use chinwag_simulation::{GROUP, Latency, Net, Overlay, Simulation, Skew, Swarm, kinds::Kind, scenario::Scenario};
 
 use crate::support::form::sized;
 
@@ -102,7 +102,10 @@ fn a_trace_follows_nested_calls_through_the_network() {
 
 #[test]
 fn a_day_of_drains_and_returns_gives_the_same_trace_each_time() {
-    let run = || chinwag_simulation::scenario::Scenario::drawn(31_807).run(true).unwrap();
+    let small = Swarm::realistic().nodes(3).kinds([Kind::Drains]);
+    let shortest = (0..10).map(|seed| small.scenario(seed)).min_by_key(|day| day.events.last().map(|event| event.at));
+    let day = sized(shortest.unwrap(), Scenario::drawn(31_807));
+    let run = || day.run(true).unwrap();
     let first = run();
     assert_eq!(first.violations, []);
     assert!((0..sized(1, 3)).all(|_| run().trace == first.trace));
@@ -111,7 +114,8 @@ fn a_day_of_drains_and_returns_gives_the_same_trace_each_time() {
 #[test]
 fn the_same_seed_gives_the_same_trace() {
     let run = |seed| {
-        let simulation = Simulation::new(seed).nodes(30).overlay(Overlay::RandomRegular(6)).loss(0.2).duplication(0.1);
+        let simulation =
+            Simulation::new(seed).nodes(sized(21, 30)).overlay(Overlay::RandomRegular(6)).loss(0.2).duplication(0.1);
         let simulation = simulation.latency(Latency::LogNormal { median: 20, sigma: 0.7 }).traced();
         simulation.run(|net| async move {
             for (number, from) in [3, 17, 4].into_iter().enumerate() {
@@ -126,7 +130,7 @@ fn the_same_seed_gives_the_same_trace() {
             net.restart(11);
             net.resume(12);
             net.tell(11, "back");
-            net.advance(ms(2_000)).await;
+            net.advance(ms(sized(200, 2_000))).await;
             net.trace()
         })
     };
@@ -350,7 +354,7 @@ fn the_timers_of_a_fast_clock_fire_early() {
         let fast = Skew::none(0).rate(rate);
         Simulation::new(1).nodes(2).latency(Latency::Constant(10)).clock(fast)
     };
-    for (rate, patience) in [(1.0, 500), (1.25, 400), (0.8, 625)] {
+    for (rate, patience) in [(1.0, 500), (1.25, 400), (0.8, 625)].into_iter().skip(sized(1, 0)) {
         let run = simulation(rate).run(|net| async move {
             // the timeout of an answer that does not come
             net.cut(0, 1);
@@ -431,7 +435,7 @@ fn invalid_settings_are_refused() {
 
 #[test]
 fn an_unclaimed_callback_is_dropped() {
-    let run = Simulation::new(1).nodes(2).run(|net| async move {
+    let run = sized(silent(1), Simulation::new(1)).nodes(2).run(|net| async move {
         let answer = |_| async { Ok(Value::from("here")) };
         let once = net.node(0).create_rpc(Lasting::Once, answer).await.unwrap();
         let always = net.node(0).create_rpc(Lasting::Always, answer).await.unwrap();
@@ -450,7 +454,8 @@ fn shipped_code_runs_in_virtual_time_and_repeats_exactly() {
         // a shipped function draws the number of peers at random
         let subset = Function::new("(members) => 1 + Math.floor(Math.random() * 4)");
         let group = GroupConfig::new(Gid::new("town").unwrap()).with("subset", subset).with("tick", 500.0);
-        let simulation = Simulation::new(4).nodes(12).group(group).loss(0.1).latency(Latency::Uniform(1, 9)).traced();
+        let simulation =
+            Simulation::new(4).nodes(sized(6, 12)).group(group).loss(0.1).latency(Latency::Uniform(1, 9)).traced();
         let ahead = Skew::none(5).offset(86_400_000).rate(2.0);
         simulation.clock(ahead).run(|net| async move {
             let wait =

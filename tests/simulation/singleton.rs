@@ -12,8 +12,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::support::form::sized;
 
-const NODES: usize = 6;
-
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "u64")]
 struct Plan;
@@ -72,10 +70,10 @@ async fn begin(net: &Net, node: usize, instances: &Instances) {
 /// Runs a test with nodes that can all run the scheduler.
 fn with_schedulers(test: impl AsyncFnOnce(Net, Instances)) {
     let settings = Settings::from(membership::Settings::default());
-    let cluster = Simulation::new(5).nodes(NODES).settings(settings).acquainted().without_scripts();
+    let cluster = Simulation::new(5).nodes(sized(4, 6)).settings(settings).acquainted().without_scripts();
     let run = cluster.run(async |net| {
         let instances = Instances::default();
-        for node in 0..NODES {
+        for node in 0..net.len() {
             begin(&net, node, &instances).await;
         }
         until(&net, "one instance runs", || instances.running().len() == 1).await;
@@ -90,7 +88,7 @@ async fn until(net: &Net, what: &str, holds: impl Fn() -> bool) {
 
 /// The nodes in the order in which they run the scheduler.
 fn order(net: &Net) -> Vec<usize> {
-    let mut order: Vec<usize> = (0..NODES).collect();
+    let mut order: Vec<usize> = (0..net.len()).collect();
     order.sort_by_key(|node| net.addr(*node).key());
     order
 }
@@ -100,7 +98,7 @@ fn one_instance_runs_on_the_first_member_and_moves_when_that_fails_or_resigns() 
     with_schedulers(async |net, instances| {
         let order = order(&net);
         assert_eq!(instances.running()[0].by, net.addr(order[0]).key());
-        let plan = net.node(order[5]).group(GROUP).actor::<Plan>("scheduler", "plan");
+        let plan = net.node(order[net.len() - 1]).group(GROUP).actor::<Plan>("scheduler", "plan");
         plan.offered().await.unwrap();
         assert_eq!(plan.any().send(Plan).await.unwrap(), instances.running()[0].number);
 
@@ -128,8 +126,9 @@ fn each_side_of_a_partition_runs_an_instance_and_the_last_one_has_the_greatest_t
     with_schedulers(async |net, instances| {
         let order = order(&net);
         // until the cluster has an id, by which its members know each other again
-        net.advance(Duration::from_secs(30)).await;
-        net.partition([order[..3].to_vec(), order[3..].to_vec()]);
+        net.advance(Duration::from_secs(sized(15, 30))).await;
+        let (first, second) = order.split_at(net.len() / 2);
+        net.partition([first.to_vec(), second.to_vec()]);
         until(&net, "both sides run one", || instances.running().len() == 2).await;
         net.heal();
         until(&net, "one remains, in the greatest term", || {
@@ -139,7 +138,7 @@ fn each_side_of_a_partition_runs_an_instance_and_the_last_one_has_the_greatest_t
                 && instances.all().iter().max() == running.first()
         })
         .await;
-        net.advance(Duration::from_secs(30)).await;
+        net.advance(Duration::from_secs(sized(15, 30))).await;
         assert_eq!(instances.running().first(), instances.all().iter().max());
     });
 }
@@ -175,7 +174,7 @@ fn a_node_that_does_not_know_its_members_starts_no_instance_however_long_that_la
         net.advance(Duration::from_secs(5)).await;
         let instances = Instances::default();
         begin(&net, 1, &instances).await;
-        net.advance(Duration::from_secs(300)).await;
+        net.advance(Duration::from_secs(sized(130, 300))).await;
         assert_eq!(instances.all(), []);
         net.resume(0);
         until(&net, "it runs one", || instances.running().len() == 1).await;
@@ -193,7 +192,7 @@ fn with_more_than_half_as_the_least_number_only_the_larger_side_keeps_an_instanc
     let mut longest = Duration::ZERO;
     for seed in 0..crate::support::number("CHINWAG_SEED_COUNT", sized(1, 6)) {
         let run = Simulation::realistic(seed).nodes(5).run(async |net| {
-            net.advance(Duration::from_secs(30)).await;
+            net.advance(Duration::from_secs(sized(15, 30))).await;
             let instances = Instances::default();
             for node in 0..5 {
                 let of = instances.clone();
@@ -212,7 +211,7 @@ fn with_more_than_half_as_the_least_number_only_the_larger_side_keeps_an_instanc
             let began = net.now();
             until(&net, "the smaller side runs none", || instances.running().len() == 1).await;
             let overlap = net.now() - began;
-            net.advance(Duration::from_secs(60)).await;
+            net.advance(Duration::from_secs(sized(15, 60))).await;
             assert!(instances.running().len() == 1 && runs_on(many[0]));
             let troubles = async |node: usize| {
                 let metrics = net.node(node).status().get("metrics").await.unwrap();

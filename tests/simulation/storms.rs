@@ -9,7 +9,7 @@ use chinwag_simulation::{
     scenario::{Action, Damage, Scenario, ScenarioEvent, Target},
 };
 
-use crate::testing::report_of;
+use crate::{support::form::sized, testing::report_of};
 
 /// Returns the days that a test would run.
 fn days(describe: impl Fn(Swarm) -> Swarm + Sync) -> Vec<Scenario> {
@@ -93,7 +93,7 @@ fn strikes_find_the_busiest_node_and_the_one_that_answers_and_the_report_names_t
         }
         loop {
             let _ = net.node(1).call_on(&net.addr(2), Call::new(Gid::local(), "record", "hear", Vec::new())).await;
-            net.advance(Duration::from_millis(50)).await;
+            net.advance(Duration::from_millis(sized(150, 50))).await;
         }
     };
     for (target, node) in [(Target::Busiest, 1), (Target::Answerer, 2)] {

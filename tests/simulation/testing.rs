@@ -169,7 +169,10 @@ fn a_node_that_never_becomes_ready_and_a_loop_that_never_sleeps_fail_the_test() 
 #[test]
 fn shrinking_keeps_the_panic_that_was_found() {
     let bug = async |net: Net, _| assert!(net.node(2).is_stopping(), "the real bug");
-    let report = report_of(|| Swarm::test(0..1, |swarm| quiet(swarm).nodes(3).action("read", bug)));
+    // each halving of the events takes a run
+    let events = sized(1, usize::MAX);
+    let describe = |swarm| quiet(swarm).nodes(3).action("read", bug).adjust(move |day| day.events.truncate(events));
+    let report = report_of(|| Swarm::test(0..1, describe));
     assert!(report.contains("Shrunk to 3 nodes") && !report.contains("there is no node"), "{report}");
 }
 
@@ -211,7 +214,8 @@ fn the_seed_decides_the_order_of_what_is_due_at_one_instant_unless_the_run_is_no
     let orders = |is_shuffled| {
         let orders = Mutex::new(BTreeSet::new());
         let describe = |cluster: Simulation| cluster.nodes(3).shuffle(is_shuffled).build_nodes(with_diary);
-        Simulation::test(0..12, describe, async |net| {
+        let seeds = if is_shuffled { 12 } else { sized(2, 12) };
+        Simulation::test(0..seeds, describe, async |net| {
             for from in [1, 2] {
                 note(&net, from, 0, "a link").await.unwrap();
             }
@@ -380,12 +384,16 @@ fn an_application_with_a_slow_start_endless_work_and_true_gaps_passes() {
             tokio::time::sleep(12 * SECOND).await;
         }
     }
+    let pause = sized(SECOND, SECOND / 2);
+    let retained = sized(2, 4);
     Swarm::test(0..sized(1, 4), |swarm| {
-        let chatter = async |net: Net, index| loop {
-            let _ = net.node(index).group(GROUP).actor_for::<Note>("diary").gossip(Note("news".into())).await;
-            net.advance(SECOND / 2).await;
+        let chatter = move |net: Net, index| async move {
+            loop {
+                let _ = net.node(index).group(GROUP).actor_for::<Note>("diary").gossip(Note("news".into())).await;
+                net.advance(pause).await;
+            }
         };
-        let swarm = swarm.nodes(3).kinds([Kind::Splits]).adjust(|day| day.retained = Some(4));
+        let swarm = swarm.nodes(3).kinds([Kind::Splits]).adjust(move |day| day.retained = Some(retained));
         swarm.build_nodes(|net, index| with_diary(net, index).part("slow", |_| Slow)).on_node_start(chatter)
     });
 }

@@ -12,17 +12,37 @@ use std::{
 use actix::{Actor, Context, Handler, Message, MessageResult};
 use chinwag::{
     Answer, Call, CallError, ErrorKind, Gid, GroupReply, Offer, Reducible, Remote, Service, Settings, Sid, Value,
+    membership,
     protocol::{call::Rights, group::Group},
 };
+use chinwag_protocol::tree::{MOST_DIRECT, WIDTH};
 use chinwag_simulation::{GROUP, Latency, Net, Simulation};
 use serde::{Deserialize, Serialize};
 
-use crate::support::{form::one_in, number};
+use crate::support::{
+    form::{one_in, sized},
+    number,
+};
 
-const NODES: usize = 600;
+/// Returns the size of a group that is called through a tree.
+fn large() -> usize {
+    sized(64, 600)
+}
+
+/// Returns the most relays that a node asks at first.
+fn width() -> usize {
+    sized(8, WIDTH)
+}
 
 /// Runs nodes whose `job.run(ms)` answers 1 after a time. The test gets the number of these calls.
 fn run(nodes: usize, test: impl AsyncFnOnce(Net, Arc<AtomicUsize>)) {
+    run_with_width(nodes, width(), test);
+}
+
+fn run_with_width(nodes: usize, width: usize, test: impl AsyncFnOnce(Net, Arc<AtomicUsize>)) {
+    let mut settings = Settings::from(membership::Settings::off());
+    settings.most_direct = sized(16, MOST_DIRECT);
+    settings.tree_width = width;
     let performed = Arc::new(AtomicUsize::new(0));
     let counted = performed.clone();
     let job = Service::new("job", |_| ()).async_method("run", move |(), _, (ms,): (u64,)| {
@@ -32,7 +52,8 @@ fn run(nodes: usize, test: impl AsyncFnOnce(Net, Arc<AtomicUsize>)) {
             Ok::<_, CallError>(1)
         }
     });
-    let simulation = Simulation::new(number("CHINWAG_SEED", 1)).nodes(nodes).without_scripts().service(job);
+    let simulation =
+        Simulation::new(number("CHINWAG_SEED", 1)).settings(settings).nodes(nodes).without_scripts().service(job);
     simulation.latency(Latency::Constant(25)).traced().run(async |net| test(net, performed).await).unwrap();
 }
 
@@ -62,7 +83,7 @@ fn by_key(net: &Net) -> Vec<usize> {
 
 #[test]
 fn a_sum_takes_two_round_trips_and_one_request_for_each_member_of_which_the_caller_sends_64() {
-    for nodes in one_in(2, [NODES, 2 * NODES]) {
+    for nodes in one_in(2, [large(), 2 * large()]) {
         run(nodes, async |net, _| {
             assert_eq!(sum(&net, 0).await, (nodes, BTreeSet::new(), Duration::from_millis(100)));
             let trace = net.trace();
@@ -70,18 +91,19 @@ fn a_sum_takes_two_round_trips_and_one_request_for_each_member_of_which_the_call
                 Vec::from_iter(trace.lines().filter(|line| line.contains("comm.relay") && line.contains('>')));
             assert_eq!(requests.len(), nodes, "{:?}", &requests[..3]);
             let of_caller = requests.iter().filter(|line| line.contains(" 0>")).count();
-            assert!((64..128).contains(&of_caller), "{of_caller}");
+            assert!(sized(8..16, 64..128).contains(&of_caller), "{of_caller}");
         });
     }
 }
 
 #[test]
 fn relays_that_are_dead_hang_or_die_cost_their_own_answers_under_loss_and_nobody_performs_twice() {
-    run(NODES, async |net, performed| {
+    run(large(), async |net, performed| {
         // members that follow each other include relays, and those that replace them
         let order = by_key(&net);
-        let (crashed, vanished, dying) =
-            (&order[..12], &order[100..103], Vec::from_iter(order[200..].iter().copied().step_by(7)));
+        let crashed = &order[..12];
+        let vanished = &order[sized(22..25, 100..103)];
+        let dying = Vec::from_iter(order[sized(31, 200)..].iter().copied().step_by(sized(3, 7)));
         for node in crashed {
             net.crash(*node);
         }
@@ -96,19 +118,19 @@ fn relays_that_are_dead_hang_or_die_cost_their_own_answers_under_loss_and_nobody
             }
         });
         let dead = [crashed, vanished, &dying].concat();
-        assert_eq!((sum, failed), (NODES - dead.len(), sids(&net, &dead).await));
+        assert_eq!((sum, failed), (large() - dead.len(), sids(&net, &dead).await));
         assert!((sum..=sum + dying.len()).contains(&performed.load(Ordering::Relaxed)));
     });
 }
 
 #[test]
 fn the_callers_view_decides_and_each_member_has_its_own_answer() {
-    run(NODES, async |net, performed| {
+    run(large(), async |net, performed| {
         let left_out = Vec::from_iter(by_key(&net).into_iter().step_by(50));
         for sid in sids(&net, &left_out).await {
             net.node(0).groups().rem(GROUP, sid.as_str()).await.unwrap();
         }
-        let called = NODES - left_out.len();
+        let called = large() - left_out.len();
         assert_eq!((sum(&net, 0).await.0, performed.load(Ordering::Relaxed)), (called, called));
 
         let town = net.node(0).group(GROUP);
@@ -147,7 +169,7 @@ impl Handler<Range> for Gauge {
 
 #[test]
 fn an_application_reduces_with_its_own_function_in_small_and_large_groups() {
-    for nodes in [3, NODES] {
+    for nodes in [3, large()] {
         run(nodes, async |net, _| {
             for node in 0..nodes {
                 let offer = Offer::new("gauge", Gauge(node as u32).start());
@@ -164,7 +186,7 @@ fn an_application_reduces_with_its_own_function_in_small_and_large_groups() {
 
 #[test]
 fn members_have_the_time_of_a_deadline_that_is_longer_than_the_default() {
-    for nodes in [3, NODES] {
+    for nodes in [3, large()] {
         run(nodes, async |net, _| {
             let (sum, failed, _) = sum_within(&net, 12_000, Duration::from_secs(30)).await;
             assert_eq!((sum, failed), (nodes, BTreeSet::new()));
@@ -174,29 +196,30 @@ fn members_have_the_time_of_a_deadline_that_is_longer_than_the_default() {
 
 #[test]
 fn the_rights_of_the_caller_hold_on_every_member_of_a_tree() {
-    run(NODES, async |net, _| {
+    run(large(), async |net, _| {
         let ask = async |rights, service: &str, method: &str, arguments| {
             let mut call = Call::new(Gid::new(GROUP).unwrap(), service, method, arguments);
             call.context.rights = rights;
             GroupReply::try_from(net.node(0).dispatch(call).await.unwrap()).unwrap()
         };
         let read = ask(Rights::READ, "status", "get", vec!["sid".into()]).await;
-        assert_eq!((read.values.len(), read.errors.len()), (NODES, 0));
-        assert!(requests_of_the_caller(&net) < 128);
+        assert_eq!((read.values.len(), read.errors.len()), (large(), 0));
+        assert!(requests_of_the_caller(&net) < sized(16, 128));
 
         let stop = vec![Vec::new().into(), Remote::new("status", "stop").to_value()];
         let refused = ask(Rights::CALL, "comm", "send", stop).await;
-        assert_eq!(refused.errors.values().filter(|why| why.kind == ErrorKind::Forbidden).count(), NODES);
+        assert_eq!(refused.errors.values().filter(|why| why.kind == ErrorKind::Forbidden).count(), large());
     });
 }
 
 #[test]
 fn large_arguments_make_the_tree_narrower_and_reach_every_member() {
-    run(NODES, async |net, performed| {
+    let nodes = sized(32, large());
+    run_with_width(nodes, WIDTH, async |net, performed| {
         let arguments = (0, "x".repeat(2 << 20));
         let replies = net.node(0).group(GROUP).comm().send(arguments, &Remote::new("job", "run")).await.unwrap();
-        assert_eq!((replies.values.len(), performed.load(Ordering::Relaxed)), (NODES, NODES), "{:?}", replies.errors);
-        assert!(requests_of_the_caller(&net) < 64);
+        assert_eq!((replies.values.len(), performed.load(Ordering::Relaxed)), (nodes, nodes), "{:?}", replies.errors);
+        assert!(requests_of_the_caller(&net) < nodes.min(64));
     });
 }
 
@@ -206,22 +229,24 @@ fn requests_of_the_caller(net: &Net) -> usize {
 
 #[test]
 fn a_large_group_is_put_on_all_its_members_as_one_text() {
-    run(NODES, async |net, _| {
+    // a set of up to 128 members travels as a value
+    let nodes = sized(130, large());
+    run(nodes, async |net, _| {
         let mut set = Group::clone(&net.node(0).group(GROUP).members().await.unwrap()).in_written_order();
         let left_out = set.member(7).unwrap().0.clone();
         set.remove(left_out.as_str());
         let replies = net.node(0).group(GROUP).groups().put("most", set.clone()).await.unwrap();
-        assert_eq!((replies.values.len(), replies.errors.len()), (NODES, 0));
+        assert_eq!((replies.values.len(), replies.errors.len()), (nodes, 0));
         assert_eq!(replies.values[&left_out], set.to_value());
         assert!(!net.trace().contains("groups.put"));
 
         let first = net.node(1).group("most").members().await.unwrap();
         assert_eq!(*first, set);
-        for node in 0..NODES {
+        for node in 0..nodes {
             assert!(Arc::ptr_eq(&net.node(node).group("most").members().await.unwrap(), &first), "{node} has a copy");
         }
         let sids = net.node(1).group("most").call_each::<String>("status", "get", ("sid",)).await.unwrap();
-        assert_eq!(sids.values.len(), NODES - 1);
+        assert_eq!(sids.values.len(), nodes - 1);
     });
 }
 

@@ -11,7 +11,7 @@ use crate::{
     distance::with_sinks,
     partitions::holds,
     sink::{Note, Sink, metrics},
-    support::form::sized,
+    support::form::{one_in, sized},
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -39,7 +39,7 @@ fn far(net: &Net, sinks: &[Sink]) -> usize {
 
 #[test]
 fn a_rumor_enters_each_zone_once_among_any_number_of_nodes() {
-    let large = sized(300, 1_000);
+    let large = sized(60, 1_000);
     // also with more zones than the fan-out, with zones of one member, and with members that state none
     for (nodes, count, fanout, stated) in
         [(30, 3, "log", None), (large, 5, "log", None), (40, 8, "2", None), (7, 6, "3", None), (30, 3, "log", Some(2))]
@@ -47,7 +47,7 @@ fn a_rumor_enters_each_zone_once_among_any_number_of_nodes() {
         let mut spread = Spread::new(nodes);
         (spread.zones, spread.fanout) = (Some(zones(count)), fanout.parse::<Fanout>().unwrap());
         spread.zones.as_mut().unwrap().stated = stated;
-        for run in (0..sized(2, 6)).map(|run| spread.run(run, false).unwrap()) {
+        for run in (0..sized(1, 6)).map(|run| spread.run(run, false).unwrap()) {
             assert_eq!((run.crossings, run.payloads), (count as u64 - 1, nodes as u64 - 1), "{nodes} in {count}");
             assert!(spread.fanout.count(nodes) < count || run.convergence.unwrap() <= WAY * 3 / 2, "{run:?}");
         }
@@ -56,40 +56,42 @@ fn a_rumor_enters_each_zone_once_among_any_number_of_nodes() {
 
 #[test]
 fn realistic_nodes_learn_the_zones_and_count_the_bytes_between_them() {
-    for nodes in [9, 15] {
+    let size: u64 = sized(40_000, 100_000);
+    for nodes in one_in(2, [sized(6, 9), 15]) {
         with_sinks(in_zones(3), nodes, async |net, all| {
             let members = net.node(1).members().await.unwrap();
             let in_z2 = members.iter().filter(|member| member.zone == "z2".parse().ok());
             assert_eq!(in_z2.count(), nodes / 3);
             let before = net.counts();
-            for number in 0..nodes {
-                sinks(net, number).gossip(Note(number, vec![7; 100_000])).await.unwrap();
+            let rumors = sized(3, nodes);
+            for number in 0..rumors {
+                sinks(net, number).gossip(Note(number, vec![7; size as usize])).await.unwrap();
                 assert!(net.until(WAY * 3 / 2, |_| all.iter().all(|sink| sink.count() > number)).await);
                 net.advance(SECOND).await;
             }
             let sent = net.counts().since(before);
-            assert_eq!(sent.crossings, 2 * nodes as u64);
-            assert!(sent.crossing_bytes < 250_000 * nodes as u64, "{sent:?}");
+            assert_eq!(sent.crossings, 2 * rumors as u64);
+            assert!(sent.crossing_bytes < size * 5 / 2 * rumors as u64, "{sent:?}");
             let bytes = metrics(&net.node(0)).await.zone_bytes;
-            assert!(
-                bytes.keys().any(|zone| zone == "z0") && (100_000..200_000).contains(&bytes["z1"].sent),
-                "{bytes:?}"
-            );
+            assert!(bytes.keys().any(|zone| zone == "z0") && (size..2 * size).contains(&bytes["z1"].sent), "{bytes:?}");
         });
     }
 }
 
 #[test]
 fn a_rolling_restart_sends_few_more_copies_between_zones() {
-    with_sinks(in_zones(3), sized(9, 30), async |net, _| {
-        let (before, rumors) = (net.counts(), 40);
+    with_sinks(in_zones(3), sized(6, 30), async |net, _| {
+        let (before, rumors) = (net.counts(), sized(20, 40));
         let telling = async {
             for number in 0..rumors {
                 net.tell(0, &format!("{number:10000}"));
                 net.advance(SECOND / 6).await;
             }
         };
-        assert!(futures_util::join!(net.roll(net.len() - 4..net.len(), Duration::ZERO, Duration::ZERO), telling).0);
+        assert!(
+            futures_util::join!(net.roll(net.len() - sized(2, 4)..net.len(), Duration::ZERO, Duration::ZERO), telling)
+                .0
+        );
         net.advance(5 * SECOND).await;
         let crossings = net.counts().since(before).crossings;
         assert!(crossings <= 6 * rumors, "{crossings} crossings of {rumors} rumors");
@@ -102,7 +104,8 @@ fn a_newcomer_fetches_values_from_its_own_zone() {
         net.stop(5);
         assert!(net.until_ended(5, MINUTE).await);
         let map = |node: usize| net.node(node).group(GROUP).map::<u32, String>("large");
-        for key in 0..10_u32 {
+        let keys: u32 = sized(3, 10);
+        for key in 0..keys {
             map(0).set(key, "x".repeat(100_000)).await.unwrap();
         }
         net.advance(5 * SECOND).await;
@@ -110,8 +113,12 @@ fn a_newcomer_fetches_values_from_its_own_zone() {
         net.restart(5);
         assert!(net.until(MINUTE, |net| net.node(5).phase() == Phase::Ready).await);
         net.advance(5 * SECOND).await;
-        assert_eq!(map(5).entries().unwrap().len(), 10);
-        assert!(net.counts().since(before).crossing_bytes < 300_000, "{:?}", net.counts().since(before));
+        assert_eq!(map(5).entries().unwrap().len(), keys as usize);
+        assert!(
+            net.counts().since(before).crossing_bytes < 30_000 * u64::from(keys),
+            "{:?}",
+            net.counts().since(before)
+        );
     });
 }
 
@@ -136,7 +143,7 @@ fn a_replicated_write_waits_for_another_zone_while_the_view_has_one() {
         for node in [1, 3] {
             net.vanish(node);
         }
-        net.advance(MINUTE).await;
+        net.advance(sized(MINUTE / 2, MINUTE)).await;
         map(0).replicated().set("4", 4).await.unwrap();
         assert_eq!(map(2).get("4").unwrap(), Some(4));
     });
@@ -222,24 +229,24 @@ fn cut_two_zones(net: &Net) {
 
 #[test]
 fn a_zone_that_is_cut_off_gets_rumors_through_the_third_one() {
-    const MESSAGES: usize = 20_000;
+    let messages: usize = sized(400, 20_000);
     let mut settings = chinwag::Settings::default();
     settings.retained_rumors = 32;
     with_sinks(in_zones(3).settings(settings), sized(6, 12), async |net, all| {
         let stream = async |first: usize| {
             let (sinks, began) = (sinks(net, 0), net.now());
-            for number in first..first + MESSAGES {
+            for number in first..first + messages {
                 sinks.spread(Note(number, vec![0; 100])).await.unwrap();
             }
-            assert!(net.until(MINUTE, |_| all.iter().all(|sink| sink.has_all(first + MESSAGES))).await);
+            assert!(net.until(MINUTE, |_| all.iter().all(|sink| sink.has_all(first + messages))).await);
             net.now() - began
         };
         let healthy = stream(0).await;
         cut_two_zones(net);
-        stream(MESSAGES).await;
-        let cut = stream(2 * MESSAGES).await;
+        stream(messages).await;
+        let cut = stream(2 * messages).await;
         assert!(cut <= 2 * healthy, "{cut:?} through the third zone, and {healthy:?} directly");
-        for message in (0..10).map(|number| number.to_string()) {
+        for message in (0..sized(2, 10)).map(|number| number.to_string()) {
             net.advance(2 * SECOND).await;
             net.tell(0, &message);
             assert!(net.until_all_heard(&message, 3 * WAY).await, "rumor {message}");
@@ -256,7 +263,7 @@ fn slow_handlers_of_all_zones_share_the_work_of_one_zones_callers() {
             for sink in all {
                 sink.pause(50);
             }
-            let (any, end) = (sinks(net, 0).any(), net.now() + 15 * SECOND);
+            let (any, end) = (sinks(net, 0).any(), net.now() + sized(5, 15) * SECOND);
             let caller = async |_| {
                 while net.now() < end {
                     if is_one_way {
