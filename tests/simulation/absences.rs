@@ -7,7 +7,7 @@ use chinwag_simulation::{Disk, GROUP, Latency, Net, Simulation};
 
 use crate::{
     seeds::{until_together, view},
-    support::views::status,
+    support::{form::sized, views::status},
 };
 
 const BOUND: Duration = Duration::from_secs(30);
@@ -18,12 +18,10 @@ const AWAY: usize = 2;
 /// A way to be away, and to return.
 type Absence = (fn(&Net), fn(&Net));
 
-const ABSENCES: [Absence; 4] = [
-    (|net| net.stop(AWAY), |net| net.restart(AWAY)),
-    (|net| net.crash(AWAY), |net| net.restart(AWAY)),
-    (|net| net.pause(AWAY), |net| net.resume(AWAY)),
-    (|net| net.partition([[AWAY]]), Net::heal),
-];
+const STOPPED: Absence = (|net| net.stop(AWAY), |net| net.restart(AWAY));
+const CRASHED: Absence = (|net| net.crash(AWAY), |net| net.restart(AWAY));
+const PAUSED: Absence = (|net| net.pause(AWAY), |net| net.resume(AWAY));
+const CUT_OFF: Absence = (|net| net.partition([[AWAY]]), Net::heal);
 
 /// Runs four members with disks, of which the first three are the group `g`, and a fifth node that knows nobody.
 fn run(test: impl AsyncFnOnce(Net)) {
@@ -39,9 +37,9 @@ fn run(test: impl AsyncFnOnce(Net)) {
     running.unwrap();
 }
 
-/// Runs `change` while a member is away, in each way, and `check` after it has returned.
-fn while_away(change: impl AsyncFn(&Net), check: impl AsyncFn(&Net)) {
-    for (go, come) in ABSENCES {
+/// Runs `change` while a member is away, in each way, and `check` after it has returned. The short form has only the way `short`.
+fn while_away(short: Absence, change: impl AsyncFn(&Net), check: impl AsyncFn(&Net)) {
+    for (go, come) in sized(vec![short], vec![STOPPED, CRASHED, PAUSED, CUT_OFF]) {
         run(async |net| {
             go(&net);
             until_together(&net, "all", &[0, 1, 3], BOUND).await;
@@ -84,14 +82,14 @@ fn a_member_that_was_away_and_a_node_that_was_added_meanwhile_know_each_other() 
         }
     };
     let check = async |net: &Net| until_together(net, "g", &[0, 1, 2, 3], BOUND).await;
-    while_away(add, check);
+    while_away(CUT_OFF, add, check);
     // the node through which the operator made the change forgets it
     let add_and_restart = async |net: &Net| {
         add(net).await;
         net.advance(Duration::from_secs(1)).await;
         net.restart(0);
     };
-    while_away(add_and_restart, check);
+    while_away(STOPPED, add_and_restart, check);
 }
 
 #[test]
@@ -102,11 +100,15 @@ fn a_change_on_all_members_reaches_the_one_that_was_away() {
     let rem = |node: usize| {
         async move |net: &Net| change(net, "g", "rem", vec!["g".into(), net.addr(node).sid().as_str().into()]).await
     };
-    while_away(rem(1), sees(Some(&[0, 2])));
-    while_away(rem(AWAY), sees(Some(&[0, 1])));
-    while_away(async |net| change(net, "g", "del", vec!["g".into()]).await, sees(None));
+    while_away(STOPPED, rem(1), sees(Some(&[0, 2])));
+    while_away(PAUSED, rem(AWAY), sees(Some(&[0, 1])));
+    while_away(CRASHED, async |net| change(net, "g", "del", vec!["g".into()]).await, sees(None));
     let set = |net: &Net| [0, 3].map(|node| net.addr(node)).into_iter().collect::<chinwag::protocol::group::Group>();
-    while_away(async |net| change(net, "all", "put", vec!["g".into(), set(net).to_value()]).await, sees(Some(&[0, 3])));
+    while_away(
+        CUT_OFF,
+        async |net| change(net, "all", "put", vec!["g".into(), set(net).to_value()]).await,
+        sees(Some(&[0, 3])),
+    );
 }
 
 #[test]
@@ -119,7 +121,7 @@ fn a_member_that_was_away_performs_no_rumor_of_a_group_that_was_put_without_it()
         }
         tell(net, "g", "while away").await;
     };
-    while_away(put_again, async |net| {
+    while_away(CRASHED, put_again, async |net| {
         tell(net, "g", "afterwards").await;
         net.advance(Duration::from_secs(10)).await;
         assert_eq!([net.reach("while away").nodes, net.reach("afterwards").nodes], [2, 2]);
@@ -133,7 +135,7 @@ fn views_that_differ_on_purpose_stay_different_when_a_member_returns() {
             net.node(node).groups().add("g", net.addr(3)).await.unwrap();
         }
     };
-    while_away(on_one_node, async |net| {
+    while_away(STOPPED, on_one_node, async |net| {
         assert_eq!(view(net, 0, "g").await.unwrap(), [0, 1, 2, 3]);
         assert_eq!((view(net, AWAY, "g").await.unwrap(), view(net, 3, "g").await), (vec![0, 1, 2], None));
     });

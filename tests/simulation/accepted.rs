@@ -19,6 +19,8 @@ use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
+use crate::support::form::{one_in, sized};
+
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Keeps the actor busy for this many milliseconds.
@@ -96,8 +98,8 @@ fn failing(kind: ErrorKind, runs: &Worker) -> Service<Worker> {
 
 #[test]
 fn a_rumor_whose_handler_passes_on_a_refusal_runs_once_and_is_counted() {
-    for kind in [ErrorKind::Busy, ErrorKind::UnknownService, ErrorKind::NoOffer, ErrorKind::Stopping, ErrorKind::Stale]
-    {
+    let kinds = [ErrorKind::Busy, ErrorKind::UnknownService, ErrorKind::NoOffer, ErrorKind::Stopping, ErrorKind::Stale];
+    for kind in one_in(5, kinds) {
         on_three_nodes(async |net| {
             let runs = [(); 3].map(|()| Worker::default());
             for (node, runs) in runs.iter().enumerate() {
@@ -164,9 +166,11 @@ fn a_rumor_waits_for_an_actor_that_is_busy() {
     on_three_nodes(async |net| {
         let workers = workers(&net).await;
         let work = net.node(0).group(net.group()).actor::<Work>("worker", "work");
-        work.on(&net.addr(1)).send(Work(700_000)).await.unwrap();
+        // longer than the minute of retries, and in the long form than the longest deadline
+        let seconds = sized(70, 700);
+        work.on(&net.addr(1)).send(Work(seconds * 1_000)).await.unwrap();
         work.gossip(Work(0)).await.unwrap();
-        net.advance(701 * SECOND).await;
+        net.advance(Duration::from_secs(seconds + 1)).await;
         assert_eq!(counts(&workers), [1, 2, 1]);
     });
 }
@@ -185,7 +189,12 @@ fn every_member_performs_a_burst_of_rumors_for_a_slow_actor() {
 
 #[test]
 fn every_accepted_one_way_message_is_performed_and_a_full_queue_refuses() {
-    on_three_nodes(async |net| {
+    let mut settings = Settings::default();
+    // this leaves the queues an eighth of their size
+    if let Some(memory) = sized(Some(560 << 20), None) {
+        settings.fit_memory(memory);
+    }
+    let test = async |net: Net| {
         let workers = workers(&net).await;
         let work = net.node(0).group(net.group()).actor::<Work>("worker", "work");
         let mut accepted = [0; 3];
@@ -202,10 +211,11 @@ fn every_accepted_one_way_message_is_performed_and_a_full_queue_refuses() {
             }
         }
         assert!(accepted[0] > 500 && accepted[1] > 6_144, "{accepted:?}");
-        net.advance(400 * SECOND).await;
+        net.advance(Duration::from_secs(sized(80, 400))).await;
         assert_eq!(counts(&workers), accepted);
         assert!(failures(&net, 0).await.is_empty() && failures(&net, 1).await.is_empty());
-    });
+    };
+    Simulation::new(1).nodes(3).settings(settings).with_membership().run(test).unwrap();
 }
 
 #[test]

@@ -15,11 +15,12 @@ use crate::support::form::{one_in, sized};
 fn silent_members_and_loss_delay_a_rumor_by_few_latencies() {
     // a link hides the loss of a packet, so lost requests need the plain network
     let [plain, realistic] = [Simulation::new, Simulation::realistic];
-    for (network, fault, most, runs) in [
+    let cases = [
         (plain, Fault::Loss(10), 24.0, [10, 10]),
         (realistic, Fault::Silent(10), 15.0, [5, 20]),
         (plain, Fault::Silent(30), 45.0, [10, 10]),
-    ] {
+    ];
+    for (network, fault, most, runs) in one_in(2, cases) {
         for (bytes, runs) in one_in(2, [200, 4_096].into_iter().zip(runs)) {
             let latencies = faults::latencies(network, fault, bytes, sized(1, runs));
             // nine of ten runs
@@ -41,7 +42,7 @@ fn nodes_that_die_halfway_lose_nobody_a_rumor() {
     // the first relays have the rumor after one latency, and have given their receipts
     for (seed, survives) in (1..=sized(2, 6)).zip([false, true].into_iter().cycle()) {
         let run = Simulation::new(seed).nodes(40).without_scripts().latency(Latency::Constant(10)).run(async |net| {
-            net.advance(Duration::from_secs(20)).await;
+            net.advance(Duration::from_secs(sized(10, 20))).await;
             net.tell(0, "it rains");
             net.advance(ms(15)).await;
             let holders = Vec::from_iter((0..net.len()).filter(|node| !net.heard(*node).is_empty()));
@@ -61,11 +62,11 @@ fn nodes_that_die_halfway_lose_nobody_a_rumor() {
 #[test]
 fn a_member_that_two_others_cannot_reach_has_their_rumors_without_a_comparison() {
     let run = Simulation::realistic(1).nodes(12).without_scripts().latency(Latency::Constant(5)).run(async |net| {
-        net.advance(Duration::from_secs(20)).await;
+        net.advance(Duration::from_secs(sized(8, 20))).await;
         net.cut(0, 1);
         net.cut(2, 1);
         let mut late = 0;
-        for message in (0..40).map(|number| number.to_string()) {
+        for message in (0..sized(12, 40)).map(|number| number.to_string()) {
             net.tell(0, &message);
             late += usize::from(!net.until_all_heard(&message, ms(150)).await);
             assert!(net.until_all_heard(&message, Duration::from_secs(10)).await);
@@ -73,7 +74,7 @@ fn a_member_that_two_others_cannot_reach_has_their_rumors_without_a_comparison()
         late
     });
     // the node that is asked to help can be the other one that is cut off
-    assert!(run.unwrap() <= 2);
+    assert!(run.unwrap() <= sized(1, 2));
 }
 
 #[test]

@@ -10,6 +10,7 @@ use tokio::time::timeout;
 use crate::{
     distance::with_sinks,
     sink::{Note, Sink, failures, metrics},
+    support::form::{one_in, sized},
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -89,7 +90,7 @@ fn rumors_for_an_actor_that_is_gone_hold_up_none_for_another() {
         let spreading = async {
             let slow = actors(net, "sink");
             for number in 0..20_000 {
-                slow.spread(Note(number, vec![0; 100])).await.unwrap();
+                slow.spread(Note(number, vec![0; sized(1, 100)])).await.unwrap();
             }
             actors(net, "other").spread(Note(0, Vec::new())).await.unwrap();
             assert!(net.until(MINUTE, |_| other.count() == 1).await);
@@ -110,7 +111,7 @@ fn a_drain_beside_a_slow_member_gives_the_others_all_and_ends_the_call_that_wait
         let (all, mut accepted) = (actors(net, "sink"), 0);
         let spreading = async {
             loop {
-                match all.spread(Note(accepted, vec![0; 100])).await {
+                match all.spread(Note(accepted, vec![0; sized(1, 100)])).await {
                     Ok(()) => accepted += 1,
                     Err(why) => break why,
                 }
@@ -132,7 +133,7 @@ fn a_drain_beside_a_slow_member_gives_the_others_all_and_ends_the_call_that_wait
 
 #[test]
 fn calls_that_are_pending_end_with_their_node_and_say_whether_they_have_left() {
-    for end in [Net::stop, Net::crash] {
+    for end in one_in(2, [Net::stop, Net::crash]) {
         with_sinks(with_short_windows(), 2, async |net, sinks| {
             sinks[1].pause(3_600_000);
             let (all, far) = (actors(net, "sink"), actors(net, "sink").on(&net.addr(1)));
@@ -163,17 +164,21 @@ fn calls_that_are_pending_end_with_their_node_and_say_whether_they_have_left() {
 
 #[test]
 fn a_producer_does_not_wait_for_an_actor_that_it_lacks() {
-    const MESSAGES: usize = 20_000;
-    let run = Simulation::realistic(1).nodes(2).run(async |net| {
+    let messages = sized(2_000, 20_000);
+    // the window of the origin shrinks with the stream
+    let mut settings = Settings::default();
+    settings.retained_rumors /= sized(10, 1);
+    settings.retained_bytes /= sized(10, 1);
+    let run = Simulation::realistic(1).settings(settings).nodes(2).run(async |net| {
         let sink = Sink::default();
         net.node(1).offer(sink.offer("sink")).await.unwrap();
         net.advance(2 * SECOND).await;
         let (all, began) = (actors(&net, "sink"), net.now());
-        for number in 0..MESSAGES {
+        for number in 0..messages {
             all.spread(Note(number, vec![0; 1_000])).await.unwrap();
         }
         net.drain(0);
-        assert!(net.until_ended(0, MINUTE).await && net.until(SECOND, |_| sink.has_all(MESSAGES)).await);
+        assert!(net.until_ended(0, MINUTE).await && net.until(SECOND, |_| sink.has_all(messages)).await);
         assert_eq!(failures(&net.node(1), "rumor", "failed").await, 0);
         net.now() - began
     });

@@ -57,8 +57,9 @@ fn one_message_of_each_of_a_thousand_nodes_reaches_all() {
 
 #[test]
 fn messages_larger_than_a_megabyte_reach_all_nodes() {
-    let result = network(3, 8).loss(0.2).run(|net| async move {
-        let messages: Vec<String> = ('a'..='c').map(|letter| letter.to_string().repeat(1_500_000)).collect();
+    let result = network(3, sized(4, 8)).loss(0.2).run(|net| async move {
+        let messages: Vec<String> =
+            ('a'..=sized('b', 'c')).map(|letter| letter.to_string().repeat(1_500_000)).collect();
         for (node, message) in messages.iter().enumerate() {
             net.tell(node, message);
         }
@@ -69,15 +70,15 @@ fn messages_larger_than_a_megabyte_reach_all_nodes() {
 
 #[test]
 fn a_restarted_node_hears_messages_sent_after_its_entry_and_no_older_ones() {
-    let result = network(4, 20).run(|net| async move {
+    let result = network(4, sized(8, 20)).run(|net| async move {
         net.crash(7);
-        for number in 0..50 {
+        for number in 0..sized(20, 50) {
             net.tell(1, &format!("message {number}"));
         }
         net.advance(Duration::from_secs(30)).await;
         net.restart(7);
         assert!(net.until(Duration::from_secs(10), |net| net.entered_at(7).is_some()).await, "it never entered");
-        let later: Vec<String> = (0..50).map(|number| format!("later {number}")).collect();
+        let later: Vec<String> = (0..sized(20, 50)).map(|number| format!("later {number}")).collect();
         for message in &later {
             net.tell(1, message);
         }
@@ -92,15 +93,16 @@ fn a_restarted_node_hears_messages_sent_after_its_entry_and_no_older_ones() {
 #[test]
 fn a_rumor_reaches_everyone_over_every_overlay() {
     use Overlay::{Clique, Hypercube, Line, RandomRegular, Ring, Star, Torus};
+    let origins = [0, sized(10, 40)];
     for overlay in [Clique, Star, RandomRegular(4), Hypercube, Torus, Ring, Line] {
         for seed in 1..=sized(1, 3) {
-            let reached = Simulation::new(seed).nodes(64).overlay(overlay).run(|net| async move {
+            let reached = Simulation::new(seed).nodes(sized(16, 64)).overlay(overlay).run(|net| async move {
                 net.advance(Duration::from_millis(1_500)).await;
-                for from in [0, 40] {
+                for from in origins {
                     net.tell(from, &format!("from {from}"));
                 }
                 net.until(Duration::from_secs(10), |net| {
-                    [0, 40].iter().all(|from| net.all_heard(&format!("from {from}")))
+                    origins.iter().all(|from| net.all_heard(&format!("from {from}")))
                 })
                 .await
             });

@@ -18,7 +18,7 @@ use chinwag_actors::durable::{Durable, Storage, StorageFuture};
 use chinwag_protocol::durable::{self, Change, Entries, Memory};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::support::form::one_in;
+use crate::support::form::{one_in, sized};
 use crate::testbed::*;
 
 const MINUTE: i64 = 60;
@@ -211,7 +211,8 @@ async fn correct(machines: &mut [Machine; 4], wrong: usize, restarts: bool, case
 
 #[test]
 fn a_member_that_is_restarted_with_a_wrong_clock_is_back_once_the_clock_is_right() {
-    with_wrong_clocks(&[-DAY, 80 * MINUTE, 3 * HOUR], async |network, ahead, has_disks, restarts, case| {
+    let offsets = sized(vec![3 * HOUR], vec![-DAY, 80 * MINUTE, 3 * HOUR]);
+    with_wrong_clocks(&offsets, async |network, ahead, has_disks, restarts, case| {
         let mut machines = machines(network, has_disks, true);
         for machine in &mut machines[..3] {
             machine.start().await;
@@ -227,7 +228,8 @@ fn a_member_that_is_restarted_with_a_wrong_clock_is_back_once_the_clock_is_right
 
 #[test]
 fn a_cluster_whose_first_node_has_a_wrong_clock_is_whole_once_the_clock_is_right() {
-    with_wrong_clocks(&[-DAY, 110 * MINUTE, DAY], async |network, ahead, has_disks, restarts, case| {
+    let offsets = sized(vec![-DAY, 110 * MINUTE], vec![-DAY, 110 * MINUTE, DAY]);
+    with_wrong_clocks(&offsets, async |network, ahead, has_disks, restarts, case| {
         let mut machines = machines(network, has_disks, false);
         machines[0].set_clock(ahead);
         for machine in &mut machines[..3] {
@@ -294,7 +296,7 @@ fn clocks_that_jump_on_running_nodes_change_no_life() {
         };
         are_whole(&machines, "at first").await;
         let before = lives().await;
-        for jumps in [[DAY, 0, 0, 0], [-DAY, 20, 0, 0], [-DAY, -DAY, -DAY, DAY], [-DAY; 4], [0; 4]] {
+        for jumps in one_in(3, [[DAY, 0, 0, 0], [-DAY, 20, 0, 0], [-DAY, -DAY, -DAY, DAY], [-DAY; 4], [0; 4]]) {
             machines.iter().zip(jumps).for_each(|(machine, ahead)| machine.set_clock(ahead));
             sleep(Duration::from_secs(10)).await;
             are_whole(&machines, &format!("{jumps:?}")).await;

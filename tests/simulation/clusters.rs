@@ -51,7 +51,7 @@ fn a_newcomer_and_more_than_258_members_learn_of_each_other() {
     in_virtual_time(async |network| {
         let seed = network.start_life(&at(1), 1, Settings::default());
         let mut nodes = vec![seed];
-        for port in 2..=sized(40, 270) {
+        for port in 2..=sized(24, 270) {
             nodes.push(network.start_life(&at(port), 1, joining(&at(1))));
         }
         for node in &nodes {
@@ -59,7 +59,7 @@ fn a_newcomer_and_more_than_258_members_learn_of_each_other() {
         }
         let newcomer = network.start_life(&at(900), 1, joining(&at(1)));
         until("it sees all", async || size(&newcomer, "all").await == nodes.len() + 1).await;
-        until("the last sees it", || sees(&nodes[sized(30, 200)], "all", newcomer.nid())).await;
+        until("the last sees it", || sees(&nodes[sized(18, 200)], "all", newcomer.nid())).await;
     });
 }
 
@@ -460,7 +460,7 @@ fn a_newcomer_receives_two_hundred_large_groups_in_pages() {
         let seed = network.start_life(&at(1), 1, Settings::default());
         let members: Vec<NodeAddr> =
             (0..400).map(|number| NodeAddr::new("10.8.8.8", 1 + number)).chain([at(1), at(2)]).collect();
-        let count = sized(12, 40);
+        let count = sized(8, 40);
         for number in 0..count {
             seed.groups().put(format!("group{number}").as_str(), members.clone()).await.unwrap();
         }

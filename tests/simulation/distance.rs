@@ -336,6 +336,7 @@ fn spread_waits_for_room_while_a_member_is_slow() {
             all.spread(small(number)).await.unwrap();
         }
         assert!(sinks[2].count() > 2_000, "the origin has not waited: {}", sinks[2].count());
+        sinks[2].pause(sized(0, 2));
         assert!(net.until(MINUTE, |_| sinks[2].has_all(3 * MANY)).await, "{} have run", sinks[2].count());
     });
 }
@@ -420,7 +421,9 @@ fn a_far_subscriber_does_not_cap_a_topic() {
 #[test]
 fn a_far_newcomer_pulls_several_pages_of_values_at_a_time() {
     let catch_up = |megabytes: u32| {
-        let run = at_latency(40).nodes(2).run(async |net| {
+        let mut settings = chinwag::Settings::default();
+        settings.retained_age = sized(MINUTE, settings.retained_age);
+        let run = at_latency(40).settings(settings).nodes(2).run(async |net| {
             net.advance(10 * SECOND).await;
             net.stop(1);
             assert!(net.until_ended(1, MINUTE).await);
@@ -429,7 +432,7 @@ fn a_far_newcomer_pulls_several_pages_of_values_at_a_time() {
                 map(0).set(key, "x".repeat(105_000)).await.unwrap();
             }
             // the rumors of the writes are no longer retained
-            net.advance(11 * MINUTE).await;
+            net.advance(sized(2 * MINUTE, 11 * MINUTE)).await;
             net.restart(1);
             let took = time(&net, async {}, |net| net.node(1).phase() == Phase::Ready).await;
             assert_eq!(map(1).entries().unwrap().len(), 10 * megabytes as usize);
@@ -454,8 +457,9 @@ fn far_members_repair_what_a_partition_has_kept_from_them() {
 
 #[test]
 fn a_paused_member_delays_a_stream_for_the_others_by_one_wait_for_a_receipt() {
+    let nodes = sized(5, 6);
     for paused in 1..sized(2, 6) {
-        let run = at_latency(1).nodes(6).run(async |net| {
+        let run = at_latency(1).nodes(nodes).run(async |net| {
             net.advance(15 * SECOND).await;
             let mut started = Vec::new();
             for number in 0..sized(200, 700) {
@@ -468,8 +472,8 @@ fn a_paused_member_delays_a_stream_for_the_others_by_one_wait_for_a_receipt() {
             }
             net.resume(paused);
             net.advance(5 * SECOND).await;
-            assert!(net.until(MINUTE, |net| (0..6).all(|node| net.heard(node).len() == started.len())).await);
-            for node in (0..6).filter(|node| *node != paused) {
+            assert!(net.until(MINUTE, |net| (0..nodes).all(|node| net.heard(node).len() == started.len())).await);
+            for node in (0..nodes).filter(|node| *node != paused) {
                 let latest = net.heard(node).iter().zip(&started).map(|(heard, started)| heard.at - *started).max();
                 assert!(latest < Some(Duration::from_millis(500)), "node {node} is {latest:?} late");
             }
@@ -497,7 +501,7 @@ fn a_large_rumor_on_slow_lines_reaches_each_member_once() {
 fn members_report_the_gap_of_an_origin_that_has_ended_and_wait_for_a_silent_one() {
     with_sinks(at_latency(40).bandwidth(125_000), 4, async |net, sinks| {
         let group = net.node(0).with_deadline(Duration::from_millis(100)).group(GROUP);
-        drop(group.gossip().send(("x".repeat(2_000_000),), &Remote::new("record", "hear")).await);
+        drop(group.gossip().send(("x".repeat(sized(1_000_000, 2_000_000)),), &Remote::new("record", "hear")).await);
         drop(group.gossip().send((small(0),), &Remote::new("sink", "note")).await);
         net.advance(3 * SECOND).await;
         assert!(metrics(&net.node(1)).await.gossip.received > 0, "the small rumor has overtaken the large one");

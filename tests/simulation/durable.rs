@@ -209,7 +209,7 @@ fn a_node_that_was_stopped_performs_what_it_missed_and_nothing_twice() {
         cluster.until_performed(2, 1..=40).await;
         cluster.until_together().await;
         cluster.send(2, 41).await;
-        sleep(Duration::from_secs(120)).await;
+        sleep(Duration::from_secs(sized(30, 120))).await;
         for machine in &cluster.machines {
             let mut performed = machine.performed();
             performed.sort_unstable();
@@ -248,7 +248,7 @@ fn messages_that_wait_for_their_turn_are_performed_after_a_restart() {
                 cluster.stop(1).await;
             }
             cluster.restart(1);
-            sleep(Duration::from_secs(120)).await;
+            sleep(Duration::from_secs(sized(70, 120))).await;
             let skipped = cluster.nodes[1].status().load().await.unwrap()["data.skipped"].held as usize;
             assert_eq!(skipped, if ending == "crash" { 2 } else { 0 }, "{ending}");
             let performed = cluster.machines[1].performed();
@@ -318,7 +318,7 @@ fn a_node_that_crashes_at_any_moment_performs_nothing_twice() {
         };
         let mut cluster = Cluster::of(network, 2).await;
         let (mut sent, mut skipped) = (0, 0);
-        for _ in 0..crate::support::number("CHINWAG_KILLS", sized(10, 40)) {
+        for _ in 0..crate::support::number("CHINWAG_KILLS", sized(6, 40)) {
             for _ in 0..1 + draw(20) {
                 sent += 1;
                 cluster.send(0, sent).await;
@@ -332,7 +332,7 @@ fn a_node_that_crashes_at_any_moment_performs_nothing_twice() {
         sent += 1;
         cluster.send(0, sent).await;
         cluster.until_performed(1, [sent]).await;
-        sleep(Duration::from_secs(60)).await;
+        sleep(Duration::from_secs(sized(30, 60))).await;
         let mut times: BTreeMap<u64, u64> = (1..=sent).map(|number| (number, 0)).collect();
         for number in cluster.machines[1].performed() {
             *times.get_mut(&number).unwrap() += 1;
@@ -348,17 +348,18 @@ fn a_node_that_crashes_at_any_moment_performs_nothing_twice() {
 #[test]
 fn a_cluster_that_is_restarted_at_once_has_its_groups_again_without_a_seed() {
     in_virtual_time(async |network| {
-        let mut cluster = Cluster::of(network, 5).await;
+        let mut cluster = Cluster::of(network, sized(4, 5)).await;
+        let nodes = cluster.nodes.len();
         cluster.nodes[3].tags().set("zone", "b").await.unwrap();
         cluster.nodes[0].groups().put("pair", [at(1), at(2)]).await.unwrap();
         cluster.send(0, 1).await;
-        for index in 0..5 {
+        for index in 0..nodes {
             cluster.until_performed(index, [1]).await;
         }
         // at once, and one after another, so that the last ones have removed the others from their groups
-        for (stops, pause) in [(false, 0), (false, 10_000), (true, 0), (true, 3_000)] {
+        for (stops, pause) in one_in(3, [(false, 0), (false, 10_000), (true, 0), (true, 3_000)]) {
             sleep(Duration::from_secs(1)).await;
-            for index in 0..5 {
+            for index in 0..nodes {
                 if stops {
                     cluster.stop(index).await
                 } else {
@@ -367,7 +368,7 @@ fn a_cluster_that_is_restarted_at_once_has_its_groups_again_without_a_seed() {
                 sleep(Duration::from_millis(pause)).await;
             }
             // in the same order, which is the hardest: the first ones find nobody
-            for index in 0..5 {
+            for index in 0..nodes {
                 cluster.restart(index);
                 sleep(Duration::from_millis(pause)).await;
             }
@@ -376,7 +377,7 @@ fn a_cluster_that_is_restarted_at_once_has_its_groups_again_without_a_seed() {
             assert!(sees(&cluster.nodes[0], "pair", at(1).nid()).await);
         }
         let performed = cluster.machines.iter().map(Machine::performed).collect::<Vec<_>>();
-        assert_eq!(performed, vec![vec![1]; 5]);
+        assert_eq!(performed, vec![vec![1]; nodes]);
     });
 }
 
@@ -402,7 +403,7 @@ fn a_member_that_is_gone_for_good_does_not_remain_after_a_restart() {
 
 #[test]
 fn a_member_returns_to_its_groups_although_the_node_that_it_joins_through_ends() {
-    for (stops, pause) in one_in(3, (0..40).step_by(10).flat_map(|pause| [(false, pause), (true, pause)])) {
+    for (stops, pause) in one_in(5, (0..40).step_by(10).flat_map(|pause| [(false, pause), (true, pause)])) {
         println!("stopped before: {stops}; the other ends {pause} ms after the start");
         in_virtual_time(async |network| {
             let mut cluster = Cluster::of(network, 5).await;

@@ -17,14 +17,14 @@ fn drawn(seed: u64) -> Scenario {
 #[test]
 fn edited_groups_end_as_their_operator_has_said() {
     // in the last one, an outsider puts a group that has the name and one member of a locally put group
-    for seed in (1..=sized(2, 300)).chain([76_185]) {
+    for seed in (1..=sized(1, 300)).chain([76_185]) {
         assert_eq!(drawn(seed).run(false).unwrap().violations, [], "seed {seed}");
     }
 }
 
 #[test]
 fn the_usual_swarm_draws_every_edit_for_every_audience() {
-    let scenarios = (0..2_000).map(Scenario::drawn).filter(|scenario| *scenario == drawn(scenario.seed));
+    let scenarios = (0..sized(1_000, 2_000)).map(Scenario::drawn).filter(|scenario| *scenario == drawn(scenario.seed));
     let text = String::from_iter(scenarios.map(|scenario| scenario.to_json()));
     for on in ["local", "group", "all"] {
         for change in [r#"{"put""#, r#"{"add""#, r#"{"rem""#, r#""del""#] {
@@ -55,7 +55,7 @@ fn a_deletion_that_cannot_reach_a_member_is_found_and_shrunk() {
 #[test]
 fn rare_orders_of_edits_and_restarts_end_as_the_operator_has_said() {
     let scenarios: BTreeMap<String, Scenario> = serde_json::from_str(include_str!("edits.json")).unwrap();
-    for (name, scenario) in one_in(6, scenarios) {
+    for (name, scenario) in one_in(20, scenarios) {
         assert_eq!(scenario.run(false).unwrap().violations, [], "{name}");
     }
 }

@@ -13,6 +13,8 @@ use chinwag_protocol::{
 };
 use chinwag_simulation::{GROUP, Latency, Net, Simulation, Skew};
 
+use crate::support::form::sized;
+
 fn seconds(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
@@ -206,7 +208,7 @@ fn a_put_is_answered_at_once_with_refusing_members_and_after_300_ms_with_silent_
 
 #[test]
 fn messages_of_a_node_whose_clock_was_set_back_are_performed() {
-    for seed in 1..=5 {
+    for seed in 1..=sized(1, 5) {
         let result = network(seed, 6).run(|net| async move {
             // the other nodes learn as many lives of the node as they remember
             for life in 0..4 {

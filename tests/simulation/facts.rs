@@ -65,7 +65,7 @@ async fn bytes_by_node(net: &Net) -> (u64, u64) {
 /// Changes all tags of a cluster whose nodes know each other, on a network that loses this share of its messages.
 fn time_to_agree(loss: f64) -> Duration {
     const VALUE: &str = "zone 1";
-    let nodes = sized(15, 100);
+    let nodes = sized(8, 100);
     let settings = Settings::from(membership::Settings::default());
     let cluster = Simulation::new(7).nodes(nodes).settings(settings).acquainted().without_scripts();
     let cluster = cluster.latency(Latency::Uniform(5, 15)).loss(loss);
@@ -152,30 +152,32 @@ fn the_tags_of_a_member_go_with_it_and_a_restarted_node_has_none() {
 
 #[test]
 fn after_a_partition_the_latest_tags_of_each_node_prevail() {
+    let nodes: usize = sized(4, 10);
+    let half = nodes / 2;
     let settings = Settings::from(membership::Settings::default());
-    let cluster = Simulation::new(3).nodes(10).settings(settings).acquainted().without_scripts();
+    let cluster = Simulation::new(3).nodes(nodes).settings(settings).acquainted().without_scripts();
     let known = cluster.run(async |net| {
-        for node in 0..10 {
+        for node in 0..nodes {
             net.node(node).tags().set("version", 1).await.unwrap();
         }
         net.advance(Duration::from_secs(5)).await;
-        net.partition([0..5, 5..10]);
+        net.partition([0..half, half..nodes]);
         net.advance(Duration::from_secs(60)).await;
         let apart = net.node(0).members().await.unwrap().len();
-        for node in 0..10 {
+        for node in 0..nodes {
             net.node(node).tags().set("version", 2).await.unwrap();
             net.node(node).tags().set("name", node as u32).await.unwrap();
         }
         net.advance(Duration::from_secs(5)).await;
         net.heal();
         let healed = net.now();
-        for node in 0..10 {
+        for node in 0..nodes {
             let agrees = async || {
                 let members = net.node(node).members().await.unwrap();
                 let latest = |member: &&Member| {
                     member.tags.get("version") == Some(&2.into()) && member.tags.get("name").is_some()
                 };
-                members.iter().filter(latest).count() == 10
+                members.iter().filter(latest).count() == nodes
             };
             while !agrees().await {
                 assert!(net.now() - healed < Duration::from_secs(600), "node {node} lacks tags");
@@ -184,7 +186,7 @@ fn after_a_partition_the_latest_tags_of_each_node_prevail() {
         }
         apart
     });
-    assert_eq!(known.unwrap(), 5, "a partition removes members");
+    assert_eq!(known.unwrap(), half, "a partition removes members");
 }
 
 #[test]

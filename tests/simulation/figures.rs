@@ -9,22 +9,23 @@ use chinwag_simulation::{
 };
 
 use super::simulator::ms;
+use crate::support::form::sized;
 
 #[test]
 fn the_figures_of_a_rumor_follow_from_its_run() {
-    let spread = Spread::new(50);
+    let spread = Spread::new(sized(25, 50));
     let runs: Result<Vec<_>, SimulationError> = (0..5).map(|run| spread.run(run, false)).collect();
     let runs = runs.unwrap();
     assert_eq!(spread.run(3, false).unwrap(), runs[3]);
     for run in &runs {
-        assert_eq!(run.reached, 50, "{run:?}");
+        assert_eq!(run.reached, sized(25, 50), "{run:?}");
         assert!(run.payloads >= u64::from(run.reached) - 1, "nobody has it without a message: {run:?}");
         assert!(run.requests >= run.payloads, "{run:?}");
         assert!((1..20).contains(&run.last_hop), "{run:?}");
         assert_eq!(run.curve[0], (ms(0), 1));
     }
     let report = spread.report(&runs, ms(1));
-    assert_eq!((report.runs, report.nodes), (5, 50));
+    assert_eq!((report.runs, report.nodes), (5, sized(25, 50)));
     assert_eq!((report.coverage, report.incomplete_runs), (1.0, 0));
     assert!(report.payloads_per_node < 1.3, "{report:?}");
 }

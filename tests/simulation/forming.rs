@@ -5,11 +5,11 @@ use std::{collections::BTreeMap, time::Duration};
 use chinwag::{Gid, NodeAddr, Offer, Settings, Value, actors::metrics::Metrics, membership};
 use chinwag_simulation::{Latency, Net, Simulation};
 
-use crate::support::form::sized;
+use crate::support::form::{one_in, sized};
 
 /// The sizes at which costs are compared. `CHINWAG_NODES=1000` sets another second size.
 fn sizes() -> [usize; 2] {
-    [sized(20, 30), crate::support::number("CHINWAG_NODES", sized(40, 120)) as usize]
+    [sized(16, 30), crate::support::number("CHINWAG_NODES", sized(30, 120)) as usize]
 }
 
 /// Nodes that detect failures and know nobody.
@@ -117,7 +117,7 @@ fn assert_logarithmic(cost: impl Fn(usize) -> f64) {
 
 #[test]
 fn a_put_on_all_members_costs_each_at_most_thirty_requests() {
-    for nodes in sizes() {
+    for nodes in one_in(2, sizes()) {
         for (simulation, tags) in [(strangers(nodes), 0), (with_facts(strangers(nodes)), 1)] {
             let cost = cost_of_put(simulation, tags);
             assert!(cost <= 30.0, "{cost:.1} requests for each of {nodes} nodes with {tags} tags");
@@ -154,7 +154,7 @@ fn the_cost_of_a_new_tag_on_every_member_grows_with_the_logarithm() {
         cost.unwrap()
     };
     // between the small sizes, chance makes as much of a difference as the bound leaves
-    let seeds: u32 = sized(4, 1);
+    let seeds: u32 = sized(2, 1);
     assert_logarithmic(|nodes| (1..=seeds).map(|seed| cost(nodes, seed.into())).sum::<f64>() / f64::from(seeds));
 }
 
@@ -181,7 +181,10 @@ fn cost_of_stopping(nodes: usize, seed: u64) -> (f64, f64) {
 #[test]
 fn the_cost_of_stopping_all_members_grows_with_the_logarithm() {
     // seeds differ by up to three requests
-    assert_logarithmic(|nodes| (1..=4).map(|seed| cost_of_stopping(nodes, seed).0).sum::<f64>() / 4.0);
+    let seeds: u32 = sized(1, 4);
+    assert_logarithmic(|nodes| {
+        (1..=seeds).map(|seed| cost_of_stopping(nodes, seed.into()).0).sum::<f64>() / f64::from(seeds)
+    });
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use chinwag::{GroupConfig, membership::Settings};
 use chinwag_simulation::{GROUP, Latency, Net, Simulation};
 
-use crate::support::form::sized;
+use crate::support::form::{one_in, sized};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -18,7 +18,7 @@ async fn link_all(net: &Net) {
 
 #[test]
 fn a_lone_rumor_takes_a_push_and_a_receipt_for_each_member_also_after_a_pause() {
-    for nodes in [10, 40] {
+    for nodes in one_in(2, [10, 40]) {
         // without probes, only gossip opens links and sends frames
         let simulation =
             Simulation::realistic(1).nodes(nodes).without_scripts().seeds([]).settings(Settings::off().into());
@@ -74,11 +74,13 @@ fn in_rounds_twice_as_many_rumors_take_hardly_more_frames_and_arrive_in_time() {
 
 #[test]
 fn a_large_group_opens_its_links_only_once_it_has_stood_for_a_while() {
-    let simulation = Simulation::realistic(1).nodes(300).without_scripts().seeds([]).settings(Settings::off().into());
+    // a node waits a second for each 16 members beyond 128
+    let nodes = sized(192, 300);
+    let simulation = Simulation::realistic(1).nodes(nodes).without_scripts().seeds([]).settings(Settings::off().into());
     let frames = simulation.run(async |net| {
         net.advance(Duration::from_secs(1)).await;
         let mut frames = [0; 2];
-        for (frames, seconds) in frames.iter_mut().zip([8, 8]) {
+        for (frames, seconds) in frames.iter_mut().zip([sized(4, 8); 2]) {
             let before = net.counts();
             net.advance(Duration::from_secs(seconds)).await;
             *frames = net.counts().since(before).frames;
@@ -87,5 +89,5 @@ fn a_large_group_opens_its_links_only_once_it_has_stood_for_a_while() {
     });
     // comparisons take the same number in both times
     let [waiting, opening] = frames.unwrap();
-    assert!(opening > waiting + 300 * 10, "{waiting} frames, and then {opening}");
+    assert!(opening > waiting + nodes as u64 * 10, "{waiting} frames, and then {opening}");
 }
