@@ -7,7 +7,7 @@ use chinwag_simulation::{Disk, GROUP, Latency, Net, Simulation};
 
 use crate::{
     sink::{Note, failures},
-    support::form::sized,
+    support::form::{one_in, sized},
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -16,7 +16,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const ABSENT: usize = 3;
 
 fn retention() -> Duration {
-    sized(60 * SECOND, Settings::default().retained_age)
+    sized(30 * SECOND, Settings::default().retained_age)
 }
 
 fn outage() -> Duration {
@@ -66,7 +66,7 @@ fn a_member_that_returns_reports_the_last_rumors_of_a_quiet_or_ended_origin_once
         [|net| net.stop(ABSENT), |net| net.restart(ABSENT)],
         [|net| net.partition([[ABSENT]]), Net::heal],
     ];
-    for (way, [leave, come_back]) in absences.into_iter().enumerate() {
+    for (way, [leave, come_back]) in one_in(3, absences.into_iter().enumerate()) {
         on_nodes(async |net| {
             send(net, 0, 1).await;
             leave(net);
@@ -124,7 +124,7 @@ fn positions_outlast_a_rolling_restart_and_are_no_gap_for_newcomers() {
 
 #[test]
 fn a_member_that_is_added_again_has_missed_nothing_of_the_time_between() {
-    for restarts_while_out in [false, true] {
+    for restarts_while_out in [false, true].into_iter().skip(sized(1, 0)) {
         on_nodes(async |net| {
             let town = net.node(0).group(net.group());
             send(net, 0, 2).await;

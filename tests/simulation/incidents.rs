@@ -7,7 +7,10 @@ use chinwag_simulation::{
     membership::{Drill, Incident, Recovery},
 };
 
-use crate::{seeds::until_together, support::form::sized};
+use crate::{
+    seeds::until_together,
+    support::form::{one_in, sized},
+};
 
 fn recovery(incident: Incident, nodes: usize, seconds: f64) -> Recovery {
     checked(&Drill::new(incident, nodes), seconds)
@@ -52,12 +55,12 @@ fn a_third_is_cut_off() {
 
 #[test]
 fn a_node_that_loses_most_messages_has_no_other_removed() {
-    recovery(Incident::Loss, sized(8, 18), 15.0);
+    recovery(Incident::Loss, sized(5, 18), 15.0);
 }
 
 #[test]
 fn a_restart_does_not_slow_the_median_rumor() {
-    let Recovery { rumor_ms, rumor_at_rest_ms, .. } = recovery(Incident::Churn, sized(8, 18), 10.0);
+    let Recovery { rumor_ms, rumor_at_rest_ms, .. } = recovery(Incident::Churn, sized(5, 18), 10.0);
     assert!(rumor_ms.unwrap() <= 2.0 * rumor_at_rest_ms.unwrap(), "{rumor_ms:?}, {rumor_at_rest_ms:?}");
 }
 
@@ -66,7 +69,7 @@ fn a_cluster_that_begins_formed_recovers_and_has_no_start() {
     let mut drill = Drill::new(Incident::Start, 6);
     drill.formed = true;
     assert!(drill.run().is_err());
-    for incident in [Incident::Half, Incident::Partition, Incident::Churn] {
+    for incident in one_in(3, [Incident::Half, Incident::Partition, Incident::Churn]) {
         drill.incident = incident;
         checked(&drill, 20.0);
     }

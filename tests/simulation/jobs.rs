@@ -287,7 +287,7 @@ fn jobs(swarm: Swarm, bug: Bug) -> Swarm {
 
 #[test]
 fn the_correct_service_passes() {
-    Swarm::test(0..sized(1, 12), |swarm| jobs(swarm, Bug::None));
+    Swarm::test(0..sized(1, 12), |swarm| jobs(if sized(true, false) { swarm.nodes(3) } else { swarm }, Bug::None));
 }
 
 fn is_found(bug: Bug, check: &str) {

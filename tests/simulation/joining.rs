@@ -17,6 +17,7 @@ use tokio::time::Instant;
 
 use crate::{
     support::{
+        form::sized,
         process::{Process, node_command},
         until,
     },
@@ -71,23 +72,24 @@ fn a_node_whose_seeds_are_itself_is_ready_and_joins_those_that_the_name_leads_to
 
 #[test]
 fn a_hundred_newcomers_at_once_cost_few_requests() {
+    let newcomers: usize = sized(40, 100);
     in_virtual_time(async |network| {
         let mut nodes = vec![network.start(&at(1), None)];
-        nodes.extend((2..=101).map(|port| network.start(&at(port), Some("10.0.0.1:1"))));
+        nodes.extend((2..=newcomers as u16 + 1).map(|port| network.start(&at(port), Some("10.0.0.1:1"))));
         let began = Instant::now();
         for node in &nodes {
             for gid in ["all", "web"] {
-                let full = async || node.groups().get(gid).await.is_ok_and(|members| members.len() == 101);
+                let full = async || node.groups().get(gid).await.is_ok_and(|members| members.len() == newcomers + 1);
                 until("it sees all of them", full).await;
             }
         }
         assert!(began.elapsed() < Duration::from_secs(2), "{:?} of virtual time", began.elapsed());
-        // a rumor for each newcomer would take forty thousand pushes
+        // a rumor for each of a hundred newcomers would take forty thousand pushes
         let pushes = network.receivers_of("recv").len();
-        assert!(pushes < 3_000, "{pushes} pushes");
-        assert_eq!(network.receivers_of("rosters").len(), 100, "one for each newcomer");
+        assert!(pushes < 30 * newcomers, "{pushes} pushes");
+        assert_eq!(network.receivers_of("rosters").len(), newcomers, "one for each newcomer");
         let comparisons = network.receivers_of("sync").len();
-        assert!(comparisons < 500, "{comparisons} comparisons");
+        assert!(comparisons < 5 * newcomers, "{comparisons} comparisons");
     });
 }
 

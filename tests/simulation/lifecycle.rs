@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
     sink::{Note, Sink, metrics},
-    support::{kind, object, until},
+    support::{form::sized, kind, object, until},
     testbed::{Testbed, at, in_virtual_time},
 };
 
@@ -68,8 +68,8 @@ async fn drain(testbed: &Testbed, node: &NodeHandle) -> Duration {
 #[test]
 fn values_survive_a_rolling_restart_without_data_folders_that_waits_for_readiness() {
     in_virtual_time(async |testbed| {
-        let mut nodes = cluster(&testbed, 5).await;
-        for (index, port) in (0..5).zip(1..) {
+        let mut nodes = cluster(&testbed, sized(3, 5)).await;
+        for (index, port) in (0..nodes.len()).zip(1..) {
             assert!(drain(&testbed, &nodes[index]).await < Duration::from_millis(500), "no pause is waited for");
             assert_eq!(nodes[index].not_handed_over(), [].into());
             nodes[index] = start(&testbed, port, 2, &[1, 2]);
@@ -103,7 +103,7 @@ fn a_silent_member_does_not_keep_a_newcomer_from_the_values_of_the_others() {
     in_virtual_time(async |testbed| {
         let _nodes = cluster(&testbed, 3).await;
         testbed.lose(&at(3), "compare");
-        for port in 10..20 {
+        for port in 10..sized(14, 20) {
             let (newcomer, began) = (start(&testbed, port, 1, &[1, 2]), Instant::now());
             assert_eq!(read(&newcomer).await, Ok(true.into()));
             assert!(began.elapsed() < Duration::from_secs(2));
@@ -154,7 +154,7 @@ fn a_read_is_refused_while_all_holders_are_silent_until_an_operator_declares_the
         assert_eq!((adding.unwrap_err().performed(), held(&newcomer)), (Performed::No, (None, 0)));
         // the released wait gives up, and the new one says so
         assert_eq!((flags.synced().await, kind(flags.caught_up().await)), (Ok(()), ErrorKind::Busy));
-        sleep(MINUTE).await;
+        sleep(sized(MINUTE / 6, MINUTE)).await;
         assert!(!newcomer.health().await.is_ready() && !flags.has_caught_up());
         assert!(newcomer.waits_for()["values"].contains(&at(1).to_string()), "{:?}", newcomer.waits_for());
 
@@ -428,7 +428,7 @@ fn messages_pass_a_cut_link_through_a_third_node() {
             cut_first.then(cut);
             let mut messages = room(4).messages().await.unwrap();
             cut();
-            for number in 0..40 {
+            for number in 0..sized(12, 40) {
                 room(0).publish(number).await.unwrap();
                 assert_eq!(timeout(Duration::from_secs(5), messages.next()).await, Ok(Some(Ok(number))));
                 net.advance(Duration::from_secs(1)).await;
@@ -498,7 +498,7 @@ fn a_node_whose_resolver_fails_waits_and_one_whose_seed_has_no_address_starts_al
         testbed.fail_name("seeds");
         testbed.set_name("nobody", []);
         let (node, alone) = (start(8, "seeds:1"), start(9, "nobody:1"));
-        sleep(2 * MINUTE).await;
+        sleep(sized(MINUTE / 2, 2 * MINUTE)).await;
         assert_eq!((node.phase(), alone.phase()), (Phase::Starting, Phase::Ready));
         assert!(node.waits_for()["membership"].contains("the name server fails"));
         let kinds = [kind(read(&node).await), kind(listed(&node, "values").await), kind(listed(&node, "topics").await)];

@@ -15,7 +15,13 @@ use chinwag_simulation::{Net, Simulation};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-use crate::{sink::metrics, support::kind};
+use crate::{
+    sink::metrics,
+    support::{
+        form::{one_in, sized},
+        kind,
+    },
+};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -173,12 +179,13 @@ async fn chain(net: &Net, jobs: u32, each: u64) -> Clerk {
 
 #[test]
 fn a_drain_lets_handlers_pass_their_backlog_on() {
+    let jobs = sized(100, 300);
     on_nodes(3, async |net| {
-        let last = chain(&net, 300, 10).await;
+        let last = chain(&net, jobs, 10).await;
         net.drain(1);
         assert!(net.until_ended(1, 5 * SECOND).await);
-        assert!(net.until(SECOND, |_| last.numbers().len() == 300).await);
-        assert_eq!(last.numbers(), Vec::from_iter(0..300));
+        assert!(net.until(SECOND, |_| last.numbers().len() == jobs as usize).await);
+        assert_eq!(last.numbers(), Vec::from_iter(0..jobs));
         assert_eq!(net.node(1).not_handed_over().len(), 0);
     });
 }
@@ -217,7 +224,7 @@ fn a_drain_waits_for_a_handler_that_has_answered_and_waits_in_its_context() {
 
 #[test]
 fn a_drain_that_cannot_wait_for_the_handlers_reports_it() {
-    for jobs in [72, 300] {
+    for jobs in one_in(2, [72, 300]) {
         on_nodes(3, async |net| {
             let last = chain(&net, jobs, 102).await;
             net.drain(1);
@@ -290,18 +297,20 @@ fn a_partition_closes_no_address() {
 
 #[test]
 fn a_subscriber_that_is_steady_or_answers_late_gets_all_messages_in_time() {
-    for (deed, bytes, seconds) in [(Deed::Block(2_000), 40_000, 210), (Deed::AnswerAfter(60_000), 10, 2)] {
+    // the large jobs exceed the 1 MiB that a subscriber can be behind
+    let jobs: u32 = sized(50, 100);
+    for (deed, bytes, seconds) in [(Deed::Block(2_000), 40_000, 2 * jobs + 10), (Deed::AnswerAfter(60_000), 10, 2)] {
         on_nodes(2, async |net| {
             let clerk = Clerk::default();
             let topic = |node| net.node(node).group(net.group()).topic::<Job>("jobs");
             let subscription = topic(0).subscribe(clerk.clone().start().recipient()).await.unwrap();
             let began = net.now();
-            for number in 0..100 {
+            for number in 0..jobs {
                 topic(1).publish(Job(number, deed, "x".repeat(bytes))).await.unwrap();
             }
             net.advance(began + seconds * SECOND - net.now()).await;
             assert_eq!(subscription.gaps(), 0);
-            assert_eq!(clerk.numbers(), Vec::from_iter(0..100));
+            assert_eq!(clerk.numbers(), Vec::from_iter(0..jobs));
         });
     }
 }
@@ -324,7 +333,7 @@ fn any_ejects_a_failing_member_without_zones_and_says_so() {
         assert!(results.iter().filter(|result| result.is_err()).count() <= 6);
         let sick = net.addr(1);
         assert_eq!(metrics(&net.node(0)).await.ejected["clerk.job"], [format!("{} at {sick}", sick.sid())]);
-        net.advance(300 * SECOND).await;
+        net.advance(sized(120, 300) * SECOND).await;
         assert!(metrics(&net.node(0)).await.ejected.is_empty());
     });
 }

@@ -6,7 +6,10 @@ use chinwag::{Gid, membership::Settings};
 use chinwag_protocol::swim::Status;
 use chinwag_simulation::{Disk, Latency, Net, Simulation};
 
-use crate::seeds::{until_together, view};
+use crate::{
+    seeds::{until_together, view},
+    support::form::{one_in, sized},
+};
 
 const BOUND: Duration = Duration::from_secs(30);
 
@@ -54,7 +57,7 @@ fn the_survivor_of_a_pair_stays_out_of_a_cluster_that_gets_the_address_of_its_pe
 
 #[test]
 fn a_newcomer_with_a_long_list_of_seeds_is_ready_only_with_the_values() {
-    for seed in 1..=3 {
+    for seed in 1..=sized(1, 3) {
         run(simulation(seed, 6, |_| {}).absent_seeds(300), async |net| {
             start(net, [0], 0).await;
             net.node(0).group("g").counter("visits").add(7).await.unwrap();
@@ -68,7 +71,8 @@ fn a_newcomer_with_a_long_list_of_seeds_is_ready_only_with_the_values() {
 
 #[test]
 fn nodes_share_more_groups_than_one_list_of_a_message_holds() {
-    let groups = Vec::from_iter((0..300).map(|number| Gid::new(format!("tenant-{number}")).unwrap()));
+    // one list holds 256 groups
+    let groups = Vec::from_iter((0..sized(260, 300)).map(|number| Gid::new(format!("tenant-{number}")).unwrap()));
     let until_shared = async |net: &Net| {
         for gid in groups.iter().rev() {
             until_together(net, gid.as_str(), &[0, 1, 2], BOUND).await;
@@ -124,7 +128,7 @@ fn an_absent_member_keeps_its_groups_while_more_nodes_pass_than_are_remembered()
             net.node(node).groups().put("shop", [0, 1, 2].map(|member| net.addr(member))).await.unwrap();
         }
         net.advance(Duration::from_secs(2)).await;
-        for node in 2..15 {
+        for node in 2..sized(10, 15) {
             start(net, (node > 2).then_some(node), 0).await;
             net.stop(node);
             net.advance(Duration::from_secs(2)).await;
@@ -137,7 +141,7 @@ fn an_absent_member_keeps_its_groups_while_more_nodes_pass_than_are_remembered()
 
 #[test]
 fn a_hung_member_is_removed_although_some_members_cannot_vote() {
-    for (nodes, without_vote) in [(3, 1), (5, 1), (5, 2)] {
+    for (nodes, without_vote) in one_in(3, [(3, 1), (5, 1), (5, 2)]) {
         run(simulation(1, nodes, |_| {}), async |net| {
             start(net, 0..nodes, 0).await;
             net.advance(BOUND).await;
@@ -152,7 +156,7 @@ fn a_hung_member_is_removed_although_some_members_cannot_vote() {
 
 #[test]
 fn nodes_that_go_together_have_left_and_none_has_failed() {
-    for (seed, nodes) in [(1, 12), (2, 12), (3, 30)] {
+    for (seed, nodes) in one_in(3, [(1, 12), (2, 12), (3, 30)]) {
         run(simulation(seed, nodes, |_| {}), async |net| {
             start(net, 0..nodes, 0).await;
             net.advance(Duration::from_secs(3)).await;

@@ -104,14 +104,15 @@ fn one_way_messages_for_a_node_that_has_died_are_counted() {
 
 #[test]
 fn rumors_keep_their_order_under_loss_and_after_a_restart() {
+    let count: usize = sized(120, 200);
     let simulation = Simulation::realistic(5).latency(Latency::Uniform(1, 20)).disk(Disk::new(3, Latency::Constant(2)));
-    with_sinks(simulation, 8, async |net, sinks| {
+    with_sinks(simulation, sized(4, 8), async |net, sinks| {
         net.set_loss(0.1).unwrap();
         let (all, mut sending) = (all(&net), Vec::new());
-        for number in 0..200 {
+        for number in 0..count {
             match number {
-                60 => net.stop(3),
-                160 => {
+                _ if number == count * 3 / 10 => net.stop(3),
+                _ if number == count * 8 / 10 => {
                     net.restart(3);
                     net.node(3).offer(sinks[3].offer("sink")).await.unwrap();
                 }
@@ -124,28 +125,29 @@ fn rumors_keep_their_order_under_loss_and_after_a_restart() {
             net.advance(Duration::from_millis(20)).await;
         }
         assert!(join_all(sending).await.iter().all(Result::is_ok));
-        assert!(net.until(MINUTE, |_| sinks.iter().all(|sink| sink.count() >= 200)).await);
+        assert!(net.until(MINUTE, |_| sinks.iter().all(|sink| sink.count() >= count)).await);
         for sink in &sinks {
-            assert!(sink.has_all(200), "{:?}", sink.got());
+            assert!(sink.has_all(count), "{:?}", sink.got());
         }
     });
 }
 
 #[test]
 fn rumors_under_load_travel_together_and_each_payload_arrives_about_once() {
+    let rounds: usize = sized(20, 40);
     for nodes in one_in(2, [5, 20]) {
         with_sinks(Simulation::realistic(6), nodes, async |net, sinks| {
             let (all, before) = (all(&net), net.counts().requests);
-            for round in 0..40 {
+            for round in 0..rounds {
                 join_all((0..64).map(|index| all.gossip(Note(64 * round + index, vec![0; 100])))).await;
             }
-            assert!(net.until(MINUTE, |_| sinks.iter().all(|sink| sink.count() == 2_560)).await);
+            assert!(net.until(MINUTE, |_| sinks.iter().all(|sink| sink.count() == 64 * rounds)).await);
             let (requests, mut copies) = (net.counts().requests - before, 0);
             for node in 1..nodes {
                 let traffic = metrics(&net.node(node)).await.gossip;
                 copies += traffic.received + traffic.repeated + traffic.pulled;
             }
-            let deliveries = 2_560 * (nodes as u64 - 1);
+            let deliveries = 64 * rounds as u64 * (nodes as u64 - 1);
             assert!(
                 copies * 10 <= deliveries * 13 && requests * 5 <= deliveries,
                 "{nodes}: {copies} copies, {requests} requests"
@@ -174,15 +176,17 @@ fn a_stream_takes_one_round_trip_for_each_bundle_and_few_requests() {
 
 #[test]
 fn a_slow_member_misses_no_rumor_because_the_origin_waits() {
+    // a member can be up to 10,000 rumors behind
+    let count: usize = sized(11_000, 16_000);
     with_sinks(retaining(16), 3, async |net, sinks| {
         sinks[2].pause(2);
         let all = all(&net);
-        for round in 0..80 {
+        for round in 0..count / 200 {
             join_all((0..200).map(|index| all.gossip(Note(200 * round + index, Vec::new())))).await;
         }
-        assert!(sinks[2].count() > 6_000, "the origin has not waited: {}", sinks[2].count());
-        assert!(net.until(MINUTE, |_| sinks[2].count() >= 16_000).await, "{} have run", sinks[2].count());
-        assert!(sinks[2].has_all(16_000));
+        assert!(sinks[2].count() > count - 10_000, "the origin has not waited: {}", sinks[2].count());
+        assert!(net.until(MINUTE, |_| sinks[2].count() >= count).await, "{} have run", sinks[2].count());
+        assert!(sinks[2].has_all(count));
     });
 }
 
@@ -221,17 +225,19 @@ fn a_member_that_drains_performs_the_rumors_that_wait_for_an_earlier_one() {
 
 #[test]
 fn a_member_without_progress_is_left_behind_and_learns_how_many_rumors_it_has_missed() {
+    // a member can be up to 10,000 rumors behind
+    let count: usize = sized(11_000, 16_000);
     with_sinks(retaining(16), 3, async |net, sinks| {
         let (all, mut events) = (all(&net), net.node(2).events().await.unwrap());
         sinks[2].pause(30_000);
-        for round in 0..80 {
+        for round in 0..count / 200 {
             join_all((0..200).map(|index| all.gossip(Note(200 * round + index, Vec::new())))).await;
         }
         assert_eq!(sinks[2].count(), 1);
-        assert!(net.until(MINUTE, |_| sinks[1].has_all(16_000)).await, "{} have run", sinks[1].count());
+        assert!(net.until(MINUTE, |_| sinks[1].has_all(count)).await, "{} have run", sinks[1].count());
         sinks[2].pause(0);
-        assert!(net.until(2 * MINUTE, |_| sinks[2].got().last() == Some(&15_999)).await);
-        let missed = 16_000 - sinks[2].count() as u64;
+        assert!(net.until(2 * MINUTE, |_| sinks[2].got().last() == Some(&(count - 1))).await);
+        let missed = (count - sinks[2].count()) as u64;
         assert!(missed > 0 && sinks[2].got().is_sorted());
         assert_eq!(failures(&net.node(2), "rumor", "gap").await, missed);
         let mut reported = 0;
@@ -247,7 +253,7 @@ fn a_member_without_progress_is_left_behind_and_learns_how_many_rumors_it_has_mi
 
 #[test]
 fn rumors_keep_their_order_when_their_origin_has_to_take_a_later_life() {
-    for seed in 0..sized(2, 8) {
+    for seed in 0..sized(1, 8) {
         let run = Simulation::realistic(seed).nodes(4).seeds([]).with_membership().run(async |net| {
             net.advance(Duration::from_secs(5)).await;
             net.set_clock(Skew::none(3).offset(-600_000)).unwrap();

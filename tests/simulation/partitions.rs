@@ -43,23 +43,25 @@ async fn until_they_see(net: &Net, nodes: Range<usize>, those: &[usize], most: D
 /// Divides a group for this time. Afterwards it must become one group again, and all nodes must hear the messages of
 /// both sides.
 fn becomes_one_group_after(seed: u64, apart: Duration) {
-    let result = network(seed, 12).run(|net| async move {
-        let everyone: Vec<usize> = (0..12).collect();
+    let nodes: usize = sized(5, 12);
+    let left: usize = sized(2, 5);
+    let result = network(seed, nodes).run(|net| async move {
+        let everyone: Vec<usize> = (0..nodes).collect();
         net.advance(seconds(15)).await;
-        assert!(see(&net, 0..12, &everyone).await, "nobody was lost while nothing was wrong");
-        net.partition([0..5, 5..12]);
-        until_they_see(&net, 0..5, &everyone[0..5], seconds(120)).await;
-        until_they_see(&net, 5..12, &everyone[5..12], seconds(120)).await;
+        assert!(see(&net, 0..nodes, &everyone).await, "nobody was lost while nothing was wrong");
+        net.partition([0..left, left..nodes]);
+        until_they_see(&net, 0..left, &everyone[0..left], seconds(120)).await;
+        until_they_see(&net, left..nodes, &everyone[left..nodes], seconds(120)).await;
         net.advance(apart).await;
         net.tell(1, "said on the left");
-        net.tell(9, "said on the right");
+        net.tell(nodes - 3, "said on the right");
         net.advance(seconds(2)).await;
         assert!(!net.all_heard("said on the left") && !net.all_heard("said on the right"));
         net.heal();
-        until_they_see(&net, 0..12, &everyone, seconds(300)).await;
+        until_they_see(&net, 0..nodes, &everyone, seconds(300)).await;
         let all = |net: &Net| net.all_heard("said on the left") && net.all_heard("said on the right");
         assert!(net.until(seconds(60), all).await, "both sides' messages reach everybody");
-        for node in 0..12 {
+        for node in 0..nodes {
             assert_eq!(net.heard(node).len(), 2, "node {node} heard each once");
         }
     });
@@ -80,7 +82,7 @@ fn a_long_partition_that_heals_becomes_one_group_again() {
 
 #[test]
 fn a_crashed_node_is_removed_and_readmitted_when_it_restarts() {
-    for seed in 1..=2 {
+    for seed in 1..=sized(1, 2) {
         let result = network(seed, 10).run(|net| async move {
             let everyone: Vec<usize> = (0..10).collect();
             let others: Vec<usize> = (0..10).filter(|&node| node != 4).collect();
@@ -97,11 +99,12 @@ fn a_crashed_node_is_removed_and_readmitted_when_it_restarts() {
 
 #[test]
 fn no_live_node_is_removed_while_a_third_of_all_messages_is_lost() {
-    let result = network(1, 12).loss(0.3).run(|net| async move {
-        let everyone: Vec<usize> = (0..12).collect();
+    let nodes: usize = sized(6, 12);
+    let result = network(1, nodes).loss(0.3).run(|net| async move {
+        let everyone: Vec<usize> = (0..nodes).collect();
         for _ in 0..sized(2, 10) {
             net.advance(seconds(10)).await;
-            assert!(see(&net, 0..12, &everyone).await, "someone was removed after {:?}", net.now());
+            assert!(see(&net, 0..nodes, &everyone).await, "someone was removed after {:?}", net.now());
         }
     });
     result.unwrap();
@@ -115,7 +118,7 @@ fn a_node_that_pauses_for_less_than_the_suspicion_time_is_not_removed() {
         net.pause(2);
         net.advance(seconds(2)).await;
         net.resume(2);
-        for _ in 0..30 {
+        for _ in 0..sized(12, 30) {
             net.advance(seconds(1)).await;
             assert!(see(&net, (0..10).filter(|&node| node != 2), &everyone).await);
         }

@@ -4,16 +4,24 @@ use std::time::Duration;
 
 use chinwag::{NodeAddr, Remote, actors::handle::NodeHandle, membership::Settings};
 
-use crate::{support::form::one_in, support::until, testbed::*};
+use crate::{
+    support::{
+        form::{one_in, sized},
+        until,
+    },
+    testbed::*,
+};
 
-const COUNT: u16 = 10;
+fn node_count() -> u16 {
+    sized(5, 10)
+}
 
 /// Starts nodes in the group `web`, which all know each other.
 async fn group_at_rest(network: &Testbed) -> Vec<NodeHandle> {
     let open = |port: u16| network.start(&at(port), (port > 1).then_some("10.0.0.1:1"));
-    let nodes: Vec<NodeHandle> = (1..=COUNT).map(open).collect();
+    let nodes: Vec<NodeHandle> = (1..=node_count()).map(open).collect();
     for node in &nodes {
-        for port in 1..=COUNT {
+        for port in 1..=node_count() {
             until("all know each other", || sees(node, "web", at(port).nid())).await;
         }
     }
@@ -33,7 +41,7 @@ fn nodes_at_rest_send_one_probe_a_second_and_compare_nothing_else() {
         network.forget_requests();
         // the minute that is measured
         rest(60).await;
-        let nodes = usize::from(COUNT);
+        let nodes = usize::from(node_count());
         let pings = network.receivers_of("ping").len();
         assert!((nodes * 58..=nodes * 62).contains(&pings), "{pings}");
         let others = network.requests() - pings;

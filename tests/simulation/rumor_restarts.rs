@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 
 use crate::{
     sink::{Note, Sink, failures},
-    support::form::one_in,
+    support::form::{one_in, sized},
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -122,17 +122,18 @@ fn a_newcomer_reports_no_gap_for_rumors_from_before_it_and_counts_only_those_tha
 
 #[test]
 fn rumors_that_wait_for_a_method_are_not_overtaken_when_it_comes() {
+    let count: usize = sized(330, 600);
     with_sinks(with_disks(2), 2, async |net, _| {
         let late = Sink::default();
-        for number in 0..600 {
-            if number == 500 {
+        for number in 0..count {
+            if number == count * 5 / 6 {
                 let offer = Offer::new("sink", late.clone().start()).handles::<Note>("note").handles::<Note>("late");
                 net.node(1).withdraw("sink").await.unwrap();
                 net.node(1).offer(offer).await.unwrap();
             }
             send(&net, 0, "late", number).await;
         }
-        assert!(net.until(MINUTE, |_| late.count() == 600).await && late.has_all(600), "{:?}", late.got());
+        assert!(net.until(MINUTE, |_| late.count() == count).await && late.has_all(count), "{:?}", late.got());
     });
 }
 
@@ -178,7 +179,7 @@ fn nodes_that_all_stop_with_a_backlog_perform_it_in_order_after_their_restart() 
                     assert_eq!(net.skipped(node), 0);
                 }
             }
-            net.advance(MINUTE).await;
+            net.advance(sized(20 * SECOND, MINUTE)).await;
             for sink in &sinks {
                 assert!(sink.has_all(60), "{:?}", sink.got());
             }
@@ -219,11 +220,12 @@ fn a_drain_waits_until_another_member_has_the_rumors_of_the_node() {
 
 #[test]
 fn a_member_that_the_origin_cannot_reach_slows_no_rumor() {
+    let count = sized(40, 100);
     with_sinks(Simulation::new(5), 5, async |net, sinks| {
         net.cut(0, 1);
         net.cut(1, 0);
         let (remote, mut slow, mut first_peers) = (Remote::new("sink", "note"), 0, std::collections::BTreeSet::new());
-        for number in 0..100 {
+        for number in 0..count {
             let began = net.now();
             let replies = net.gossip(0, (Note(number, Vec::new()),), &remote).await.unwrap();
             slow += usize::from(net.now() - began > SECOND / 10);
@@ -232,7 +234,7 @@ fn a_member_that_the_origin_cannot_reach_slows_no_rumor() {
         }
         assert!(slow <= 1, "only the first timeout is waited for, and not {slow}");
         assert!(first_peers.len() >= 3, "the peers are drawn afresh");
-        assert!(net.until(MINUTE, |_| sinks.iter().all(|sink| sink.has_all(100))).await);
+        assert!(net.until(MINUTE, |_| sinks.iter().all(|sink| sink.has_all(count))).await);
     });
 }
 
@@ -277,7 +279,8 @@ fn a_node_that_is_paused_soon_after_its_restart_repeats_no_rumor_and_misses_no_n
         });
         run.unwrap() != ["new"]
     };
-    assert_eq!(Vec::from_iter(one_in(12, (0..160).step_by(4).chain((160..700).step_by(15))).filter(repeats)), [0; 0]);
+    let moments = one_in(40, (0..160).step_by(4).chain((160..700).step_by(15)).skip(sized(12, 0)));
+    assert_eq!(Vec::from_iter(moments.filter(repeats)), [0; 0]);
 }
 
 #[test]

@@ -13,7 +13,10 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
-    support::{form::sized, until, until_within},
+    support::{
+        form::{one_in, sized},
+        until, until_within,
+    },
     testbed::*,
 };
 
@@ -54,7 +57,7 @@ pub(crate) async fn until_together(net: &Net, gid: &str, nodes: &[usize], most: 
 
 #[test]
 fn a_seed_that_ends_and_starts_again_becomes_a_member_again() {
-    for end in [Net::stop, Net::crash, Net::vanish] {
+    for end in one_in(2, [Net::stop, Net::crash, Net::vanish]) {
         run(1, 4, async |net| {
             (0..3).for_each(|node| start(&net, node, &[0]));
             until_together(&net, "g", &[0, 1, 2], BOUND).await;
@@ -100,18 +103,19 @@ fn joining_again_through_a_restarted_seed_undoes_no_change_of_an_operator() {
 
 #[test]
 fn a_partition_heals_soon_after_many_nodes_have_died() {
-    run(1, 43, async |net| {
+    let nodes = sized(18, 43);
+    run(1, nodes, async |net| {
         (0..3).for_each(|node| start(&net, node, &[0]));
         until_together(&net, "g", &[0, 1, 2], BOUND).await;
         // without their seed, only probes of failed peers can bring the two together
         net.stop(0);
-        for first in (3..43).step_by(5) {
+        for first in (3..nodes).step_by(5) {
             (first..first + 5).for_each(|node| start(&net, node, &[1]));
             net.advance(Duration::from_millis(100)).await;
             (first..first + 5).for_each(|node| net.crash(node));
             until_together(&net, "g", &[1, 2], BOUND).await;
         }
-        for apart in [0, 20, 400] {
+        for apart in [0, 20, 400].into_iter().take(sized(2, 3)) {
             net.partition([[1]]);
             until_together(&net, "g", &[1], 4 * BOUND).await;
             until_together(&net, "g", &[2], 4 * BOUND).await;
@@ -127,7 +131,7 @@ fn a_newcomer_never_lists_a_node_that_was_gone_before_it_came() {
     run(1, 9, async |net| {
         (0..3).for_each(|node| start(&net, node, &[0]));
         until_together(&net, "g", &[0, 1, 2], BOUND).await;
-        for newcomer in 3..9 {
+        for newcomer in 3..sized(6, 9) {
             start(&net, newcomer, &[newcomer % 3]);
             for _ in 0..150 {
                 net.advance(Duration::from_millis(10)).await;
@@ -244,7 +248,7 @@ fn a_silent_seed_keeps_new_nodes_waiting_until_it_answers_or_an_operator_overrid
             silence(&network, 1);
             // the second knows of the silent seed only from the first
             let waiting = [start_seeded(&network, 2, 1, &[1]), start_seeded(&network, 3, 1, &[2])];
-            sleep(4 * BOUND).await;
+            sleep(sized(BOUND, 4 * BOUND)).await;
             for node in &waiting {
                 let said = &node.waits_for()["membership"];
                 assert!(said.starts_with("the seed 10.0.0.1:1, which does not answer"), "{said}");
@@ -282,7 +286,7 @@ fn a_cluster_that_starts_from_nothing_becomes_ready_together_or_in_order() {
 
 #[test]
 fn seeds_that_restart_together_are_ready_only_with_the_members_that_ran_on() {
-    for (away, restarted) in [(0, 1), (300, 2), (5_000, 1), (20_000, 2)] {
+    for (away, restarted) in one_in(3, [(0, 1), (300, 2), (5_000, 1), (20_000, 2)]) {
         for says_farewell in [false, true] {
             in_virtual_time(async |network| {
                 let nodes = [1, 2, 3].map(|port| start_seeded(&network, port, 1, &[1, 2]));

@@ -55,16 +55,17 @@ fn messages_reach_the_subscribing_nodes_alone_once_and_in_order() {
 
 #[test]
 fn a_slow_subscriber_makes_publishers_wait_and_misses_nothing() {
+    let count = sized(100, 200);
     run(Simulation::realistic(2), 2, async |net| {
         for on in [0, 1] {
             let (sink, room) = (Sink::default(), |node| town(&net, node).topic::<Note>(format!("room {on}")));
             sink.pause(100);
             let _subscription = room(on).subscribe(sink.clone().start().recipient()).await.unwrap();
-            for number in 0..200 {
+            for number in 0..count {
                 room(0).publish(Note(number, vec![0; 64_000])).await.unwrap();
                 assert!(number < sink.count() + 80, "{number} are published, and {} have run", sink.count());
             }
-            assert!(net.until(MINUTE, |_| sink.has_all(200)).await);
+            assert!(net.until(MINUTE, |_| sink.has_all(count)).await);
         }
     });
 }
@@ -264,7 +265,7 @@ fn every_address_of_one_member_sends_in_order_and_is_a_recipient() {
 fn small_networks_keep_the_promises_of_topics_and_values() {
     let swarm = Swarm::new().nodes(4).kinds([Kind::Silent, Kind::Restarts, Kind::Clocks, Kind::Disks, Kind::Sharing]);
     let shares = |seed: &u64| swarm.scenario(*seed).to_json().contains("\"do\":\"share\"");
-    let report = swarm.run((1..).filter(shares).take(number("CHINWAG_SEED_COUNT", sized(2, 10)) as usize)).unwrap();
+    let report = swarm.run((1..).filter(shares).take(number("CHINWAG_SEED_COUNT", sized(1, 10)) as usize)).unwrap();
     assert!(report.shown.is_empty(), "{}", serde_json::to_string_pretty(&report.shown).unwrap());
 }
 
@@ -272,9 +273,9 @@ fn small_networks_keep_the_promises_of_topics_and_values() {
 fn routine_comparisons_with_a_silent_member_make_no_calls_on_third_nodes() {
     let calls = Simulation::realistic(3).nodes(5).run(async |net| {
         town(&net, 0).map::<u8, u8>("flags").set(1, 1).await.unwrap();
-        net.advance(MINUTE).await;
+        net.advance(sized(MINUTE / 6, MINUTE)).await;
         net.vanish(4);
-        net.advance(5 * MINUTE).await;
+        net.advance(sized(MINUTE, 5 * MINUTE)).await;
         join_all((0..4).map(async |node| metrics(&net.node(node)).await.calls.methods)).await
     });
     let called: Vec<_> = calls.unwrap().into_iter().flatten().map(|calls| calls.method).collect();
