@@ -68,6 +68,9 @@ mod answer;
 mod effects;
 mod entity;
 mod finite;
+#[cfg(test)]
+#[path = "../tests/support/form.rs"]
+mod form;
 mod host;
 mod hosting;
 mod hosts;

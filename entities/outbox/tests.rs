@@ -3,7 +3,10 @@
 use chinwag::protocol::routing::{STEP, mix};
 
 use super::*;
-use crate::watermarks::{Arrival, Watermarks};
+use crate::{
+    form::sized,
+    watermarks::{Arrival, Watermarks},
+};
 
 /// The sender in two groups.
 const FROM: [&str; 2] = ["all/list/ada", "shop/list/ada"];
@@ -41,7 +44,8 @@ fn deliver(lane: &[Rc<Letter>], marks: &mut Watermarks, ran: &mut Vec<u64>, now:
 #[test]
 fn messages_run_once_and_in_order_whichever_version_of_the_row_is_sent_and_whenever() {
     let (mut renumbered, mut forgotten) = (0, 0);
-    for seed in 0..60 {
+    let seeds: usize = sized(12, 60);
+    for seed in 0..seeds as u64 {
         let mut draws = (1..).map(|step: u64| mix(mix(seed).wrapping_add(step.wrapping_mul(STEP))));
         let (mut outbox, mut marks, mut ran) = (Outbox::default(), Watermarks::default(), Vec::new());
         let (mut versions, mut outcomes, mut now, mut told) = (Vec::new(), Vec::new(), 1_000_000_000, 0);
@@ -84,7 +88,7 @@ fn messages_run_once_and_in_order_whichever_version_of_the_row_is_sent_and_whene
         }
         assert_eq!(ran, Vec::from_iter(1..=told), "seed {seed}");
     }
-    assert!(renumbered > 60 && forgotten > 60, "{renumbered} were renumbered, and {forgotten} forgotten");
+    assert!(renumbered > seeds && forgotten > seeds, "{renumbered} were renumbered, and {forgotten} forgotten");
 }
 
 #[test]

@@ -6,6 +6,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::{
+    form::sized,
     identity::{Nid, NodeAddr},
     peer_id::{PeerId as _, mix},
     value::{Array, Value},
@@ -268,6 +269,8 @@ impl World {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(sized(48, ProptestConfig::default().cases)))]
+
     #[test]
     fn nodes_that_know_each_other_agree_and_then_compare_no_more(steps in steps()) {
         let mut world = World::new();

@@ -4,6 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::{
+    form::sized,
     identity::{Nid, NodeAddr},
     packed::Packed,
     value::Text,
@@ -220,6 +221,8 @@ struct Subscriber {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(sized(48, ProptestConfig::default().cases)))]
+
     #[test]
     fn under_any_failures_subscribers_get_each_message_or_a_gap_and_presence_converges(events in events()) {
         let (mut world, room) = (World::new(3), Text::from("room"));

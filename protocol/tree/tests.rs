@@ -3,7 +3,7 @@ use std::time::Duration;
 use proptest::prelude::*;
 
 use super::*;
-use crate::{call::Remote, group::Group, identity::Gid, value::Value};
+use crate::{call::Remote, form::sized, group::Group, identity::Gid, value::Value};
 
 const TIME: Duration = Duration::from_millis(3_200);
 
@@ -13,6 +13,8 @@ fn members(count: u16) -> Vec<NodeAddr> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(sized(48, ProptestConfig::default().cases)))]
+
     #[test]
     fn every_member_is_settled_once_whatever_relays_do(count in 1..200_u16, verdicts in prop::collection::vec(0..7_u8, 1..9)) {
         let (members, mut verdicts, mut settled) = (members(count), verdicts.into_iter().cycle(), Gathered::default());

@@ -20,6 +20,8 @@ use chinwag_simulation::{Net, Simulation};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
+use crate::form::{one_in, sized};
+
 static ALLOCATIONS: AtomicU64 = AtomicU64::new(0);
 static WRITES: AtomicU64 = AtomicU64::new(0);
 static READS: AtomicU64 = AtomicU64::new(0);
@@ -88,7 +90,7 @@ impl Handler<Note> for Sink {
 /// Checks the allocations and frames for each of the operations that `run` makes, after a run that opens the links.
 async fn check_exactly(net: &Net, what: &str, operations: u64, most: [f64; 2], run: impl AsyncFn(u64)) {
     run(operations).await;
-    for operations in [operations, 3 * operations] {
+    for operations in [operations, sized(2, 3) * operations] {
         let counts = || [ALLOCATIONS.load(Relaxed), net.counts().frames];
         let each = count_each(operations, counts, &run).await;
         assert_within(&format!("{what}, {operations} times: allocations and frames"), each, most);
@@ -99,7 +101,7 @@ async fn check_exactly(net: &Net, what: &str, operations: u64, most: [f64; 2], r
 /// this takes the least of several runs. It thus finds only the costs that come each time.
 async fn check(what: &str, operations: u64, most: [f64; 4], run: impl AsyncFn(u64)) {
     let counts = || [&ALLOCATIONS, &WRITES, &READS, &CONNECTS].map(|count| count.load(Relaxed));
-    for operations in [operations, 3 * operations] {
+    for operations in [operations, sized(2, 3) * operations] {
         let mut least = [f64::MAX; 4];
         for _ in 0..50 {
             let each = count_each(operations, counts, &run).await;
@@ -163,7 +165,7 @@ async fn send_by(way: &str, one: &RemoteRecipient<Note>, all: &GroupActor<Note>,
 // one test, because the counts are those of the process
 #[test]
 fn messages_and_rumors_take_few_system_calls_and_allocations() {
-    for size in [4, 8] {
+    for size in one_in(2, [4, 8]) {
         Simulation::realistic(1).nodes(size).with_membership().run(in_the_simulator).unwrap();
     }
     actix::System::new().block_on(on_real_nodes());

@@ -3,6 +3,8 @@
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod counts;
+#[path = "../support/form.rs"]
+mod form;
 
 #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
 #[path = "../support/needs.rs"]

@@ -16,7 +16,7 @@ use chinwag::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::support::{kind, off_thread, until};
+use crate::support::{form::sized, kind, off_thread, until};
 
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
@@ -144,13 +144,13 @@ async fn two_types_keep_their_order_by_every_kind_of_address() {
 
 #[actix::test]
 async fn threads_that_share_a_recipient_lose_nothing_of_a_burst_and_keep_their_orders() {
-    const EACH: u32 = 5_000;
+    let each: u32 = sized(1_500, 5_000);
     let (host, other, log) = pair().await;
     for node in [&host, &other] {
         let evens = logs(node, "even").by_key("ann").recipient();
         let odds = logs(node, "odd").on(host.addr());
         let burst = |first: u32| {
-            for number in (first..first + EACH).step_by(2) {
+            for number in (first..first + each).step_by(2) {
                 evens.do_send(Even(number));
                 odds.do_send(Odd(number + 1)).unwrap();
             }
@@ -158,12 +158,12 @@ async fn threads_that_share_a_recipient_lose_nothing_of_a_burst_and_keep_their_o
         // this blocks the actor's thread, so all messages wait at once
         std::thread::scope(|scope| {
             for thread in 0..4 {
-                scope.spawn(move || burst(thread * EACH));
+                scope.spawn(move || burst(thread * each));
             }
         });
-        let mut numbers = log.take(4 * EACH as usize).await;
-        numbers.sort_by_key(|number| number / EACH);
-        assert!(numbers.into_iter().eq(0..4 * EACH));
+        let mut numbers = log.take(4 * each as usize).await;
+        numbers.sort_by_key(|number| number / each);
+        assert!(numbers.into_iter().eq(0..4 * each));
     }
 }
 

@@ -267,13 +267,14 @@ async fn a_few_callers_cannot_take_all_timers_and_callbacks() {
     }
     until("they are gone", async || callbacks(&other).await < 100.0).await;
     // what a service has made ends with it, so that its successors get as much
+    let successors = sized(2, 4);
     for take in [timer, callback] {
         let mut taken = Vec::new();
-        for _ in 0..4 {
+        for _ in 0..successors {
             taken.push(greedy[0].run("successor", &all(take)).await.unwrap());
             greedy[0].call("routes", "rem", vec!["successor".into()]).await.unwrap();
         }
-        assert_eq!(taken, vec![taken[0].clone(); 4]);
+        assert_eq!(taken, vec![taken[0].clone(); successors]);
     }
     for caller in greedy.into_iter().chain([other]) {
         caller.client.stop().await;

@@ -543,7 +543,8 @@ fn a_thousand_connections_that_stall_delay_no_other_caller() {
         open(address, 5, &through(&endless)),
     ];
     let mut waits = Vec::new();
-    for _ in 0..200 {
+    let calls: usize = sized(30, 200);
+    for _ in 0..calls {
         for client in &mut stalled {
             // the node may have lost its patience
             let _ = client.write_all(b"a");
@@ -554,8 +555,12 @@ fn a_thousand_connections_that_stall_delay_no_other_caller() {
         assert!(answer.contains("[null,"), "{answer}");
     }
     waits.sort_unstable();
-    println!("another caller waited for {:?} in the median, and {:?} at the longest", waits[100], waits[199]);
-    assert!(waits[199] <= longest_wait(), "{:?}", waits[199]);
+    println!(
+        "another caller waited for {:?} in the median, and {:?} at the longest",
+        waits[calls / 2],
+        waits[calls - 1]
+    );
+    assert!(waits[calls - 1] <= longest_wait(), "{:?}", waits[calls - 1]);
 }
 
 #[tokio::test]

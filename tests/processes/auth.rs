@@ -22,6 +22,7 @@ use chinwag::{
 
 use crate::support::{
     folder::Folder,
+    form::sized,
     process::{PROGRAM, Process, StreamReader, children, text},
     *,
 };
@@ -550,7 +551,7 @@ async fn a_cluster_changes_its_key_without_a_failed_call() {
     };
     let many = async || {
         let before = calls.load(Ordering::Acquire);
-        until("calls go on", async || calls.load(Ordering::Acquire) > before + 40).await;
+        until("calls go on", async || calls.load(Ordering::Acquire) > before + sized(8, 40)).await;
     };
 
     let new = folder.0.join("new").to_str().unwrap().to_owned();

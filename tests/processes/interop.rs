@@ -22,6 +22,7 @@ use chinwag::{
 };
 
 use crate::support::{
+    form::sized,
     process::{PROGRAM, Process, text as printed},
     *,
 };
@@ -281,7 +282,7 @@ async fn a_sender_of_the_reference_receives_the_answers_of_its_first_peers() {
     asking.comm().send(("g", Group::from_iter(addresses(&ours)).to_value()), &there).await.unwrap();
     // relays of chinwag are faster than the sender's own loop
     let remote = Remote::new("status", "get").to_value();
-    for round in 0..20 {
+    for round in 0..sized(5, 20) {
         let arguments = vec![Value::from(vec![Value::from("sid"), Value::from(round)]), remote.clone()];
         let call = Call::new(Gid::new("g").unwrap(), "gossip", "send", arguments);
         let reply: GroupReply = asking.call_on(&theirs.node, call).await.unwrap().try_into().unwrap();

@@ -16,6 +16,7 @@ use chinwag::{ErrorKind, Gid, Node, NodeAddr, Remote, Value};
 use tokio::sync::Semaphore;
 
 use crate::support::{
+    form::sized,
     process::{PROGRAM, Process, children, node_command, run, text},
     *,
 };
@@ -202,22 +203,23 @@ async fn twenty_nodes_spawned_at_once_join_all_and_are_reaped_when_they_stop() {
     let builder = builder.on_child_exit(move |exit| say.send(exit.process.unwrap()).unwrap());
     let parent = builder.start().await.unwrap();
     let patient = parent.with_deadline(PATIENCE);
-    let spawning = (0..20).map(|_| patient.spawn(NodeAddr::new("127.0.0.1", 0)));
+    let count: usize = sized(6, 20);
+    let spawning = (0..count).map(|_| patient.spawn(NodeAddr::new("127.0.0.1", 0)));
     let spawned = futures_util::future::join_all(spawning).await;
     let spawned: Vec<NodeAddr> = spawned.into_iter().collect::<Result<_, _>>().unwrap();
-    assert_eq!(parent.groups().get("all").await.unwrap().len(), 21);
+    assert_eq!(parent.groups().get("all").await.unwrap().len(), count + 1);
     let all = patient.group("all");
     let sids = all.comm().send(("sid",), &Remote::new("status", "get")).await.unwrap();
-    assert_eq!((sids.values.len(), sids.errors.len()), (21, 0));
+    assert_eq!((sids.values.len(), sids.errors.len()), (count + 1, 0));
     assert!(spawned.iter().all(|node| sids.values.contains_key(&node.sid())));
 
     let stop = Remote::new("status", "stop");
     parent.groups().put("born", spawned).await.unwrap();
-    assert_eq!(patient.group("born").comm().send((), &stop).await.unwrap().values.len(), 20);
+    assert_eq!(patient.group("born").comm().send((), &stop).await.unwrap().values.len(), count);
     let reaped = RefCell::new(BTreeSet::new());
     until("their parent has reaped them", async || {
         reaped.borrow_mut().extend(ended.try_iter());
-        reaped.borrow().len() == 20
+        reaped.borrow().len() == count
     })
     .await;
     // other tests of this process have children, too

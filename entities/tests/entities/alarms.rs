@@ -6,7 +6,10 @@ use chinwag_entities::store::{Backend, Change, Row};
 use futures_util::future::join_all;
 use tokio::time::sleep;
 
-use crate::bank::{Account, Step::*, as_it_is, in_bank};
+use crate::{
+    bank::{Account, Step::*, as_it_is, in_bank},
+    form::sized,
+};
 
 #[test]
 fn an_alarm_fires_once_and_not_early_unless_it_is_cancelled() {
@@ -29,16 +32,16 @@ fn an_alarm_fires_once_and_not_early_unless_it_is_cancelled() {
 #[test]
 fn alarms_that_came_due_while_no_host_ran_fire_at_a_bounded_rate() {
     in_bank(
-        |entities| entities.alarms_per_second(20),
+        |entities| entities.alarms_per_second(sized(8, 20)),
         async |bank| {
-            let keys: Vec<String> = (0..100).map(|key| key.to_string()).collect();
+            let keys: Vec<String> = (0..sized(32, 100)).map(|key| key.to_string()).collect();
             join_all(keys.iter().map(|key| bank.perform(key, [WakeAfter(2_000)]))).await;
             (0..3).for_each(|node| bank.net.crash(node));
             sleep(Duration::from_secs(30)).await;
             (0..3).for_each(|node| bank.net.restart(node));
             sleep(Duration::from_secs(3)).await;
             let early = bank.count("alarms").await;
-            assert!((1..=3 * 20).contains(&early), "{early} in 3 s");
+            assert!((1..=3 * sized(8, 20)).contains(&early), "{early} in 3 s");
             bank.until(async || join_all(keys.iter().map(|key| bank.show(key))).await.iter().all(|of| of.alarms == 1))
                 .await;
         },
@@ -85,7 +88,8 @@ fn an_alarm_that_fails_and_fires_again_does_not_repeat_its_call_whatever_the_ord
 
 #[test]
 fn due_rows_that_no_host_can_serve_delay_no_other_alarm_and_fire_once_one_can() {
-    const ROWS: u64 = 600;
+    // more than the 250 rows of a page
+    let rows: u64 = sized(260, 600);
     in_bank(
         |entities| entities.alarms_per_second(40),
         async |bank| {
@@ -97,8 +101,8 @@ fn due_rows_that_no_host_can_serve_delay_no_other_alarm_and_fire_once_one_can() 
                     let row = Row { token, state, calls, alarm: Some(1), due: Some(1), ..Row::default() };
                     Change { key: index.to_string().into(), expected, row: row.into() }
                 };
-                let changes = Vec::from_iter((0..ROWS).map(change));
-                assert_eq!(bank.store.commit("account", &changes).await.unwrap(), [true; ROWS as usize]);
+                let changes = Vec::from_iter((0..rows).map(change));
+                assert_eq!(bank.store.commit("account", &changes).await.unwrap(), vec![true; rows as usize]);
             };
             put(None, 1, [(&state, r#"["state version",1,{}]"#), (r#""unreadable""#, "{}")]).await;
             sleep(Duration::from_secs(3)).await;
@@ -108,7 +112,7 @@ fn due_rows_that_no_host_can_serve_delay_no_other_alarm_and_fire_once_one_can() 
                 assert_eq!(bank.count("alarms").await, count);
             }
             put(Some(1), 2, [(&state, "{}"); 2]).await;
-            bank.until(async || bank.count("alarms").await == 12 + ROWS).await;
+            bank.until(async || bank.count("alarms").await == 12 + rows).await;
         },
     );
 }

@@ -6,7 +6,10 @@ use chinwag::{ErrorKind, Performed};
 use chinwag_entities::store::Row;
 use futures_util::future::{join, join_all};
 
-use crate::bank::{Bank, Perform, RUNS, Step, Step::*, as_it_is, in_bank};
+use crate::{
+    bank::{Bank, Perform, RUNS, Step, Step::*, as_it_is, in_bank},
+    form::sized,
+};
 
 fn after(delay: u64, step: Step) -> Step {
     TellAfter(delay, "bob".into(), vec![step])
@@ -167,7 +170,12 @@ fn a_message_that_a_running_handler_has_cancelled_stays_and_one_that_has_left_is
     for is_committed in [true, false] {
         in_bank(as_it_is, async |bank| {
             let cancel = |name: &str| Cancel(name.into());
-            let messages = [named("a", 1_000, 1), named("b", 1_000, 2), named("c", 1_000, 3), named("d", 60_000, 4)];
+            let messages = [
+                named("a", 1_000, 1),
+                named("b", 1_000, 2),
+                named("c", 1_000, 3),
+                named("d", sized(20_000, 60_000), 4),
+            ];
             bank.perform("ada", messages).await.unwrap();
             let mut steps = vec![cancel("a"), named("b", 0, 5), Sleep(15_000), cancel("c"), cancel("d")];
             steps.extend((!is_committed).then_some(Withdraw(1)));
@@ -176,7 +184,7 @@ fn a_message_that_a_running_handler_has_cancelled_stays_and_one_that_has_left_is
                 assert_eq!(bank.show("bob").await.deposits, [3]);
             };
             assert_eq!(join(perform_long(&bank, steps), meanwhile).await.0.is_ok(), is_committed);
-            bank.net.advance(Duration::from_secs(60)).await;
+            bank.net.advance(Duration::from_secs(sized(20, 60))).await;
             let expected: [&[u64]; 2] = if is_committed { [&[1, 1, 0, 1], &[3, 5]] } else { [&[], &[3, 1, 2, 4]] };
             assert_eq!([&bank.show("ada").await.deposits[4..], &bank.show("bob").await.deposits], expected);
         });

@@ -35,7 +35,7 @@ async fn check_deposits(bank: &Bank, node: usize, happen: impl Fn()) {
 
 #[test]
 fn no_call_in_plain_json_fails_or_runs_twice_when_another_node_drains_dies_or_hangs() {
-    for end in [Net::drain as fn(&Net, usize), Net::crash, Net::vanish, Net::pause] {
+    for end in one_in(3, [Net::drain as fn(&Net, usize), Net::crash, Net::vanish, Net::pause]) {
         // node 0 is a host, and node 3 is none
         for node in one_in(2, [3, 0]) {
             in_bank(as_it_is, async |bank| check_deposits(&bank, node, || end(&bank.net, 1)).await);

@@ -65,7 +65,7 @@ fn a_write_without_a_notification_reaches_old_watchers_within_a_second_and_new_o
 
 #[test]
 fn a_watch_has_the_last_version_within_three_seconds_of_the_end_of_its_host() {
-    for end in [Net::drain as fn(&Net, usize), Net::crash, Net::vanish, Net::pause] {
+    for end in one_in(3, [Net::drain as fn(&Net, usize), Net::crash, Net::vanish, Net::pause]) {
         // before and after a renewal
         for moment in one_in(3, [700, 0, 760]) {
             in_bank(as_it_is, async |bank| {
@@ -84,7 +84,7 @@ fn a_watch_has_the_last_version_within_three_seconds_of_the_end_of_its_host() {
 
 #[test]
 fn any_number_of_watchers_cost_one_run_for_each_change_and_distinct_message() {
-    for count in [8, sized(1_000, 10_000)] {
+    for count in [8, sized(64, 10_000)] {
         in_bank(as_it_is, async |bank| {
             let open = |index: usize| {
                 bank.net

@@ -26,7 +26,7 @@ fn a_million_messages_of_ten_thousand_origins_are_remembered_in_bounded_memory()
     let mut next = vec![(1u64, 1u64); 10_000];
     let mut recent: VecDeque<(Id<u32>, i64)> = VecDeque::new();
     let (mut taken, mut most) = (0u32, (0, 0, 0));
-    let messages: u32 = sized(100_000, 1_000_000);
+    let messages: u32 = sized(30_000, 1_000_000);
     for message in 0..i64::from(messages) {
         let now = message * SECOND / 50;
         let origin = chance.random_range(0..10_000u32);

@@ -1,6 +1,7 @@
 //! Tests of comparing views.
 
 use super::*;
+use crate::form::sized;
 
 /// Compares two machines until they agree. Returns the number of requests, and the most entries in a message.
 pub(super) fn compare(one: &mut Swim<u32>, two: &mut Swim<u32>) -> (usize, usize) {
@@ -28,7 +29,7 @@ pub(super) fn machine(me: u32, members: impl IntoIterator<Item = (u32, u32)>) ->
 
 #[test]
 fn a_newcomer_receives_a_view_of_any_size_in_pages_and_becomes_known() {
-    for count in [1, 15, 16, 17, 255, 256, 257, 258, 300, 1_000, 4_097, 20_000] {
+    for count in [1, 15, 16, 17, 255, 256, 257, 258, 300, 1_000, 4_097].into_iter().chain(sized(None, Some(20_000))) {
         let mut seed = machine(1, (10..10 + count).map(|peer| (peer, 0)));
         let mut newcomer = machine(2, []);
         let (requests, most) = compare(&mut newcomer, &mut seed);

@@ -1,6 +1,7 @@
 //! Tests of restarts, removals and returns.
 
 use super::*;
+use crate::form::sized;
 
 #[test]
 fn a_late_verdict_does_not_remove_a_node_that_has_returned() {
@@ -254,9 +255,9 @@ fn a_peer_that_a_verdict_removed_is_probed_forever_and_readmitted() {
     let mut node = Node::among(1..=5);
     node.tell(Input::Update(says(4, 3, 0, Claim::Dead)));
     node.events.clear();
-    let outputs = node.run(seconds(100_000), without(&[3]));
+    let outputs = node.run(seconds(sized(10_000, 100_000)), without(&[3]));
     let tries = outputs.iter().filter(|output| matches!(output, Output::Probe { peer: 3, .. })).count();
-    assert!((19_000..=20_000).contains(&tries), "{tries}");
+    assert!(sized(1_900..=2_000, 19_000..=20_000).contains(&tries), "{tries}");
     // The peer answers, and does not know that it was removed.
     let outputs = node.run(seconds(10), well);
     let verdict = says(ME, 3, 0, Claim::Dead);

@@ -51,8 +51,8 @@ fn a_hundred_nodes_converge_without_loss() {
 #[test]
 fn a_hundred_nodes_converge_under_loss() {
     let most = Most { payloads: 1.5, requests: NO_BOUND, median: NO_BOUND, ninetieth: NO_BOUND, ticks: 5.0 };
-    hold(&scenario(100, 0.1, 4096), 50, &most);
-    hold(&scenario(100, 0.3, 4096), 100, &most);
+    hold(&scenario(100, 0.1, 4096), sized(15, 50), &most);
+    hold(&scenario(100, 0.3, 4096), sized(30, 100), &most);
 }
 
 #[test]
@@ -64,10 +64,10 @@ fn a_hundred_nodes_converge_with_a_small_payload() {
 #[test]
 fn a_thousand_nodes_converge() {
     let most = Most { payloads: 1.1, requests: 7.0, median: 12.0, ninetieth: 14.0, ticks: NO_BOUND };
-    hold(&scenario(1_000, 0.0, 4096), 10, &most);
+    hold(&scenario(1_000, 0.0, 4096), sized(3, 10), &most);
     let most = Most { payloads: 1.5, requests: NO_BOUND, median: NO_BOUND, ninetieth: NO_BOUND, ticks: 6.5 };
-    hold(&scenario(1_000, 0.1, 4096), 4, &most);
-    hold(&scenario(1_000, 0.3, 4096), 8, &most);
+    hold(&scenario(1_000, 0.1, 4096), sized(1, 4), &most);
+    hold(&scenario(1_000, 0.3, 4096), sized(2, 8), &most);
 }
 
 #[test]
@@ -83,7 +83,7 @@ fn arcs_take_one_request_for_each_node_and_few_hops_at_any_size() {
 #[test]
 fn arcs_pass_silent_nodes_and_loss_in_few_latencies() {
     for (share, ninetieth) in [(0.1, 24.0), (0.3, 45.0)] {
-        for bytes in [200, 4096] {
+        for bytes in sized(vec![4096], vec![200, 4096]) {
             let most = Most { payloads: NO_BOUND, requests: NO_BOUND, median: NO_BOUND, ninetieth, ticks: NO_BOUND };
             hold(&Scenario { dead: share, ..scenario(100, 0.0, bytes) }, sized(10, 50), &most);
             hold(&scenario(100, share, bytes), sized(30, 200), &most);
@@ -95,10 +95,14 @@ fn arcs_pass_silent_nodes_and_loss_in_few_latencies() {
 fn the_epidemic_alone_reaches_all_and_sends_a_large_payload_about_once() {
     let epidemic = |loss, bytes| Scenario { has_arcs: false, ..scenario(100, loss, bytes) };
     let most = Most { payloads: 1.1, requests: 7.0, median: 13.0, ninetieth: 16.0, ticks: NO_BOUND };
-    hold(&epidemic(0.0, 4096), 50, &most);
-    hold(&epidemic(0.0, 100), 50, &Most { payloads: NO_BOUND, requests: 3.5, median: 7.0, ninetieth: 9.0, ..most });
+    hold(&epidemic(0.0, 4096), sized(20, 50), &most);
+    hold(
+        &epidemic(0.0, 100),
+        sized(20, 50),
+        &Most { payloads: NO_BOUND, requests: 3.5, median: 7.0, ninetieth: 9.0, ..most },
+    );
     let most = Most { payloads: 1.5, requests: NO_BOUND, median: NO_BOUND, ninetieth: NO_BOUND, ticks: 5.0 };
-    hold(&epidemic(0.3, 4096), 50, &most);
+    hold(&epidemic(0.3, 4096), sized(20, 50), &most);
 }
 
 #[test]

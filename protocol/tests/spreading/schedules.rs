@@ -9,7 +9,10 @@ use chinwag_protocol::rumor::{Answer, Gossip, GossipConfig, Id, Input, Request, 
 use proptest::prelude::*;
 use rand::RngExt;
 
-use crate::network::{Event, Network, Schedule, Views};
+use crate::{
+    form::sized,
+    network::{Event, Network, Schedule, Views},
+};
 
 /// Any event under way may be the next one. It may be lost, come twice, or come after its sender has given up. Timers
 /// expire at any time, whether or not a node has started them.
@@ -194,7 +197,7 @@ fn play(
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(96))]
+    #![proptest_config(ProptestConfig::with_cases(sized(24, 96)))]
 
     #[test]
     fn newcomers_perform_what_is_started_after_they_entered(

@@ -126,11 +126,11 @@ fn a_farewell_is_believed_at_once_if_the_node_confirms_it_or_is_gone() {
 
 #[test]
 fn made_up_members_are_bounded_and_disappear() {
-    for refuses in [true, false] {
+    for refuses in one_in(2, [true, false]) {
         let mut world = world();
         world.nowhere_refuses = refuses;
         let most = 512 + 4 * NODES as usize;
-        for first in (1_000..sized(11_000, 51_000)).step_by(2_000) {
+        for first in (1_000..sized(5_000, 51_000)).step_by(2_000) {
             for peer in first..first + 2_000 {
                 let incarnation = Incarnation::of_life(5);
                 let update = Update { peer, incarnation, claim: Claim::Alive, by: LIAR };

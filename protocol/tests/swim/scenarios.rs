@@ -18,7 +18,7 @@ fn world(n: u32, loss: f64, seed: u64) -> World {
 
 #[test]
 fn the_median_time_to_remove_a_killed_node_everywhere_is_at_most_five_seconds() {
-    let mut times: Vec<Duration> = (0..15)
+    let mut times: Vec<Duration> = (0..sized(5, 15))
         .map(|seed| {
             let mut world = world(50, 0.0, seed);
             world.run(seconds(10) + Duration::from_millis(137 * seed));
@@ -32,7 +32,7 @@ fn the_median_time_to_remove_a_killed_node_everywhere_is_at_most_five_seconds() 
         })
         .collect();
     times.sort_unstable();
-    assert!(times[7] <= seconds(5), "{times:?}");
+    assert!(times[times.len() / 2] <= seconds(5), "{times:?}");
 }
 
 #[test]
@@ -156,7 +156,7 @@ fn leaving_is_not_a_failure_and_passive_peers_are_watched() {
 
 #[test]
 fn the_news_of_an_incident_grow_with_the_affected_nodes_alone() {
-    for incident in INCIDENTS {
+    for incident in INCIDENTS.into_iter().filter(|incident| sized(*incident != "churn", true)) {
         // Both churns need a second victim, which returns just when members look for the first one, and so is reported by several.
         let sizes = if incident == "churn" { [120, 360] } else { sized([40, 120], [100, 300]) };
         // the news of a start differ threefold between seeds
