@@ -286,6 +286,7 @@ impl FromStr for Kind {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::form::sized;
 
     #[test]
     fn every_kind_is_drawn_and_gives_valid_scenarios() {
@@ -300,7 +301,7 @@ mod tests {
                 scenario.check().unwrap();
                 scenario != Scenario::drawn_with(*seed, &without)
             });
-            assert!(drawn.count() > 0, "{kind}");
+            assert!(drawn.take(sized(3, usize::MAX)).count() > 0, "{kind}");
         }
         assert!("late".parse::<Kind>().unwrap_err().to_string().contains("silent"));
     }
