@@ -11,11 +11,11 @@ use crate::peer_id::PeerId;
 pub const MAX_PARTS: usize = 256;
 
 /// About how many members a part of a small table has.
-const PART: usize = 16;
+const MEMBERS_PER_PART: usize = 16;
 
 /// Returns the number of parts into which a table of this many members is divided.
 pub(crate) fn parts_for(members: usize) -> usize {
-    (members / PART).next_power_of_two().clamp(1, MAX_PARTS)
+    (members / MEMBERS_PER_PART).next_power_of_two().clamp(1, MAX_PARTS)
 }
 
 /// Whether a table can be divided into this many parts.

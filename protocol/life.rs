@@ -54,7 +54,7 @@ const MODEST_RAISES: u8 = 2;
 const SPREAD: u64 = 10_000;
 
 /// By how many milliseconds a clock has to change before that counts. Two clocks are never read at quite the same time.
-const STEP: u64 = 1_000;
+const MIN_CLOCK_STEP: u64 = 1_000;
 
 /// The number of peers whose clocks are remembered. A guess: with its own clock, a node outvotes four wrong ones.
 const WITNESSES: usize = 8;
@@ -143,7 +143,7 @@ impl Lives {
     /// Notes what this node's clock shows at `now`. Without this call, the clock is the first life plus the time since the start.
     pub fn set_clock(&mut self, now: Duration, clock: u64) {
         let start = start_by(clock, now);
-        if start.abs_diff(self.start) >= STEP {
+        if start.abs_diff(self.start) >= MIN_CLOCK_STEP {
             self.start = start;
             self.find_median();
         }

@@ -33,17 +33,17 @@ const MAX_EJECTIONS: u32 = 10;
 pub const BEFORE_STATUS: &str = "has answered ";
 
 /// For how many calls a member is ejected at least, and how often that doubles. Both are guesses.
-const EJECTION: u64 = 16;
+const MIN_EJECTION_CALLS: u64 = 16;
 const MAX_DOUBLINGS: u32 = 4;
 
 /// After how many good answers in a row a member's past is forgotten. A guess.
-const FORGIVING: u32 = 64;
+const ANSWERS_TO_FORGIVE: u32 = 64;
 
 /// After how many calls the time of far members is measured again. A guess: it costs less than half a percent of the calls.
-const EXPLORING: u64 = 256;
+const CALLS_PER_FAR_SAMPLE: u64 = 256;
 
 /// How many times as long as the far members a near one may take. A guess: more than the means of equal handlers differ.
-const SLOWER: f64 = 1.5;
+const MAX_NEAR_SLOWDOWN: f64 = 1.5;
 
 /// How many of the last calls make a mean. A guess.
 const MEAN_OF: u32 = 16;
@@ -119,7 +119,7 @@ impl Mean {
 
 impl Record {
     fn pause(&self, members: usize) -> u64 {
-        EJECTION.max(2 * members as u64) << self.ejections.saturating_sub(1).min(MAX_DOUBLINGS)
+        MIN_EJECTION_CALLS.max(2 * members as u64) << self.ejections.saturating_sub(1).min(MAX_DOUBLINGS)
     }
 }
 
@@ -129,7 +129,8 @@ impl Outliers {
         self.call += 1;
         if let Some(ejection) = self.ejected.get_mut(&member) {
             // one trial at a time
-            ejection.trial = self.call + self.members.get(&member).map_or(EJECTION, |record| record.pause(members));
+            ejection.trial =
+                self.call + self.members.get(&member).map_or(MIN_EJECTION_CALLS, |record| record.pause(members));
         }
         NumberedCall { number: self.call, member, members }
     }
@@ -162,8 +163,10 @@ impl Outliers {
     /// Returns whether the next call should go to a far member with this round trip in place of a near one, to measure its time.
     pub fn explores(&mut self, near: &Nid, round_trip: impl FnOnce() -> Option<Duration>) -> bool {
         let time = self.members.get(near).map_or(Duration::ZERO, |record| record.time.lasting());
-        let is_due = self.explored.is_none_or(|(call, then)| self.call >= call + EXPLORING || time > 2 * then);
-        let explores = is_due && !time.is_zero() && round_trip().is_some_and(|way| time > way.mul_f64(SLOWER));
+        let is_due =
+            self.explored.is_none_or(|(call, then)| self.call >= call + CALLS_PER_FAR_SAMPLE || time > 2 * then);
+        let explores =
+            is_due && !time.is_zero() && round_trip().is_some_and(|way| time > way.mul_f64(MAX_NEAR_SLOWDOWN));
         if explores {
             self.explored = Some((self.call, time));
             self.far = Mean::default();
@@ -180,7 +183,7 @@ impl Outliers {
         let Some(record) = self.members.get_mut(&call.member) else { return };
         record.failures = 0;
         record.good_answers = record.good_answers.saturating_add(1);
-        if record.good_answers >= FORGIVING {
+        if record.good_answers >= ANSWERS_TO_FORGIVE {
             record.ejections = 0;
         }
     }
@@ -201,7 +204,7 @@ impl Outliers {
             record.time = Mean { mean: took, count: 1, last: took };
         }
         record.time.add(took);
-        if far.is_some_and(|far| record.time.lasting() > far.mul_f64(SLOWER)) {
+        if far.is_some_and(|far| record.time.lasting() > far.mul_f64(MAX_NEAR_SLOWDOWN)) {
             self.eject(now, call);
         } else {
             self.note_answer(call);

@@ -14,10 +14,10 @@
 use std::time::Duration;
 
 /// How long a pass of an overloaded node should take. Several passes then fit into the time that a probe has.
-const TARGET: Duration = Duration::from_millis(25);
+const TARGET_PASS_TIME: Duration = Duration::from_millis(25);
 
 /// How long passes are kept short. A node is to recover from an overload within a second.
-const HOLD: Duration = Duration::from_millis(750);
+const HOLD_TIME: Duration = Duration::from_millis(750);
 
 /// The most places that an answered call keeps. A pass thus has room for many clients, however slow the calls of one of them are.
 const MAX_WEIGHT: usize = 8;
@@ -75,9 +75,9 @@ impl Shedding {
         if !self.has_refused || self.weight > 1 || answered <= self.places / 4 {
             return;
         }
-        let targets = now.saturating_sub(self.began).div_duration_f64(TARGET);
+        let targets = now.saturating_sub(self.began).div_duration_f64(TARGET_PASS_TIME);
         self.weight = ((targets * self.places as f64 / answered as f64) as usize).clamp(1, MAX_WEIGHT);
-        self.until = now + HOLD;
+        self.until = now + HOLD_TIME;
     }
 
     /// Returns how many places an answered call keeps: 1, unless the node is overloaded.

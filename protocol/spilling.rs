@@ -12,11 +12,11 @@ const GAIN: f64 = 0.125;
 const LEAST_WAY: Duration = Duration::from_millis(1);
 
 /// How many more calls and batches a near member may have under way than a far one. A guess: more than a quick actor leaves waiting.
-const BACKLOG: u64 = 6;
+const MAX_EXTRA_BACKLOG: u64 = 6;
 
 /// Returns whether a one-way message should go to the far member, by their loads. Such messages have no answers whose times would show a wait.
 pub const fn is_backed_up(near_load: u64, far_load: u64) -> bool {
-    near_load > far_load.saturating_add(BACKLOG)
+    near_load > far_load.saturating_add(MAX_EXTRA_BACKLOG)
 }
 
 /// What a caller has measured of one method, on the members of its zone. Times are in seconds.

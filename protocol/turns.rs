@@ -16,7 +16,7 @@ use crate::pool::{Place, Pool};
 
 /// How many clients are considered when a place becomes free, so that each takes a bounded time. If none of them may start, another
 /// place will become free.
-const CONSIDERED: usize = 16;
+const MAX_CLIENTS_CONSIDERED: usize = 16;
 
 /// Work that waits for its turn.
 ///
@@ -79,7 +79,7 @@ impl<T> Turns<T> {
     pub fn end(&mut self, place: Place) -> Vec<(Place, T)> {
         self.running.give_back(place);
         let mut started = Vec::new();
-        for _ in 0..CONSIDERED {
+        for _ in 0..MAX_CLIENTS_CONSIDERED {
             if self.running.held() >= self.running.most() {
                 break;
             }

@@ -12,7 +12,7 @@ use chinwag_protocol::{
 };
 
 /// The most missing variables of other functions that are remembered for one call.
-const REMEMBERED: usize = 16;
+const MAX_MISSING_VARIABLES: usize = 16;
 
 /// What is known about the variables of a function that runs.
 #[derive(Debug)]
@@ -42,7 +42,7 @@ impl MissingVariables {
             Ok(Answer::Value(_)) => return,
         };
         let names = errors.into_iter().filter_map(missing).map(str::to_owned);
-        self.of_others.extend(names.take(REMEMBERED.saturating_sub(self.of_others.len())));
+        self.of_others.extend(names.take(MAX_MISSING_VARIABLES.saturating_sub(self.of_others.len())));
     }
 
     /// Returns the error with which the function failed, and what to do about it if a variable of its own is missing.

@@ -24,7 +24,7 @@ use super::account::Account;
 const HALF_LIFE: Duration = Duration::from_secs(1);
 
 /// What was used is forgotten below this many nanoseconds.
-const NEGLIGIBLE: f64 = 10_000.0;
+const NEGLIGIBLE_NANOS: f64 = 10_000.0;
 
 /// The turns that wait, and what shippers and services have lately used.
 #[derive(Debug)]
@@ -140,7 +140,7 @@ impl<T> TurnQueue<T> {
 
     /// Charges an account for what its code has used.
     pub(super) fn charge(&mut self, account: Account, nanoseconds: u64, now: Instant) {
-        self.used.retain(|_, used| used.at(now) > NEGLIGIBLE);
+        self.used.retain(|_, used| used.at(now) > NEGLIGIBLE_NANOS);
         for user in users(account) {
             let used = self.used.entry(user).or_insert(Used { nanoseconds: 0.0, at: now });
             *used = Used { nanoseconds: used.at(now) + nanoseconds as f64, at: now };

@@ -44,7 +44,7 @@ struct Known {
 }
 
 /// The most names and the most shippers that are remembered after their functions and state are lost.
-const LOST: usize = 16_384;
+const MAX_REMEMBERED_LOSSES: usize = 16_384;
 
 impl Services {
     /// Returns the number of a service.
@@ -166,10 +166,10 @@ impl Services {
     }
 }
 
-/// Adds to a set that is bounded by [`LOST`]. What it held before is forgotten past that.
+/// Adds to a set that is bounded by [`MAX_REMEMBERED_LOSSES`]. What it held before is forgotten past that.
 fn remember<T: Ord>(set: &mut BTreeSet<T>, more: impl IntoIterator<Item = T>) {
     for item in more {
-        if set.len() >= LOST {
+        if set.len() >= MAX_REMEMBERED_LOSSES {
             set.clear();
         }
         set.insert(item);

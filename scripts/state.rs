@@ -36,7 +36,7 @@ use super::{
 };
 
 /// The most accounts that are remembered as told that something they held was dropped for others.
-const TOLD: usize = 1_024;
+const MAX_NOTIFIED_ACCOUNTS: usize = 1_024;
 
 /// Rejected promises without a handler that are remembered until the jobs have run. Further ones are not reported.
 const REJECTIONS: usize = 1_024;
@@ -358,7 +358,7 @@ impl EngineState {
     /// Prints why something of this account has ended. Prints it once for each account, as there may be thousands.
     fn tell_gave_way(&self, account: Account, ended: &str, what: &str) {
         let mut told = self.told_to_give_way.borrow_mut();
-        if told.len() >= TOLD {
+        if told.len() >= MAX_NOTIFIED_ACCOUNTS {
             told.clear();
         }
         if told.insert(account) {

@@ -9,10 +9,10 @@ use rquickjs::{Context, Ctx, Result as JsResult, Runtime, qjs};
 use super::syntax::compiles;
 
 /// The memory for a check. The longest text that a person types takes a small part of it.
-const MEMORY: usize = 256 << 20;
+const CHECK_MEMORY_BYTES: usize = 256 << 20;
 
 /// Tokens of which the grammar accepts at least one after any unfinished text. The most frequent come first.
-const NEXT: [&str; 20] = [
+const CONTINUATION_TOKENS: [&str; 20] = [
     "x", "}", ")", "]", "{", "(", ":", ";", "=", ",", "while", "catch", "of", "in", "=>", "case", "*", "'x'", "1", ".",
 ];
 
@@ -61,7 +61,7 @@ pub(super) fn compile(ctx: &Ctx<'_>, source: &str) -> Result<(), SyntaxFault> {
 pub fn is_unfinished(source: &str) -> bool {
     let checked = || -> JsResult<bool> {
         let runtime = Runtime::new()?;
-        runtime.set_memory_limit(MEMORY);
+        runtime.set_memory_limit(CHECK_MEMORY_BYTES);
         Context::full(&runtime)?.with(|ctx| Ok(lacks_end(&ctx, source)))
     };
     // a text that cannot be checked is run, which reports the reason
@@ -97,7 +97,8 @@ fn is_cut_off(ctx: &Ctx<'_>, source: &str) -> bool {
             let moved = SyntaxFault { line: fault.line + 1, ..fault.clone() };
             let goes_on = |more: String| with(&format!("{more}\n")).err().is_none_or(|next| next.line > fault.line);
             let at_end = with("\n") == Err(moved);
-            (at_end && NEXT.into_iter().any(|token| goes_on(token.to_owned()))) || closed_patterns().any(goes_on)
+            (at_end && CONTINUATION_TOKENS.into_iter().any(|token| goes_on(token.to_owned())))
+                || closed_patterns().any(goes_on)
         }
     }
 }

@@ -124,12 +124,12 @@ pub enum Performed {
 const LIMIT_EXCEEDED: &str = "LimitExceeded";
 
 /// The code of a refused connection.
-const REFUSED: &str = "ECONNREFUSED";
+const REFUSED_CODE: &str = "ECONNREFUSED";
 
 /// The key of a cause that says whether the call was performed.
-const PERFORMED: &str = "performed";
+const PERFORMED_KEY: &str = "performed";
 
-/// The key under which a cause that is no object stands beside [`PERFORMED`].
+/// The key under which a cause that is no object stands beside [`PERFORMED_KEY`].
 const PERFORMED_CAUSE: &str = "performedCause";
 
 /// Every kind but [`ErrorKind::Other`].
@@ -271,7 +271,7 @@ impl CallError {
     }
 
     fn without_effect(self) -> CallError {
-        self.caused_by(Value::Object([(PERFORMED, Value::Boolean(false))].into_iter().collect()))
+        self.caused_by(Value::Object([(PERFORMED_KEY, Value::Boolean(false))].into_iter().collect()))
     }
 
     /// Creates the error of a call whose answer this node has dropped, because it holds too many large ones. The kind is not
@@ -285,7 +285,7 @@ impl CallError {
 
     /// Returns whether the call was performed. Some errors say more than their [kind](ErrorKind::performed).
     pub fn performed(&self) -> Performed {
-        let is_refused = || self.cause.get(PERFORMED) == Some(&Value::Boolean(false));
+        let is_refused = || self.cause.get(PERFORMED_KEY) == Some(&Value::Boolean(false));
         match &self.kind {
             _ if self.has_run => Performed::Yes,
             ErrorKind::Stopping if is_refused() => Performed::No,
@@ -323,10 +323,11 @@ impl CallError {
 
     /// Returns the error with a cause from the wire, which says whether it has left a handler.
     fn with_stated_cause(self, cause: Value) -> CallError {
-        let has_run = cause.get(PERFORMED) == Some(&Value::Boolean(true)) && self.kind.performed() != Performed::Yes;
+        let has_run =
+            cause.get(PERFORMED_KEY) == Some(&Value::Boolean(true)) && self.kind.performed() != Performed::Yes;
         match cause {
             Value::Object(mut cause) if has_run => {
-                cause.remove(PERFORMED);
+                cause.remove(PERFORMED_KEY);
                 let own = cause.remove(PERFORMED_CAUSE).or_else(|| (!cause.is_empty()).then_some(Value::Object(cause)));
                 self.caused_by(own.unwrap_or_default()).of_handler()
             }
@@ -337,14 +338,15 @@ impl CallError {
     /// Creates the error for a refused connection: nobody listens at the node's address. As in Node.js, the cause names
     /// the code.
     pub fn refused(message: impl Into<String>) -> CallError {
-        let cause = Value::Object([("code", Value::from(REFUSED))].into_iter().collect());
+        let cause = Value::Object([("code", Value::from(REFUSED_CODE))].into_iter().collect());
         CallError::new(ErrorKind::Unreachable, message).caused_by(cause)
     }
 
     /// Returns whether the host refused the connection, which is evidence that no node runs at the address. The reason
     /// for any other [`ErrorKind::Unreachable`] may be on this side, such as too many open files.
     pub fn is_refusal(&self) -> bool {
-        self.is_refused_as(&ErrorKind::Unreachable) && self.cause.get("code").and_then(Value::as_str) == Some(REFUSED)
+        self.is_refused_as(&ErrorKind::Unreachable)
+            && self.cause.get("code").and_then(Value::as_str) == Some(REFUSED_CODE)
     }
 
     /// Returns whether the node that was called has no such method, as nodes of the JavaScript reference do not have
@@ -458,7 +460,7 @@ impl From<CallError> for Value {
                 Value::Undefined => Object::new(),
                 other => [(PERFORMED_CAUSE, other)].into_iter().collect(),
             };
-            stated.insert(PERFORMED, Value::Boolean(true));
+            stated.insert(PERFORMED_KEY, Value::Boolean(true));
             Value::Object(stated)
         } else {
             error.cause

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! chinwag state 1\n                                        the version of everything below
-//! MARK  length (4)  checksum (8)  changes (length bytes)   a batch
+//! BATCH_MARK  length (4)  checksum (8)  changes (length bytes)   a batch
 //! ...
 //! set: 1  key  value      remove: 2  key      remove all that begin so: 3  key      each text: length (4)  bytes
 //! ```
@@ -30,10 +30,10 @@ pub const MAX_FILE_BYTES: u64 = 1 << 30;
 const MAGIC: &[u8] = b"chinwag state ";
 
 /// How a batch begins, so that a valid batch can be found after a damaged one.
-const MARK: &[u8; 4] = b"\n#wb";
+const BATCH_MARK: &[u8; 4] = b"\n#wb";
 
 /// The length of a batch without its changes.
-const HEAD: usize = MARK.len() + 4 + 8;
+const BATCH_HEAD_BYTES: usize = BATCH_MARK.len() + 4 + 8;
 
 const SET: u8 = 1;
 const REMOVE: u8 = 2;
@@ -103,7 +103,7 @@ pub fn create(entries: &Entries) -> Vec<u8> {
 
 /// Returns the batch that makes these changes, for this position in the file.
 pub fn append(at: u64, changes: &[Change]) -> Vec<u8> {
-    let mut batch = vec![0; HEAD];
+    let mut batch = vec![0; BATCH_HEAD_BYTES];
     for change in changes {
         let (kind, texts) = match change {
             Change::Set(key, value) => (SET, [Some(key), Some(value)]),
@@ -116,10 +116,10 @@ pub fn append(at: u64, changes: &[Change]) -> Vec<u8> {
             batch.extend_from_slice(text.as_bytes());
         }
     }
-    let (head, body) = batch.split_at_mut(HEAD);
+    let (head, body) = batch.split_at_mut(BATCH_HEAD_BYTES);
     let length = length_of(body);
     let checksum = checksum(at, length, body);
-    head.copy_from_slice(&[&MARK[..], &length, &checksum].concat());
+    head.copy_from_slice(&[&BATCH_MARK[..], &length, &checksum].concat());
     batch
 }
 
@@ -147,7 +147,7 @@ pub fn read(file: &[u8]) -> Result<Contents, FileError> {
             break;
         };
         apply(&changes(body).ok_or(damaged)?, &mut entries);
-        at += HEAD + body.len();
+        at += BATCH_HEAD_BYTES + body.len();
     }
     if at == first {
         return Err(FileError::Damaged { at: at as u64 });
@@ -157,7 +157,7 @@ pub fn read(file: &[u8]) -> Result<Contents, FileError> {
 
 /// Returns the changes of the batch at this position, if there is a whole one.
 fn batch_at(file: &[u8], at: usize) -> Option<&[u8]> {
-    let rest = file.get(at..)?.strip_prefix(MARK)?;
+    let rest = file.get(at..)?.strip_prefix(BATCH_MARK)?;
     let (length, rest) = rest.split_first_chunk::<4>()?;
     let (stated, rest) = rest.split_first_chunk::<8>()?;
     let body = rest.get(..u32::from_le_bytes(*length) as usize)?;

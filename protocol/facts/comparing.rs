@@ -17,7 +17,7 @@ pub const PAGE_BYTES: usize = 1 << 20;
 pub const MAX_HELD: usize = 2_048;
 
 /// About how many versions one message has.
-const PAGE: usize = 512;
+const VERSIONS_PER_PAGE: usize = 512;
 
 /// How long a node's facts must have been at rest before a difference means that something was missed. Until then, the
 /// changes may be under way. A guess.
@@ -31,7 +31,7 @@ const COMPARISON_TIME: Duration = Duration::from_secs(10);
 
 /// The number of differences that are remembered. A guess: in a cluster at rest there are as many as there are different
 /// views of who is a member.
-const REMEMBERED: usize = 16;
+const MAX_DIFFERENCES: usize = 16;
 
 /// A request to compare facts.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -111,7 +111,7 @@ impl FactStore {
         self.comparing = None;
         let mine = self.hash();
         if let Some(theirs) = theirs.filter(|theirs| theirs.0 != mine) {
-            if self.compared.len() == REMEMBERED {
+            if self.compared.len() == MAX_DIFFERENCES {
                 self.compared.pop_front();
             }
             self.compared.push_back(difference((mine, view.hash), theirs));
@@ -128,7 +128,8 @@ impl FactStore {
         let mut answer = Compared::default();
         let parts = request.parts.len();
         if is_division(parts) {
-            (answer.differing, answer.next) = self.digest(parts).differing(&request.parts, request.first, PAGE);
+            (answer.differing, answer.next) =
+                self.digest(parts).differing(&request.parts, request.first, VERSIONS_PER_PAGE);
             let mut versions = vec![Vec::new(); parts];
             for (nid, version) in self.versions() {
                 versions[part_of(&nid, parts)].push((nid, version));
@@ -178,7 +179,7 @@ impl FactStore {
         }
         let (news, covered) = self.page(&comparison.given);
         comparison.given.drain(..covered);
-        let wanted = comparison.wanted.iter().take(PAGE).copied().collect();
+        let wanted = comparison.wanted.iter().take(VERSIONS_PER_PAGE).copied().collect();
         let mut next = Compare { wanted, news, ..Compare::default() };
         if next.wanted.is_empty() && next.news.is_empty() {
             let Some(first) = comparison.next.take() else { return (None, learned) };

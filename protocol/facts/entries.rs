@@ -23,7 +23,7 @@ pub const MAX_NODE_BYTES: usize = 64 << 10;
 pub const MAX_DEPTH: usize = 64;
 
 /// The longest value whose length is measured, so that an error can say how long it is.
-const MEASURED: usize = 8 << 20;
+const MAX_MEASURED_LENGTH: usize = 8 << 20;
 
 /// The facts of one node.
 #[derive(Clone, Debug, PartialEq)]
@@ -59,7 +59,7 @@ pub enum FactError {
 
 /// Returns the bytes that a fact takes.
 pub(super) fn bytes(key: &str, value: &Value) -> usize {
-    let written = wire::encoded_len_within(value, MEASURED).unwrap_or(MEASURED);
+    let written = wire::encoded_len_within(value, MAX_MEASURED_LENGTH).unwrap_or(MAX_MEASURED_LENGTH);
     key.len() + written.max(value.memory_bytes())
 }
 

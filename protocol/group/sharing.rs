@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// The number of changes that are remembered. A guess: those that the nodes make at about the same time.
-const REMEMBERED: usize = 16;
+const MAX_REMEMBERED_CHANGES: usize = 16;
 
 /// The changes that nodes of one program make to the sets that they share. The same change of the same set results in
 /// one new set for all of them. Without it, ten thousand nodes that each remove one of ten thousand members would hold
@@ -91,7 +91,7 @@ impl Sharing {
         let before = members.clone();
         let after = Arc::new(after);
         *members = after.clone();
-        if remembered.len() >= REMEMBERED {
+        if remembered.len() >= MAX_REMEMBERED_CHANGES {
             remembered.pop_front();
         }
         remembered.push_back(Changed { before, change, after });

@@ -15,23 +15,23 @@ use crate::{
 };
 
 /// How often calls under way are checked for callers that have given up. A guess.
-const SWEEP: Duration = Duration::from_millis(100);
+const SWEEP_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Calls that follow each other within this time share a timer. A guess.
-const HOT: Duration = Duration::from_millis(10);
+const SHARED_TIMER_WINDOW: Duration = Duration::from_millis(10);
 
 /// How long a peer can be silent while calls are under way until it is pinged, until the link is doubted, and until new calls need
 /// another link. The pings also keep proxies from closing a link with a long call. All three are guesses.
-const PING: Duration = Duration::from_millis(500);
-const DOUBT: Duration = Duration::from_secs(2);
-const RETIRE: Duration = Duration::from_secs(10);
+const PING_AFTER: Duration = Duration::from_millis(500);
+const DOUBT_AFTER: Duration = Duration::from_secs(2);
+const RETIRE_AFTER: Duration = Duration::from_secs(10);
 
 /// After how long without a byte from the peer a link is *stale*: a NAT or a firewall may have forgotten it. A guess: they keep a
 /// connection for half a minute at least.
-const STALE: Duration = Duration::from_secs(10);
+const STALE_AFTER: Duration = Duration::from_secs(10);
 
 /// The least time in which a stale link has to answer a ping. A guess: short enough to leave a probe time for another connection.
-const PROOF: Duration = Duration::from_millis(250);
+const MIN_PROOF_TIME: Duration = Duration::from_millis(250);
 
 /// What a link is good for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -121,7 +121,7 @@ impl<T> CallerEnd<T> {
             silent_since: None,
             is_pinged: false,
             is_unproven: false,
-            proof_time: PROOF,
+            proof_time: MIN_PROOF_TIME,
             grace: Duration::ZERO,
             round_trip: Duration::ZERO,
             is_trusted: false,
@@ -133,13 +133,13 @@ impl<T> CallerEnd<T> {
 
     /// Makes a link that opens expect peers to be as slow as the last one was. They often share a machine or a network.
     pub fn expect_grace(&mut self, grace: Duration) {
-        self.grace = grace.min(RETIRE);
+        self.grace = grace.min(RETIRE_AFTER);
     }
 
     /// Notes that the connection has opened, which shows how long the peer takes to answer. A peer of version 1 is told no succession.
     pub fn opened(&mut self, now: Duration, succession: Option<Succession>) {
         self.round_trip = now.saturating_sub(self.last_heard);
-        self.proof_time = self.round_trip.saturating_mul(2).clamp(PROOF, DOUBT);
+        self.proof_time = self.round_trip.saturating_mul(2).clamp(MIN_PROOF_TIME, DOUBT_AFTER);
         self.note_pace(self.round_trip);
         self.last_heard = now;
         self.last_progress = now;
@@ -150,12 +150,12 @@ impl<T> CallerEnd<T> {
 
     /// Notes that a timer of this link was so late. Another connection would be no sooner on a busy machine, and would add to its load.
     pub fn note_late(&mut self, late: Duration) {
-        self.grace = self.grace.saturating_add(pause::for_late_timer(late)).min(RETIRE);
+        self.grace = self.grace.saturating_add(pause::for_late_timer(late)).min(RETIRE_AFTER);
     }
 
     /// Notes that the peer has answered after a silence. Beyond the time of a ping, that shows how slow it is.
     fn note_pace(&mut self, silence: Duration) {
-        self.grace = (self.grace / 2).max(silence.saturating_sub(PING).saturating_mul(2)).min(RETIRE);
+        self.grace = (self.grace / 2).max(silence.saturating_sub(PING_AFTER).saturating_mul(2)).min(RETIRE_AFTER);
     }
 
     /// Returns how much longer than usual the peer may take until the link is doubted.
@@ -169,7 +169,7 @@ impl<T> CallerEnd<T> {
             self.is_trusted = false;
             self.is_unproven = true;
             self.silent_since = Some(now);
-            self.next_sweep = Some(now + SWEEP);
+            self.next_sweep = Some(now + SWEEP_INTERVAL);
             self.ping();
         }
         (is_repeatable || !self.is_unproven) && self.is_in_use(now)
@@ -182,11 +182,11 @@ impl<T> CallerEnd<T> {
     }
 
     fn is_stale(&self, now: Duration) -> bool {
-        (self.silent_since.is_none() || self.is_trusted) && now.saturating_sub(self.last_heard) >= STALE
+        (self.silent_since.is_none() || self.is_trusted) && now.saturating_sub(self.last_heard) >= STALE_AFTER
     }
 
     fn is_in_use(&self, now: Duration) -> bool {
-        self.silence(now) < RETIRE && self.renewal == Renewal::Unwanted
+        self.silence(now) < RETIRE_AFTER && self.renewal == Renewal::Unwanted
     }
 
     fn ping(&mut self) {
@@ -243,10 +243,10 @@ impl<T> CallerEnd<T> {
         }
         let transfer = is_transfer.then_some((time_left, now + MAX_DEADLINE));
         self.pending.push_back(Pending { id, ended, lane, is_ordered, began: now, deadline, transfer });
-        self.is_hot = now.saturating_sub(self.last_call) < HOT;
+        self.is_hot = now.saturating_sub(self.last_call) < SHARED_TIMER_WINDOW;
         self.last_call = now;
         self.silent_since.get_or_insert(now);
-        self.next_sweep = Some(self.next_sweep.unwrap_or(now + SWEEP).min(deadline));
+        self.next_sweep = Some(self.next_sweep.unwrap_or(now + SWEEP_INTERVAL).min(deadline));
         (id, lane)
     }
 
@@ -319,7 +319,7 @@ impl<T> CallerEnd<T> {
                 self.frames.push(*lane, NOTICE, &Head::Cancel { id: *id }, Bytes::new());
             }
         }
-        if self.silent_since.is_some_and(|since| now >= since + PING) {
+        if self.silent_since.is_some_and(|since| now >= since + PING_AFTER) {
             self.ping();
         }
         if self.renewal == Renewal::Wanted && self.frames.unsent() == 0 {
@@ -329,7 +329,7 @@ impl<T> CallerEnd<T> {
         }
         let deadlines = self.pending.iter().map(|pending| pending.deadline);
         let proof = self.silent_since.filter(|_| self.is_unproven).map(|since| since + self.grace + self.proof_time);
-        self.next_sweep = deadlines.chain(proof).chain(self.silent_since.map(|_| now + SWEEP)).min();
+        self.next_sweep = deadlines.chain(proof).chain(self.silent_since.map(|_| now + SWEEP_INTERVAL)).min();
         over.into_iter().map(|pending| pending.ended).collect()
     }
 
@@ -362,11 +362,14 @@ impl<T> CallerEnd<T> {
                     Health::Over
                 }
             }
-            silence if self.pending.is_empty() && (silence >= DOUBT || now.saturating_sub(self.last_call) >= idle) => {
+            silence
+                if self.pending.is_empty()
+                    && (silence >= DOUBT_AFTER || now.saturating_sub(self.last_call) >= idle) =>
+            {
                 Health::Over
             }
-            silence if silence >= RETIRE => Health::Retired,
-            silence if silence >= DOUBT => Health::Doubted,
+            silence if silence >= RETIRE_AFTER => Health::Retired,
+            silence if silence >= DOUBT_AFTER => Health::Doubted,
             _ => Health::Good,
         }
     }

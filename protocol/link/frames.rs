@@ -11,13 +11,13 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use serde::Serialize;
 
 /// The most bytes in a frame, and so the most that a small message waits for on each lane. A message of 64 KiB needs no second one.
-const FRAME: usize = 66 << 10;
+const MAX_FRAME_BYTES: usize = 66 << 10;
 
 /// The most bytes in a batch. It ends with the frame that fills half of it, or that has a long body.
-pub const BATCH: usize = 2 * FRAME + 8;
+pub const BATCH: usize = 2 * MAX_FRAME_BYTES + 8;
 
 /// The length from which on copying a body costs more than a write of its own. A guess.
-const LONG_BODY: usize = FRAME / 2;
+const LONG_BODY: usize = MAX_FRAME_BYTES / 2;
 
 /// How many long messages can be under way at a time. It bounds what a receiver holds of unfinished ones.
 const SLOTS: usize = 4;
@@ -95,12 +95,12 @@ struct Partial {
 }
 
 /// The room for the head of a message.
-const HEAD: usize = 1 << 10;
+const HEAD_BYTES: usize = 1 << 10;
 
 impl Frames {
     /// Returns the length of the last message that has arrived, and the longest body that is read.
     pub(super) fn last_length(&self) -> (usize, usize) {
-        (self.last_length, self.longest - HEAD)
+        (self.last_length, self.longest - HEAD_BYTES)
     }
 
     /// Begins a link that reads messages whose bodies have at most `longest` bytes.
@@ -114,7 +114,7 @@ impl Frames {
             unsent: 0,
             arrived: Bytes::new(),
             partial: Default::default(),
-            longest: longest.saturating_add(HEAD),
+            longest: longest.saturating_add(HEAD_BYTES),
             last_length: 0,
             head: Vec::new(),
         }
@@ -126,7 +126,7 @@ impl Frames {
         // serializing into memory fails only for types without a length, of which there are none here
         self.head = postcard::to_extend(head, std::mem::take(&mut self.head)).unwrap_or_default();
         let length = self.head.len() + body.len();
-        if length <= FRAME && self.has_room() && self.lanes.is_empty() {
+        if length <= MAX_FRAME_BYTES && self.has_room() && self.lanes.is_empty() {
             self.tail = write_frame(&mut self.ready, 1, &self.head, body);
             return;
         }
@@ -137,7 +137,7 @@ impl Frames {
 
     /// Returns whether the next batch takes a further frame.
     fn has_room(&self) -> bool {
-        self.ready.len() < FRAME && self.tail.is_empty()
+        self.ready.len() < MAX_FRAME_BYTES && self.tail.is_empty()
     }
 
     /// Takes a message back. Returns false if a part of it is in a batch.
@@ -184,14 +184,14 @@ impl Frames {
     fn write_next(&mut self) -> bool {
         use std::ops::Bound::{Excluded, Unbounded};
         let free = self.is_taken.iter().position(|is_taken| !is_taken);
-        let can_send = |unsent: &Unsent| unsent.rest.remaining() <= FRAME || unsent.slot.or(free).is_some();
+        let can_send = |unsent: &Unsent| unsent.rest.remaining() <= MAX_FRAME_BYTES || unsent.slot.or(free).is_some();
         let mut lanes = self.lanes.range((Excluded(self.turn), Unbounded)).chain(self.lanes.range(..=self.turn));
         let Some((&lane, _)) = lanes.find(|(_, queue)| queue.front().is_some_and(can_send)) else { return false };
         self.turn = lane;
         let Some(queue) = self.lanes.get_mut(&lane) else { return false };
         let Some(unsent) = queue.front_mut() else { return false };
-        let length = unsent.rest.remaining().min(FRAME);
-        let is_last = unsent.rest.remaining() <= FRAME;
+        let length = unsent.rest.remaining().min(MAX_FRAME_BYTES);
+        let is_last = unsent.rest.remaining() <= MAX_FRAME_BYTES;
         unsent.slot = unsent.slot.or(free.filter(|_| !is_last));
         if let Some(slot) = unsent.slot {
             self.is_taken[slot] = !is_last;
@@ -227,7 +227,7 @@ impl Frames {
             let slot = (head >> 25) as usize;
             let is_last = head >> 24 & 1 == 1;
             let length = (head & 0xff_ffff) as usize;
-            if length > FRAME.min(self.arrived.len()) || slot > SLOTS || (slot == 0 && !is_last) {
+            if length > MAX_FRAME_BYTES.min(self.arrived.len()) || slot > SLOTS || (slot == 0 && !is_last) {
                 return Err(Malformed);
             }
             let part = self.arrived.split_to(length);

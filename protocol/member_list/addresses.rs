@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// How many addresses of peers that the machine has forgotten are kept before the book looks for them. A guess.
-const SLACK: usize = 64;
+const MAX_STALE_ADDRESSES: usize = 64;
 
 /// The addresses of exactly the peers that [`Swim`] knows: one without an address could not be asked.
 #[derive(Debug, Default)]
@@ -61,7 +61,7 @@ impl AddressBook {
                 self.others.entry(peer.nid).or_insert_with(|| peer.node.clone());
             }
         }
-        if self.others.len() > swim.size() + SLACK {
+        if self.others.len() > swim.size() + MAX_STALE_ADDRESSES {
             self.others.retain(|nid, _| swim.status(nid).is_some());
         }
         taken
@@ -69,7 +69,7 @@ impl AddressBook {
 
     /// Returns the number of addresses beside those in `all`, and the most that there may be.
     pub fn fill(&self, swim: &Swim<Nid>) -> (usize, usize) {
-        (self.others.len(), swim.size() + SLACK)
+        (self.others.len(), swim.size() + MAX_STALE_ADDRESSES)
     }
 
     /// Returns whether `all` has been looked at.

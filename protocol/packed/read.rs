@@ -27,7 +27,7 @@ use crate::{
 type Read<T> = Result<T, ConversionError>;
 
 /// The first bytes of a positive and a negative bignum.
-const POSITIVE: u8 = 0xc2;
+const POSITIVE_BIGNUM: u8 = 0xc2;
 const NEGATIVE: u8 = 0xc3;
 
 /// The head of a `RawValue`: a map with one entry, and a key of 30 bytes.
@@ -196,7 +196,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
                     Err(_) => visitor.visit_i128(integer),
                 }
             }
-            (_, POSITIVE) => visitor.visit_u128(self.item()?),
+            (_, POSITIVE_BIGNUM) => visitor.visit_u128(self.item()?),
             (major::STRING, _) => visitor.visit_str(self.item()?),
             // as in JSON: serde cannot read a `Vec<u8>` from bytes that it has buffered for an untagged enum
             (major::BYTES, _) => visit_bytes_as_seq(self.item::<types::Bytes<&[u8]>>()?.0, visitor),

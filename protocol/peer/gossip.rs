@@ -147,7 +147,7 @@ impl Message {
     /// The size of the longest message, in bytes on the wire. A request and an answer that carry one message are no longer
     /// than what nodes write and read by default.
     pub fn most_bytes() -> usize {
-        Limits::default().written - ENVELOPE
+        Limits::default().written - ENVELOPE_BYTES
     }
 
     /// Returns about how many bytes of memory the message takes.
@@ -204,7 +204,7 @@ impl Message {
             let mid = self.mid.clone().unwrap_or_default();
             let message = Object::from_iter([("message", self.all_arguments().into_owned()), ("mid", mid)]);
             let answer = Object::from_iter([("rumors", vec![Value::Object(message)])]);
-            wire::encoded_len_within(&Value::from(vec![Value::Null, answer.into()]), most + ENVELOPE / 2)
+            wire::encoded_len_within(&Value::from(vec![Value::Null, answer.into()]), most + ENVELOPE_BYTES / 2)
                 .map_err(too_large)?;
         }
         let memory = self.memory_bytes();
@@ -225,7 +225,7 @@ const EMPTY_HEAD: usize = 158;
 const SHORT_REMOTE: usize = 256;
 
 /// The room for what a request carries beside a message: three names, a list of ids and the sender's statement.
-const ENVELOPE: usize = 64 << 10;
+const ENVELOPE_BYTES: usize = 64 << 10;
 
 /// A request of gossip in a group.
 #[derive(Clone, Debug, PartialEq)]

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::{identity::Nid, life, peer_id::PeerId as _};
 
 /// The author of a [remembered](Stamp::remembered) mark. The hashes of nodes are odd.
-const REMEMBERED: u64 = 2;
+const REMEMBERED_AUTHOR: u64 = 2;
 
 /// A reading of a hybrid clock: the time of day, or just after the latest stamp that its author knows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -39,11 +39,11 @@ impl Stamp {
 
     /// Returns the stamp, just after this one, of a mark that stands for a declaration which its node remembers.
     pub(super) const fn remembered(self) -> Stamp {
-        Stamp { author: REMEMBERED, ..self.next() }
+        Stamp { author: REMEMBERED_AUTHOR, ..self.next() }
     }
 
     pub(super) const fn is_remembered(self) -> bool {
-        self.author == REMEMBERED
+        self.author == REMEMBERED_AUTHOR
     }
 
     /// Returns a stamp that is just later.

@@ -10,11 +10,11 @@ use std::{collections::BTreeMap, time::Duration};
 const MAX_LIVES: usize = 1_024;
 
 /// A request with no more delay than this becomes the one that later requests are compared with. A guess.
-const TIMELY: Duration = Duration::from_millis(50);
+const MAX_TIMELY_DELAY: Duration = Duration::from_millis(50);
 
 /// Delayed requests arrive together. If they keep coming for longer than this, the sender's clock has stood still instead, as that of a
 /// suspended machine does. A guess.
-const BURST: Duration = Duration::from_secs(1);
+const MAX_BURST_TIME: Duration = Duration::from_secs(1);
 
 /// The clocks of the peers that have sent requests. Each life has its own, because a socket delivers after its process has ended.
 #[derive(Clone, Debug)]
@@ -57,7 +57,7 @@ impl<P: Copy + Ord> Transits<P> {
         let passed = now.saturating_sub(last.arrived);
         // clocks are rounded, and their rates differ by less than a thousandth
         let delay = (last.clock + passed).saturating_sub(clock + passed / 1_000 + Duration::from_millis(1));
-        if clock > last.clock && delay <= TIMELY {
+        if clock > last.clock && delay <= MAX_TIMELY_DELAY {
             *last = new;
             return Duration::ZERO;
         }
@@ -66,7 +66,7 @@ impl<P: Copy + Ord> Transits<P> {
         }
         let (since, least) = last.delayed.map_or((now, delay), |(since, least)| (since, least.min(delay)));
         last.delayed = Some((since, least));
-        if now.saturating_sub(since) <= BURST {
+        if now.saturating_sub(since) <= MAX_BURST_TIME {
             // If the clock has stood still, the rumor may look expired. It is then not marked as seen, and a comparison brings it.
             return delay;
         }

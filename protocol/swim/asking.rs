@@ -35,7 +35,7 @@ use crate::peer_id::PeerId;
 
 /// The least time, in periods, that the first node waits before it asks. A guess: with a period of one second, it is one gossip
 /// tick.
-const SOON: f64 = 0.2;
+const MIN_WAIT_PERIODS: f64 = 0.2;
 
 /// The size of a group whose put reaches all members within a period. The time grows with the square of the size, because one node
 /// sends the whole group to each member. A guess, with room to spare if all nodes share two cores.
@@ -58,7 +58,7 @@ const LONGEST_STEP: u32 = 16;
 
 /// The periods that a new node leaves to another one that has asked it. A guess: enough for the news if the machine is ten times
 /// slower than the steps assume.
-const ASKED: u32 = 3;
+const PERIODS_LEFT_TO_ASKER: u32 = 3;
 
 /// The average number of nodes that ask an unreachable peer in one period. A guess.
 const ASKERS: f64 = 5.0;
@@ -132,9 +132,11 @@ impl<P: PeerId> Swim<P> {
         let steps = libm::log2(1.0 + rank as f64) / 2.0;
         // Only a node that asks in its turn probes a member of which nobody has had news.
         let asked = self.asking.first_probed.filter(|_| !self.introducing.is_introduced);
-        let since =
-            self.asking.quiet_since.max(asked.map_or(Duration::ZERO, |at| at + self.config.probe_interval * ASKED));
-        Some(since + self.config.probe_interval.mul_f64(SOON + put) + self.step().mul_f64(steps))
+        let since = self
+            .asking
+            .quiet_since
+            .max(asked.map_or(Duration::ZERO, |at| at + self.config.probe_interval * PERIODS_LEFT_TO_ASKER));
+        Some(since + self.config.probe_interval.mul_f64(MIN_WAIT_PERIODS + put) + self.step().mul_f64(steps))
     }
 
     /// Asks a peer soon that no member has heard from, because it has answered a call without a statement and so is
@@ -144,7 +146,7 @@ impl<P: PeerId> Swim<P> {
         self.end_wait(at);
         // the peers that answer until then are asked together
         if self.asking.soon <= now {
-            self.asking.soon = now + self.config.probe_interval.mul_f64(chance.random_range(0.0..SOON));
+            self.asking.soon = now + self.config.probe_interval.mul_f64(chance.random_range(0.0..MIN_WAIT_PERIODS));
         }
         let soon = self.asking.soon;
         let planned = self.asking.due.iter().find(|(_, other)| *other == peer).copied();

@@ -19,7 +19,7 @@ use crate::pause;
 ///
 /// News that belongs together (a newcomer, and the groups that it is added to) comes within one or two turns of a busy
 /// node. A guess.
-const LINGER: u32 = 20;
+const LINGER_DIVISOR: u32 = 20;
 
 /// The most pieces of news in one message. A guess: each has about 400 bytes, so that a message has about
 /// [`MOST_BYTES`].
@@ -50,7 +50,7 @@ impl<T> Bulletin<T> {
     /// waits.
     pub fn add(&mut self, now: Duration, piece: T, bytes: usize) {
         if self.waiting.is_empty() {
-            self.due = self.due.max(now + self.interval / LINGER);
+            self.due = self.due.max(now + self.interval / LINGER_DIVISOR);
         }
         self.bytes += bytes;
         self.waiting.push((piece, bytes));

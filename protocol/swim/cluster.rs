@@ -26,7 +26,7 @@ use crate::peer_id::PeerId;
 
 /// For how many periods after it has got its first id a node reports no merge. Nodes that are each given their members draw an id each,
 /// and their merges are no news. A guess: they have met by then.
-const FORMING: u64 = 3;
+const FORMING_PERIODS: u64 = 3;
 
 impl<P: PeerId> Swim<P> {
     /// Returns the cluster that this node states.
@@ -149,7 +149,7 @@ impl<P: PeerId> Swim<P> {
     pub fn take_cluster(&mut self, id: ClusterId) {
         if self.cluster.id.is_none() {
             self.cluster.id = Some(id);
-            self.cluster.formed = self.period() + FORMING;
+            self.cluster.formed = self.period() + FORMING_PERIODS;
         }
     }
 

@@ -25,7 +25,7 @@ const SAMPLE: usize = 3;
 
 /// How many members are asked whether they stay: the oldest few, which a scale-down usually keeps, and some at random for each doubling of
 /// the cluster. Guesses: if all members stop together, each sends that many requests.
-const OLDEST: usize = 4;
+const OLDEST_MEMBERS_ASKED: usize = 4;
 const PER_DOUBLING: usize = 3;
 
 impl<P: PeerId> Swim<P> {
@@ -38,8 +38,8 @@ impl<P: PeerId> Swim<P> {
     pub fn draw_heirs(&self, mut peers: Vec<P>, chance: &mut Chance) -> Vec<P> {
         peers.retain(|peer| self.spreads_news(peer));
         peers.sort_by_cached_key(|peer| self.incarnation_of(peer));
-        peers.get_mut(OLDEST..).unwrap_or_default().shuffle(chance);
-        peers.truncate(OLDEST + PER_DOUBLING * (self.known + 1).ilog2() as usize);
+        peers.get_mut(OLDEST_MEMBERS_ASKED..).unwrap_or_default().shuffle(chance);
+        peers.truncate(OLDEST_MEMBERS_ASKED + PER_DOUBLING * (self.known + 1).ilog2() as usize);
         peers
     }
 

@@ -18,7 +18,7 @@ use crate::peer_id::PeerId;
 
 /// The number of members up to which a cluster hears of each newcomer at once, and the further ones that lengthen the longest hold
 /// by a period. Guesses: if all nodes share two cores, they start faster than that.
-const SMALL: usize = 128;
+const SMALL_CLUSTER_SIZE: usize = 128;
 const MEMBERS_PER_PERIOD: f64 = 40.0;
 
 /// The most periods for which newcomers are held. A guess.
@@ -85,7 +85,7 @@ impl<P: PeerId> Swim<P> {
 
     /// Returns the longest time for which newcomers are held while further ones come. A small cluster holds none.
     fn longest_hold(&self) -> Duration {
-        let periods = (self.known + self.unheard).saturating_sub(SMALL) as f64 / MEMBERS_PER_PERIOD;
+        let periods = (self.known + self.unheard).saturating_sub(SMALL_CLUSTER_SIZE) as f64 / MEMBERS_PER_PERIOD;
         self.config.probe_interval.mul_f64(periods.min(LONGEST_HOLD))
     }
 
@@ -106,7 +106,7 @@ impl<P: PeerId> Swim<P> {
         let is_asking = self.flights.values().any(|flight| flight.introduces && !flight.asked)
             || self.asking.due.first().is_some_and(|(at, _)| *at <= now);
         // The members of one large put are no stream. A busy cluster slows a stream, and news would slow it further.
-        let is_stream = self.asking.most <= SMALL;
+        let is_stream = self.asking.most <= SMALL_CLUSTER_SIZE;
         let pause = if is_stream { self.config.probe_interval / 2 * self.patience() } else { Duration::ZERO };
         let paused = (last + pause).min(first + self.longest_hold());
         let due = if is_asking { paused.max(first + self.step()) } else { paused };

@@ -21,7 +21,7 @@ use crate::peer_id::PeerId;
 
 /// The bits of a token that number the requests of a probe: 0 is the first request, then come the relays, then further
 /// direct requests. The upper bits are those of the probe.
-const REQUESTS: u32 = 8;
+const REQUEST_BITS: u32 = 8;
 
 /// A timer that is late by more than this part of [`stall_tolerance`](super::SwimConfig::stall_tolerance), a fifth, is
 /// a sign that this node is slow. A guess: on an idle machine no timer is that late, and if a hundred processes start
@@ -33,10 +33,10 @@ const TOLERANCE_PARTS: u32 = 5;
 const LATE_ANSWER_PENALTY: u32 = 2;
 
 /// An answer within this part of the probe timeout shows that the members are not busy with news of newcomers. A guess.
-const PROMPT: u32 = 10;
+const PROMPT_ANSWER_DIVISOR: u32 = 10;
 
 /// One of this many periods probes any member in turn; the others probe a neighbour.
-const ROUND: u64 = 8;
+const PERIODS_PER_ROUND_ROBIN_PROBE: u64 = 8;
 
 impl<P: PeerId> Swim<P> {
     /// Returns the factor by which a peer has more time to answer, because this node or the cluster is busy.
@@ -76,9 +76,9 @@ impl<P: PeerId> Swim<P> {
         let turn = self.period();
         let everybody = self.known <= self.config.neighbours as usize;
         let next = match turn.checked_rem(neighbours.len() as u64) {
-            Some(_) if !everybody && !turn.is_multiple_of(ROUND) => {
+            Some(_) if !everybody && !turn.is_multiple_of(PERIODS_PER_ROUND_ROBIN_PROBE) => {
                 // The last period of each round probes any member, so it does not advance the turns of the neighbours.
-                let turn = turn - turn / ROUND;
+                let turn = turn - turn / PERIODS_PER_ROUND_ROBIN_PROBE;
                 neighbours.get((turn % neighbours.len() as u64) as usize).copied()
             }
             _ => self.next_in_turn(chance),
@@ -197,7 +197,7 @@ impl<P: PeerId> Swim<P> {
                 void: false,
             },
         );
-        let token = Token(probe << REQUESTS);
+        let token = Token(probe << REQUEST_BITS);
         self.request(token, peer, timeout);
         self.set_timer(second_stage, Timer::Relays { token });
     }
@@ -214,7 +214,7 @@ impl<P: PeerId> Swim<P> {
     /// Begins the second stage: k relays, and direct requests in place of missing relays. A late answer to the first
     /// request still counts.
     pub(super) fn ask_relays(&mut self, now: Duration, token: Token, chance: &mut Chance) {
-        let probe = token.0 >> REQUESTS;
+        let probe = token.0 >> REQUEST_BITS;
         let Some(flight) = self.flights.get(&probe) else {
             return;
         };
@@ -255,8 +255,8 @@ impl<P: PeerId> Swim<P> {
     }
 
     pub(super) fn outcome(&mut self, now: Duration, token: Token, outcome: Outcome, chance: &mut Chance) {
-        let probe = token.0 >> REQUESTS;
-        let number = (token.0 & ((1 << REQUESTS) - 1)) as usize;
+        let probe = token.0 >> REQUEST_BITS;
+        let number = (token.0 & ((1 << REQUEST_BITS) - 1)) as usize;
         let Some(flight) = self.flights.get(&probe) else {
             return;
         };
@@ -283,7 +283,7 @@ impl<P: PeerId> Swim<P> {
         let open = flight.open;
         let asked = flight.asked;
         let refused = flight.refused;
-        let token = Token(probe << REQUESTS);
+        let token = Token(probe << REQUEST_BITS);
         let walks_on = is_refused_now && flight.scheduled;
         let asked_about_farewell = flight.farewell;
         if !matches!(outcome, Outcome::Lost | Outcome::Refused) {
@@ -354,7 +354,7 @@ impl<P: PeerId> Swim<P> {
         if flight.introduces {
             self.ask_answered(now, &flight);
         }
-        if flight.scheduled && now < flight.began + self.config.probe_timeout / PROMPT {
+        if flight.scheduled && now < flight.began + self.config.probe_timeout / PROMPT_ANSWER_DIVISOR {
             self.introducing.busy_periods /= 2;
         }
         match (flight.scheduled, flight.asked) {
@@ -365,7 +365,7 @@ impl<P: PeerId> Swim<P> {
             (true, true) | (false, _) => {}
         }
         if !flight.asked {
-            let timer = Timer::Relays { token: Token(probe << REQUESTS) };
+            let timer = Timer::Relays { token: Token(probe << REQUEST_BITS) };
             self.outbox.push(Output::Cancel { at: flight.second_stage, timer });
         }
     }

@@ -20,7 +20,7 @@ use crate::Chance;
 use crate::peer_id::{PeerId, mix};
 
 /// The number of failed peers up to which a node takes any. A guess: each is then probed often enough.
-const FEW: usize = 3;
+const FEW_FAILED_PEERS: usize = 3;
 
 /// About how many members of a large cluster probe a failed peer in a reconnect interval. Each of them that finds it back tells all
 /// members, unless it has heard that already. A guess: one for each hop that this news takes.
@@ -28,7 +28,7 @@ const PROBERS: usize = 25;
 
 /// For how many reconnect intervals after a failure a node probes a peer of each draw. Later it probes one peer in an interval. A
 /// guess: most partitions are over by then.
-const EAGER: u32 = 60;
+const EAGER_INTERVALS: u32 = 60;
 
 /// For how many periods a peer counts as having just returned. A guess: the accused have refuted its accusations by then.
 pub(super) const RETURNING: u32 = 20;
@@ -85,9 +85,9 @@ impl<P: PeerId> Swim<P> {
         let draws =
             if self.known > failed.len() * PROBERS && chance.random_range(0..self.known) >= failed.len() * PROBERS {
                 &[][..]
-            } else if failed.len() <= FEW {
+            } else if failed.len() <= FEW_FAILED_PEERS {
                 &[Draw::Any]
-            } else if now < Duration::from_secs(latest.into()) + self.config.reconnect_interval * EAGER {
+            } else if now < Duration::from_secs(latest.into()) + self.config.reconnect_interval * EAGER_INTERVALS {
                 &DRAWS[..]
             } else {
                 std::slice::from_ref(&DRAWS[chance.random_range(0..DRAWS.len())])

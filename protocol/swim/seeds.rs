@@ -30,10 +30,10 @@ const LONGEST_PAUSE: u32 = 2;
 const DOUBLINGS: u32 = 2;
 
 /// For how long a node looks often after it has lost its seeds. A guess: most restarts are over by then.
-const HURRY: Duration = Duration::from_secs(60);
+const HURRY_TIME: Duration = Duration::from_secs(60);
 
 /// How many members of a cluster look in each tenth of a period meanwhile, on average. A guess.
-const HURRYING: usize = 4;
+const HURRYING_MEMBERS: usize = 4;
 
 /// What the process that answers at a seed's address is to this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,9 +67,9 @@ impl<P: PeerId> Swim<P> {
 
     /// Returns the time until this node looks at its seeds again if it has lost them for this long, or `None` if it is in no hurry.
     pub fn hurried_seed_pause(&self, lost_for: Duration) -> Option<Duration> {
-        let share = u32::try_from(self.known.div_ceil(HURRYING).max(1)).unwrap_or(u32::MAX);
+        let share = u32::try_from(self.known.div_ceil(HURRYING_MEMBERS).max(1)).unwrap_or(u32::MAX);
         let pause = (self.config.probe_interval / 10).saturating_mul(share);
-        (lost_for < HURRY && pause < self.config.reconnect_interval).then_some(pause)
+        (lost_for < HURRY_TIME && pause < self.config.reconnect_interval).then_some(pause)
     }
 
     /// Returns whether this node has to ask who answers at the address of a seed.

@@ -28,7 +28,7 @@ use crate::digest::{Digest, MAX_PARTS, is_division, part_of, parts_for};
 use crate::peer_id::PeerId;
 
 /// For how many seconds a seed names a member that is gone: twice as long as gossip holds news of members.
-const RECENT: u32 = 120;
+const RECENTLY_GONE_SECONDS: u32 = 120;
 
 impl<P: PeerId> Swim<P> {
     /// Returns the hash of this node's view: its members that are alive, and itself. Equal views have equal hashes on
@@ -109,7 +109,7 @@ impl<P: PeerId> Swim<P> {
     pub fn departures(&self, now: Duration) -> Vec<Update<P>> {
         let is_recent = |member: &&Member<P>| {
             matches!(member.status(), Status::Failed | Status::Left)
-                && second(now).saturating_sub(member.since) <= RECENT
+                && second(now).saturating_sub(member.since) <= RECENTLY_GONE_SECONDS
         };
         let mut gone: Vec<&Member<P>> = self.members.iter().filter(is_recent).collect();
         gone.sort_by_key(|member| Reverse(member.since));

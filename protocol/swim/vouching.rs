@@ -13,7 +13,7 @@ use crate::peer_id::PeerId;
 
 /// How many members a node accepts from others before any has answered it. A guess: this many can start at once and know each
 /// other at once.
-const REPORTED: usize = 512;
+const INITIAL_REPORTED_MEMBERS: usize = 512;
 
 /// How many more a node accepts for each member that has answered it. A guess.
 const REPORTED_PER_MEMBER: usize = 4;
@@ -30,7 +30,9 @@ impl<P: PeerId> Swim<P> {
     pub fn reported(&self) -> (usize, usize) {
         (
             self.vouching.reported,
-            REPORTED + self.vouching.vouched + REPORTED_PER_MEMBER * (self.known - self.vouching.reported),
+            INITIAL_REPORTED_MEMBERS
+                + self.vouching.vouched
+                + REPORTED_PER_MEMBER * (self.known - self.vouching.reported),
         )
     }
 

@@ -27,11 +27,11 @@ const MAX_QUEUED: usize = 2 * BATCH_BYTES;
 
 /// How long that queue may stay full until its line counts as thin, and holds up no topic whose subscribers take gaps. A guess: a round
 /// trip between sites.
-const THIN: Duration = Duration::from_millis(100);
+const THIN_LINE_AFTER: Duration = Duration::from_millis(100);
 
 /// The pauses after failures, and between the questions to a member with a full topic. Each doubles from the first to the second.
-const RETRY: [Duration; 2] = [Duration::from_millis(10), Duration::from_secs(2)];
-const ASK: [Duration; 2] = [Duration::from_millis(1), Duration::from_millis(50)];
+const RETRY_PAUSES: [Duration; 2] = [Duration::from_millis(10), Duration::from_secs(2)];
+const QUESTION_PAUSES: [Duration; 2] = [Duration::from_millis(1), Duration::from_millis(50)];
 
 /// Why a request has no answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -163,7 +163,7 @@ impl Feed {
     }
 
     fn is_thin(&self, now: Duration) -> bool {
-        self.filled.is_some_and(|since| now >= since + THIN)
+        self.filled.is_some_and(|since| now >= since + THIN_LINE_AFTER)
     }
 
     /// Queues a message that is published now. `shared` returns the copy of it that all feeds have in common.
@@ -326,7 +326,11 @@ impl Feed {
         let batches = open.window.answered(now, ticket, update);
         open.confirmed = batches.last().map_or(open.confirmed, |last| last.confirms);
         let is_question = batches.iter().all(|batch| batch.items.is_empty());
-        self.pause = if is_question { (2 * self.pause).clamp(ASK[0], ASK[1]) } else { ASK[0] };
+        self.pause = if is_question {
+            (2 * self.pause).clamp(QUESTION_PAUSES[0], QUESTION_PAUSES[1])
+        } else {
+            QUESTION_PAUSES[0]
+        };
         self.due = now + self.pause;
         self.full = full.into_iter().collect();
         self.silent_since = (!open.window.is_empty()).then_some(now);
@@ -339,7 +343,7 @@ impl Feed {
         }
         // requests that fail together count as one failure
         if !self.has_requests() {
-            self.pause = (2 * self.pause).clamp(RETRY[0], RETRY[1]);
+            self.pause = (2 * self.pause).clamp(RETRY_PAUSES[0], RETRY_PAUSES[1]);
         }
         self.failure = Some(failure);
         self.due = now + self.pause;

@@ -11,10 +11,10 @@ use super::wire::ITEM_BYTES;
 use crate::{allowance::Allowance, identity::Nid, packed::Packed, value::Text};
 
 /// How many bytes a subscriber can be behind until publishers wait. A guess: more than it takes between two questions of a publisher.
-const BEHIND: usize = 1 << 20;
+const MAX_BYTES_BEHIND: usize = 1 << 20;
 
 /// The same while half of the memory is taken, so that subscribers that have stalled leave room for the others.
-const BEHIND_IF_CROWDED: usize = 64 << 10;
+const MAX_BYTES_BEHIND_IF_CROWDED: usize = 64 << 10;
 
 /// For how long a subscriber counts as slow after its queue was full. A guess: until an operator has looked.
 const SLOW_FOR: Duration = Duration::from_secs(60);
@@ -158,7 +158,7 @@ impl Queues {
     }
 
     fn limit(&self) -> usize {
-        if self.of_node.held() < self.of_node.most() / 2 { BEHIND } else { BEHIND_IF_CROWDED }
+        if self.of_node.held() < self.of_node.most() / 2 { MAX_BYTES_BEHIND } else { MAX_BYTES_BEHIND_IF_CROWDED }
     }
 
     /// Returns whether publishers have to wait for one of these subscribers.
@@ -215,7 +215,7 @@ impl Queues {
         let (delivery, share) = queue.waiting.pop_front()?;
         if let Delivery::Message(message) = &delivery {
             let left = queue.bytes - ITEM_BYTES - message.bytes().len();
-            self.woken.extend((left < BEHIND / 2 && queue.bytes >= BEHIND / 2).then_some(0));
+            self.woken.extend((left < MAX_BYTES_BEHIND / 2 && queue.bytes >= MAX_BYTES_BEHIND / 2).then_some(0));
             queue.bytes = left;
             self.bytes -= share;
             self.of_node.set(self.bytes);

@@ -58,11 +58,11 @@ pub enum Mismatch {
 }
 
 /// The length of the longest text that an error quotes, in characters.
-const QUOTED: usize = 64;
+const MAX_QUOTED_CHARS: usize = 64;
 
 /// Returns `text`, or its beginning if it is long.
 pub(crate) fn shortened(text: &str) -> String {
-    match text.char_indices().nth(QUOTED) {
+    match text.char_indices().nth(MAX_QUOTED_CHARS) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_owned(),
     }

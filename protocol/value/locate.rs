@@ -17,7 +17,7 @@ pub(crate) enum Lost {
 }
 
 /// The number of references in a row that are followed. What JavaScript sends needs at most one per level.
-const HOPS: usize = 512;
+const MAX_REFERENCE_HOPS: usize = 512;
 
 /// A budget for one walk over a tree that is trusted or that was checked before.
 pub(crate) const AMPLE: usize = 1 << 24;
@@ -55,7 +55,7 @@ pub(crate) fn locate<'v: 'p, 'p>(
         *budget = budget.checked_sub(cost).ok_or(Lost::Costly)?;
         Ok(())
     };
-    for _ in 0..=HOPS {
+    for _ in 0..=MAX_REFERENCE_HOPS {
         let mut here = root;
         let mut walked = 0;
         let reference = loop {

@@ -5,10 +5,10 @@ use super::text::Text;
 use super::tree::{ErrorValue, Object, Value};
 
 /// The length up to which text is held in place.
-const INLINE: usize = 15;
+const MAX_INLINE_BYTES: usize = 15;
 
 /// The bytes before text or members that are shared: a count of owners, and a capacity or a second count.
-const SHARED: usize = 2 * size_of::<usize>();
+const SHARED_HEADER_BYTES: usize = 2 * size_of::<usize>();
 
 impl Value {
     /// Returns about how many bytes of memory the value holds, itself included.
@@ -50,7 +50,7 @@ fn owned_bytes(value: &Value) -> usize {
         Value::String(text) | Value::Native(text) => text_bytes(text),
         Value::BigInt(integer) => integer.as_str().len(),
         // a shared block with the text's place and what stands for the function, and the text
-        Value::Function(function) => SHARED + 4 * size_of::<usize>() + function.source().len(),
+        Value::Function(function) => SHARED_HEADER_BYTES + 4 * size_of::<usize>() + function.source().len(),
         Value::Error(error) => {
             let ErrorValue { name, message, cause } = &**error;
             size_of::<ErrorValue>() + name.capacity() + message.capacity() + owned_bytes(cause)
@@ -69,6 +69,6 @@ fn owned_bytes(value: &Value) -> usize {
 
 /// Returns how many bytes an [`Text`] of this text holds beside itself.
 fn text_bytes(text: &str) -> usize {
-    const _: () = assert!(size_of::<Text>() == INLINE + 1);
-    if text.len() > INLINE { SHARED + text.len() } else { 0 }
+    const _: () = assert!(size_of::<Text>() == MAX_INLINE_BYTES + 1);
+    if text.len() > MAX_INLINE_BYTES { SHARED_HEADER_BYTES + text.len() } else { 0 }
 }

@@ -91,7 +91,7 @@ macro_rules! bigint_from {
 bigint_from!(i64 u64 i128 u128);
 
 /// More bytes than JavaScript prints for any number: the longest has 25 (about `-1.2345678901234567e-300`).
-const LONGEST: usize = 32;
+const MAX_PRINTED_BYTES: usize = 32;
 
 /// Parses a number exactly as JavaScript prints it: `inf`, `0x` and spaces are rejected.
 pub(crate) fn parse_number(text: &str) -> Option<f64> {
@@ -101,7 +101,7 @@ pub(crate) fn parse_number(text: &str) -> Option<f64> {
         "-Infinity" => return Some(f64::NEG_INFINITY),
         _ => {}
     }
-    if text.len() > LONGEST {
+    if text.len() > MAX_PRINTED_BYTES {
         return None;
     }
     let bytes = text.as_bytes();

@@ -294,7 +294,7 @@ struct Members {
 }
 
 /// The number of keys up to which a linear search is used.
-const FEW: usize = 8;
+const MAX_LINEAR_SEARCH_KEYS: usize = 8;
 
 impl Object {
     /// Creates an empty object.
@@ -318,7 +318,7 @@ impl Object {
         match array_index(key) {
             Some(index) => self.0.indexed.get(&index).map(|(_, value)| value),
             // comparing a few keys is faster than hashing one
-            None if self.0.named.len() <= FEW => {
+            None if self.0.named.len() <= MAX_LINEAR_SEARCH_KEYS => {
                 self.0.named.iter().find(|(held, _)| *held == key).map(|(_, value)| value)
             }
             None => self.0.named.get(key),

@@ -34,7 +34,7 @@ pub const MOST_BYTES: usize = 64 << 20;
 const ENTRY_BYTES: usize = 128;
 
 /// How many of the largest maps and counters a refusal names.
-const NAMED: usize = 3;
+const MAX_NAMES_IN_REFUSAL: usize = 3;
 
 /// The number of parts, and of the buckets in each.
 pub(super) const WIDTH: usize = 64;
@@ -399,7 +399,7 @@ impl Replica {
                 let name = String::from_iter(name.chars().take(80));
                 format!("the {} {name:?} ({bytes} bytes)", if *is_counter { "counter" } else { "map" })
             };
-            let named = Vec::from_iter(sizes.into_iter().take(NAMED).map(describe)).join(", ");
+            let named = Vec::from_iter(sizes.into_iter().take(MAX_NAMES_IN_REFUSAL).map(describe)).join(", ");
             (now, if named.is_empty() { named } else { format!(". The largest here: {named}") })
         });
         let time = self.removal_time.map_or_else(String::new, |time| format!(" after {} s", time.as_secs()));

@@ -9,10 +9,10 @@ use crate::{group::Group, identity::Nid};
 const PAUSE: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(16)];
 
 /// The first pause of a replica that is catching up, and that between two pulls for members that hand over. A guess.
-const SOON: Duration = Duration::from_millis(25);
+const CATCH_UP_PAUSE: Duration = Duration::from_millis(25);
 
 /// The most comparisons at a time. A guess.
-const AT_ONCE: usize = 32;
+const MAX_CONCURRENT_COMPARISONS: usize = 32;
 
 /// When a replica compares, and with whom.
 ///
@@ -206,19 +206,19 @@ impl Schedule {
         let urging = if self.urging.1 <= now { self.urging.0.take_if(|member| is_free(member)) } else { None };
         let peer = match (urging.filter(|member| members.contains(member)), &mut self.search) {
             (Some(member), _) => {
-                self.urging.1 = now + SOON;
+                self.urging.1 = now + CATCH_UP_PAUSE;
                 Some(member)
             }
             (None, Some(search)) => {
                 if is_due {
-                    self.pause = (2 * self.pause).clamp(SOON, PAUSE[0]);
+                    self.pause = (2 * self.pause).clamp(CATCH_UP_PAUSE, PAUSE[0]);
                     self.due = now + self.pause;
                 }
                 let is_first = self.last.is_none() && !search.has_begun();
                 let near = self.near.filter(|member| is_first && members.contains(member));
                 let preferred =
                     near.or_else(|| self.preferred.take()).filter(|member| members.contains(member) && is_free(member));
-                if self.source.is_some() || self.asking.len() >= AT_ONCE {
+                if self.source.is_some() || self.asking.len() >= MAX_CONCURRENT_COMPARISONS {
                     None
                 } else if is_first {
                     preferred.or(random)

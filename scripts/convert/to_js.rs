@@ -12,7 +12,7 @@ use crate::{originals, prelude::Prelude};
 pub(super) const DEPTH: usize = 512;
 
 /// The most digits of an integer that enters the engine. The time that QuickJS takes to read an integer grows with their square.
-const DIGITS: usize = 10_000;
+const MAX_INTEGER_DIGITS: usize = 10_000;
 
 /// Converts a value to a JavaScript value.
 pub(crate) fn to_js<'js>(prelude: &Prelude<'js>, value: &Value) -> Result<Js<'js>> {
@@ -73,8 +73,11 @@ impl<'a, 'js> Writer<'a, 'js> {
             Value::Boolean(boolean) => return Ok(Js::new_bool(ctx.clone(), *boolean)),
             Value::Number(number) => return Ok(Js::new_number(ctx.clone(), *number)),
             Value::String(text) => return text_into_js(ctx, text),
-            Value::BigInt(integer) if integer.as_str().len() > DIGITS => {
-                return Err(Exception::throw_range(ctx, &format!("an integer has more than {DIGITS} digits")));
+            Value::BigInt(integer) if integer.as_str().len() > MAX_INTEGER_DIGITS => {
+                return Err(Exception::throw_range(
+                    ctx,
+                    &format!("an integer has more than {MAX_INTEGER_DIGITS} digits"),
+                ));
             }
             Value::BigInt(integer) => return self.prelude.function("bigint")?.call((integer.as_str(),)),
             Value::Date(date) => {

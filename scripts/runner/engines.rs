@@ -30,7 +30,7 @@ const PROCESS_INTERVAL: Duration = Duration::from_secs(1);
 const PROCESS_PATIENCE: Duration = Duration::from_secs(20);
 
 /// The numbers that each engine may use for what it makes.
-const NUMBERS: u64 = 1 << 40;
+const NUMBERS_PER_ENGINE: u64 = 1 << 40;
 
 impl Runner {
     /// Ends the scripts whose answers are awaited, and the code that runs now, whosever it is.
@@ -88,7 +88,7 @@ impl Runner {
             me: self.me.clone(),
             directory: self.directory.clone(),
             seed,
-            after: number * NUMBERS,
+            after: number * NUMBERS_PER_ENGINE,
             clock: self.clock,
             turn: turn.clone(),
         };

@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// The most lines that are printed at once. Handing a line to another thread costs about as much as printing ten.
-const LINES: usize = 256;
+const MAX_LINES_PER_PRINT: usize = 256;
 
 impl Runner {
     fn handle_output(self: &Rc<Runner>, engine: u64, output: Output) {
@@ -153,7 +153,7 @@ pub(super) async fn handle_outputs(runner: Weak<Runner>, engine: u64, mut output
         match output {
             Ok(Some(Output::Print { level, line })) => {
                 let mut lines = vec![(level, line)];
-                while lines.len() < LINES && read_ahead.is_none() {
+                while lines.len() < MAX_LINES_PER_PRINT && read_ahead.is_none() {
                     match outputs.next_if_there() {
                         Some(Ok(Some(Output::Print { level, line }))) => lines.push((level, line)),
                         Some(other) => read_ahead = Some(other),

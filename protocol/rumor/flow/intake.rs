@@ -7,10 +7,10 @@
 use std::time::Duration;
 
 /// The lowest limit: one message runs, and the next is ready.
-const LEAST: usize = 2;
+const MIN_LIMIT: usize = 2;
 
 /// A message that ends within this time lets the limit grow in any case. A guess: a small part of the time that a stop may take.
-const SOON: Duration = Duration::from_secs(1);
+const QUICK_MESSAGE_TIME: Duration = Duration::from_secs(1);
 
 /// The messages that one service has and has not finished.
 #[derive(Clone, Debug)]
@@ -23,7 +23,7 @@ pub struct Intake {
 
 impl Default for Intake {
     fn default() -> Intake {
-        Intake { running: 0, limit: LEAST, quickest: Duration::MAX }
+        Intake { running: 0, limit: MIN_LIMIT, quickest: Duration::MAX }
     }
 }
 
@@ -45,8 +45,8 @@ impl Intake {
     pub fn ended(&mut self, took: Duration, others_wait: bool) {
         self.running = self.running.saturating_sub(1);
         self.quickest = self.quickest.min(took);
-        if took > SOON.max(self.quickest + self.quickest / 2) {
-            self.limit = (self.limit / 2).max(LEAST);
+        if took > QUICK_MESSAGE_TIME.max(self.quickest + self.quickest / 2) {
+            self.limit = (self.limit / 2).max(MIN_LIMIT);
         } else if others_wait {
             self.limit += 1;
         }

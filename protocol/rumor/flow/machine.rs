@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// How soon a node looks again for room in its inbox, and whether members have to be asked.
-const SOON: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// What waits in one group. `T` is what performs a rumor, and `W` an own rumor that has not started.
 #[derive(Debug)]
@@ -208,7 +208,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         let is_pacing =
             self.sending.as_ref().is_some_and(|sending| sending.window.is_asking() || sending.has_waiting());
         let after = if std::mem::take(&mut self.lacks_room) || is_pacing {
-            SOON
+            POLL_INTERVAL
         } else if self.order.waiting() > 0 {
             context.gossip.config.tick
         } else if self.survey.as_ref().is_some_and(|survey| survey.needs_timer()) && context.gossip.has_entered() {

@@ -24,7 +24,7 @@ use crate::{
 const DENIALS: u8 = 8;
 
 /// How many messages an origin can be ahead of its first peers. A guess: what a stream brings while one rumor spreads.
-const AHEAD: u64 = 8_192;
+const MAX_MESSAGES_AHEAD: u64 = 8_192;
 
 /// Where a rumor stands among those of its origin in its group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -421,7 +421,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
         let Id::Numbered { origin, incarnation, sequence } = *id else { return false };
         let waiting = self.held.get(&origin).and_then(|held| held.rumors.get(&(incarnation, sequence)));
         let next = || self.done.get(&(origin, incarnation)).and_then(|done| done.number).unwrap_or(0);
-        waiting.is_some_and(|arrival| arrival.place.number.saturating_sub(next()) < AHEAD)
+        waiting.is_some_and(|arrival| arrival.place.number.saturating_sub(next()) < MAX_MESSAGES_AHEAD)
     }
 
     /// Returns a number that changes whenever a rumor of an origin is passed on. Arrivals do not count: a member whose actor has stalled has

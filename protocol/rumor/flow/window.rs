@@ -21,7 +21,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 const STANDSTILL: Duration = Duration::from_secs(10);
 
 /// The most questions under way. A guess.
-const QUESTIONS: usize = 256;
+const MAX_OPEN_QUESTIONS: usize = 256;
 
 /// A number of rumors, and their memory.
 #[derive(Clone, Copy, Debug, Default)]
@@ -199,7 +199,7 @@ impl<P: Copy + Ord> Window<P> {
     pub fn questions(&mut self, now: Duration, is_member: impl Fn(&P) -> bool) -> Vec<(P, Place)> {
         let Some(Round { mark, open, .. }) = &mut self.round else { return Vec::new() };
         open.retain(|member, _| is_member(member));
-        let room = QUESTIONS.saturating_sub(open.values().filter(|asked| asked.due.is_none()).count());
+        let room = MAX_OPEN_QUESTIONS.saturating_sub(open.values().filter(|asked| asked.due.is_none()).count());
         let due = open
             .iter_mut()
             .filter_map(|(member, asked)| asked.due.take_if(|due| *due <= now).map(|_| (*member, *mark)));

@@ -33,10 +33,10 @@ use crate::{
 };
 
 /// The number of peers that a newcomer asks first. One that has entered is enough; the others are for the case of loss.
-const FIRST: usize = 3;
+const PEERS_ASKED_FIRST: usize = 3;
 
 /// The most peers that a newcomer asks, besides the one through which it enters.
-const MOST: usize = 8;
+const MAX_PEERS_ASKED: usize = 8;
 
 /// The number of rounds in [`GossipConfig::entry_silence`](crate::rumor::GossipConfig::entry_silence) in which silent peers
 /// are asked.
@@ -197,7 +197,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 self.ask_candidates(1, turn.out);
             }
             Stage::Outside => {
-                let drawn = following(turn.view, self.me, MOST, through);
+                let drawn = following(turn.view, self.me, MAX_PEERS_ASKED, through);
                 if drawn.is_empty() && through.is_none() {
                     return turn.out.push(Output::Entered);
                 }
@@ -219,7 +219,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                     earlier: Earlier::default(),
                 }));
                 turn.out.push(Output::Timer { after: self.entry_round(), timer: Timer::Entry });
-                self.ask_candidates(FIRST, turn.out);
+                self.ask_candidates(PEERS_ASKED_FIRST, turn.out);
             }
         }
     }
@@ -293,7 +293,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             self.finish_entry(turn);
         } else if !waits {
             if has_past {
-                self.ask_candidates(MOST, turn.out);
+                self.ask_candidates(MAX_PEERS_ASKED, turn.out);
             }
             let Stage::Entering(entering) = &self.stage else { return true };
             if entering.candidates.iter().take(entering.asked).all(|candidate| candidate.done) {
@@ -337,7 +337,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             self.ask_for_history(at, turn.out);
         }
         // on a busy machine, the first peers are only slow, and each further one costs a link
-        self.ask_candidates(if has_links { 1 } else { MOST }, turn.out);
+        self.ask_candidates(if has_links { 1 } else { MAX_PEERS_ASKED }, turn.out);
     }
 
     fn finish_entry(&mut self, turn: &mut Turn<'_, P, M>) {

@@ -37,7 +37,7 @@ use crate::{
 pub(crate) const TRIES: u8 = 16;
 
 /// The repeats of an arc that a third member is asked to serve. It passes the arc to no further one, and has half of the tries.
-const DETOUR: u8 = TRIES / 2;
+const DETOUR_REPEATS: u8 = TRIES / 2;
 
 /// The most requests under way to a silent member. A guess: enough for the retries of a rumor, and few of a stream.
 const MAX_TO_SILENT: usize = 8;
@@ -157,7 +157,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let is_overdue = arc.repeats == 2 && failed.is_some() && is_short && ring.linked.is_some();
         for (peer, part) in parts {
             // this node is then the first one to try the zone
-            let is_detour = arc.repeats == DETOUR && ring.members.separates(self.me, peer);
+            let is_detour = arc.repeats == DETOUR_REPEATS && ring.members.separates(self.me, peer);
             self.give(turn, &ring, id, (peer, part), arc.repeats > 0 && !is_detour && !is_overdue);
         }
     }
@@ -179,7 +179,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         unfit: &[P],
         joins: bool,
     ) -> Vec<Part<P>> {
-        let may_detour = arc.repeats < DETOUR && ring.members.has_three_zones();
+        let may_detour = arc.repeats < DETOUR_REPEATS && ring.members.has_three_zones();
         let is_cut_off = |gossip: &Self, peer| {
             may_detour && ring.members.separates(gossip.me, peer) && gossip.paths().is_zone_cut_off(peer)
         };
@@ -191,7 +191,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         parts.retain(|(peer, part)| {
             let helper = is_cut_off(self, *peer).then(|| self.helper(turn, ring, *peer, unfit)).flatten();
             if let Some(helper) = helper {
-                self.give(turn, ring, id, (helper, Handover { repeats: DETOUR, ..part.clone() }), false);
+                self.give(turn, ring, id, (helper, Handover { repeats: DETOUR_REPEATS, ..part.clone() }), false);
                 self.probe(turn, *peer);
             }
             helper.is_none()
@@ -212,12 +212,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let members = Vec::from_iter(arc.members(ring.members));
         let Some(&first) = members.first() else { return };
         let has_helper_failed = failed.is_some_and(|peer| !arc.contains(ring.members.position_of(peer)));
-        let needs_helper = arc.repeats < DETOUR || has_helper_failed;
+        let needs_helper = arc.repeats < DETOUR_REPEATS || has_helper_failed;
         if needs_helper
             && !members.iter().all(|member| self.is_slow(turn, *member))
             && let Some(helper) = self.helper(turn, ring, first, unfit)
         {
-            arc.repeats = arc.repeats.max(DETOUR);
+            arc.repeats = arc.repeats.max(DETOUR_REPEATS);
             self.give(turn, ring, id, (helper, arc.clone()), true);
         }
         arc.repeats = arc.repeats.max(1);

@@ -9,11 +9,11 @@ use crate::{
 
 /// The weights of a comparison without a difference and of one that failed. Failures count, so that a group of dead
 /// nodes does not keep this node busy, but less, because loss is no reason to slow down.
-const SAME: u8 = 2;
-const FAILED: u8 = 1;
+const NO_DIFFERENCE_WEIGHT: u8 = 2;
+const FAILURE_WEIGHT: u8 = 1;
 
 /// The weight at which the interval doubles: two comparisons without a difference.
-const DOUBLE: u8 = 4;
+const DOUBLING_WEIGHT: u8 = 4;
 
 /// The most ticks that a node waits, per peer. Guessed.
 const TICKS_PER_PEER: usize = 4;
@@ -57,7 +57,7 @@ impl Default for ComparisonSchedule {
 impl ComparisonSchedule {
     /// Returns the number of ticks until the next comparison.
     pub(crate) fn ticks(&self, members: usize, config: &GossipConfig) -> u32 {
-        let doublings = u32::from(self.quiet / DOUBLE).min(u32::BITS - 1);
+        let doublings = u32::from(self.quiet / DOUBLING_WEIGHT).min(u32::BITS - 1);
         (1u32 << doublings).min(most_ticks(members, config))
     }
 
@@ -123,12 +123,12 @@ impl ComparisonSchedule {
 
     /// Notes that a comparison found no difference, or that there was no peer to compare with.
     pub(crate) fn same(&mut self) {
-        self.quiet = self.quiet.saturating_add(SAME);
+        self.quiet = self.quiet.saturating_add(NO_DIFFERENCE_WEIGHT);
     }
 
     /// Notes that a comparison failed.
     pub(crate) fn failed(&mut self) {
-        self.quiet = self.quiet.saturating_add(FAILED);
+        self.quiet = self.quiet.saturating_add(FAILURE_WEIGHT);
     }
 }
 

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, VecDeque};
 use crate::rumor::{message::Id, push::arcs::Handover};
 
 /// The number of offerers that are remembered per rumor: enough for one of them to be alive.
-const OFFERERS: usize = 8;
+const MAX_OFFERERS: usize = 8;
 
 /// The number of pulls for a rumor before the node waits for another offer or a comparison. At 30% loss per message a
 /// pull fails with probability 51%, so one node in 50,000 gives up. If each offerer were asked once, one in 200 would.
-const ATTEMPTS: u8 = 16;
+const MAX_PULL_ATTEMPTS: u8 = 16;
 
 /// After how many failed pulls a node on a network that loses requests makes two at a time. A guess: few nodes get that far, and
 /// they decide when the last one has a rumor.
@@ -80,7 +80,7 @@ impl<P: Copy + Ord> Wants<P> {
     pub(crate) fn note(&mut self, id: &Id<P>, from: P, compared: bool, limit: usize) {
         self.fitting = self.fitting.filter(|_| !self.wanted.is_empty());
         if let Some(want) = self.wanted.get_mut(id) {
-            if want.offerers.len() < OFFERERS && !want.offerers.contains(&from) {
+            if want.offerers.len() < MAX_OFFERERS && !want.offerers.contains(&from) {
                 want.offerers.push(from);
             }
         } else if self.wanted.len() < limit.max(1) {
@@ -92,7 +92,7 @@ impl<P: Copy + Ord> Wants<P> {
 
     /// Keeps an arc until its rumor arrives. Returns whether the rumor is wanted, and there is room for the arc.
     pub(crate) fn add_arc(&mut self, id: &Id<P>, arc: Handover) -> bool {
-        let want = self.wanted.get_mut(id).filter(|want| want.arcs.len() < OFFERERS);
+        let want = self.wanted.get_mut(id).filter(|want| want.arcs.len() < MAX_OFFERERS);
         want.map(|want| want.arcs.push(arc)).is_some()
     }
 
@@ -164,7 +164,7 @@ impl<P: Copy + Ord> Wants<P> {
                 }
             }
         }
-        if want.offerers.is_empty() || want.attempts >= ATTEMPTS {
+        if want.offerers.is_empty() || want.attempts >= MAX_PULL_ATTEMPTS {
             self.wanted.remove(id);
         } else {
             self.ready.push_back(id.clone());

@@ -16,14 +16,14 @@ use crate::{
 const MAX_CHANGES: u64 = 2 * (MOST_STATED_BYTES / ITEM_BYTES) as u64;
 
 /// How often a node with statements contacts the next member, in case that was restarted unnoticed or cannot reach this node. A guess.
-const ROUND: Duration = Duration::from_secs(5);
+const CONTACT_INTERVAL: Duration = Duration::from_secs(5);
 
 impl Topics {
     /// Returns the requests to make now, and when to call this again at the latest.
     pub fn requests(&mut self, now: Duration) -> (Vec<Sending>, Option<Duration>) {
         let version = self.directory.version;
         let has_statements = self.directory.has_statements();
-        let round = ROUND.min(self.config.stall_time / 2).max(ROUND / 10);
+        let round = CONTACT_INTERVAL.min(self.config.stall_time / 2).max(CONTACT_INTERVAL / 10);
         if has_statements && now >= self.round.1 + round {
             let next = self.peers.keys().find(|peer| Some(**peer) > self.round.0).or(self.peers.keys().next()).copied();
             if let Some(member) = &next {
