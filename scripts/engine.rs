@@ -270,7 +270,9 @@ impl Engine {
             Err(_) => Some(CallError::other("there is not enough memory for the realm of the service")),
         };
         // code that was interrupted gets its error below
-        if let Some(error) = failure.filter(|_| state.meter.stopped().is_none()) {
+        if let Some(error) = failure
+            && state.meter.stopped().is_none()
+        {
             state.report(task, error);
         }
         let no_job_left = quickjs.run_jobs(&state, task);

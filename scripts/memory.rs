@@ -65,8 +65,9 @@ impl CountingAllocator {
         let fits = size <= self.0.limit && self.0.used.get().saturating_sub(freed) + size <= self.0.limit;
         if !fits {
             self.0.refused.set(true);
+            return None;
         }
-        layout.filter(|_| fits)
+        layout
     }
 
     /// Counts a new block and writes its header. Returns the pointer for QuickJS.

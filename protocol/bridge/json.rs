@@ -23,9 +23,10 @@ impl Value {
         match json {
             serde_json::Value::Null => Self::Null,
             serde_json::Value::Bool(boolean) => Self::Boolean(boolean),
-            serde_json::Value::Number(number) => {
-                number.as_i128().map_or_else(|| Self::Number(number.as_f64().unwrap_or(f64::NAN)), Self::of_digits)
-            }
+            serde_json::Value::Number(number) => match number.as_i128() {
+                Some(integer) => Self::of_digits(integer),
+                None => Self::Number(number.as_f64().unwrap_or(f64::NAN)),
+            },
             serde_json::Value::String(text) => Self::String(text.into()),
             serde_json::Value::Array(elements) => {
                 let slots = elements.into_iter().map(|json| Some(Self::from_json(json)));

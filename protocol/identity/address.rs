@@ -197,8 +197,10 @@ impl NodeAddr {
     pub fn check(&self) -> Result<(), AddrError> {
         check_host(&self.0.ip)?;
         if let Some(prefix) = self.extra(prefix::KEY).filter(|prefix| !prefix.as_str().is_some_and(is_prefix)) {
-            let shown =
-                prefix.as_str().map_or_else(|| prefix.type_name().to_owned(), |text| text.chars().take(64).collect());
+            let shown = match prefix.as_str() {
+                Some(text) => text.chars().take(64).collect(),
+                None => prefix.type_name().to_owned(),
+            };
             return Err(AddrError::Prefix(shown));
         }
         let zero = (self.0.port == 0).then_some("port 0 stands for any free port");

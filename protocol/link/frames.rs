@@ -192,7 +192,9 @@ impl Frames {
         let Some(unsent) = queue.front_mut() else { return false };
         let length = unsent.rest.remaining().min(MAX_FRAME_BYTES);
         let is_last = unsent.rest.remaining() <= MAX_FRAME_BYTES;
-        unsent.slot = unsent.slot.or(free.filter(|_| !is_last));
+        if !is_last {
+            unsent.slot = unsent.slot.or(free);
+        }
         if let Some(slot) = unsent.slot {
             self.is_taken[slot] = !is_last;
         }

@@ -322,7 +322,10 @@ impl Causes {
 
 /// Returns the answer to a post of a stream, with an update if its sender reads one.
 pub fn write_post_answer(stream: u32, update: Option<WindowUpdate>) -> Value {
-    update.map_or_else(|| stream.into(), |update| envelope::write_answer(&(stream, update)).into())
+    match update {
+        Some(update) => envelope::write_answer(&(stream, update)).into(),
+        None => stream.into(),
+    }
 }
 
 /// Reads that answer.

@@ -177,7 +177,9 @@ impl Collecting {
         self.unsent.retain(is_open);
         self.entrusted.retain(|(piece, _)| is_open(piece));
         self.gathered.retain(is_open);
-        self.due = self.due.filter(|_| !self.gathered.is_empty());
+        if self.gathered.is_empty() {
+            self.due = None;
+        }
     }
 
     /// Returns when there will be something to [take](Self::take).

@@ -227,7 +227,11 @@ impl Handoff {
                     return true;
                 }
                 let ordered = hint.ordered.clone().filter(|_| waiting.plain_in != Some(life));
-                match ordered.map_or_else(|| hint.step(peer, known), |arguments| Step::Call("edit", arguments)) {
+                let step = match ordered {
+                    Some(arguments) => Step::Call("edit", arguments),
+                    None => hint.step(peer, known),
+                };
+                match step {
                     Step::Call(method, arguments) => {
                         let call = Call::new(Gid::local(), "groups", method, arguments);
                         next = Some(Delivery { to: to.clone(), call, rights: hint.rights, number: *number });
@@ -262,7 +266,10 @@ impl Handoff {
     #[doc(hidden)]
     pub fn fall_back(&mut self, delivery: &Delivery, swim: &Swim<Nid>) -> bool {
         let peer = delivery.to.key();
-        let Some(waiting) = self.peers.get_mut(&peer).filter(|_| delivery.call.method == "edit") else { return false };
+        let Some(waiting) = self.peers.get_mut(&peer) else { return false };
+        if delivery.call.method != "edit" {
+            return false;
+        }
         waiting.plain_in = swim.incarnation_of(&peer).map(|incarnation| incarnation.life);
         true
     }

@@ -230,7 +230,9 @@ impl<P: PeerId> Paths<P> {
         let mut table = self.table();
         let has_budget = table.owed_answers <= (MAX_HEDGES - 1) * ANSWERS_PER_HEDGE;
         let is_granted = has_budget && table.zones.iter().any(|zone| zone.answered > sent);
-        table.owed_answers += if is_granted { ANSWERS_PER_HEDGE } else { 0 };
+        if is_granted {
+            table.owed_answers += ANSWERS_PER_HEDGE;
+        }
         is_granted
     }
 

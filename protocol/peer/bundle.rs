@@ -44,7 +44,10 @@ impl Bundle {
 
     /// Does the same, but keeps the letters as bytes if the bundle has no options. [`Message::arguments`] then lacks them.
     pub fn into_message(self) -> Message {
-        let Some(first) = self.letters.first().filter(|_| self.options.is_none()) else { return self.to_message() };
+        let Some(first) = self.letters.first() else { return self.to_message() };
+        if self.options.is_some() {
+            return self.to_message();
+        }
         let count = u32::try_from(self.letters.len()).unwrap_or(u32::MAX);
         Message::of_letters(&self.actor, &first.method, count, write_letters(&self.letters, Vec::new()).into())
     }

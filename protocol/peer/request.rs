@@ -285,7 +285,10 @@ impl Outgoing {
 
     /// Returns the request for its receiver.
     pub fn into_request(self) -> Request {
-        Arc::try_unwrap(self.0).map_or_else(|shared| shared.request.clone(), |alone| alone.request)
+        match Arc::try_unwrap(self.0) {
+            Ok(alone) => alone.request,
+            Err(shared) => shared.request.clone(),
+        }
     }
 }
 

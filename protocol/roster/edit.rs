@@ -104,5 +104,5 @@ pub(super) fn objection(gid: &Gid, time: u64) -> CallError {
 /// Returns the time that the next stamp has to exceed, if an error asks for one.
 pub fn objection_in(error: &CallError) -> Option<u64> {
     let is_objection = matches!(&error.kind, ErrorKind::Other(name) if name == OUTDATED);
-    error.cause.as_str().filter(|_| is_objection)?.parse().ok()
+    if is_objection { error.cause.as_str()?.parse().ok() } else { None }
 }

@@ -246,7 +246,8 @@ impl Rosters {
                     snapshot.private = self.unrelated_members(&gid, &relayed).unwrap_or_default();
                 }
             }
-            if let Some(stamp) = snapshot.shared.base_stamp().filter(|_| snapshot.shared.mentions(&self.me))
+            if let Some(stamp) = snapshot.shared.base_stamp()
+                && snapshot.shared.mentions(&self.me)
                 && let Some(roster) = self.rosters.get_mut(&gid)
             {
                 roster.drop_copy_before(stamp, &self.me);

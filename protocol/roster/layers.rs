@@ -105,7 +105,10 @@ impl Roster {
                 || self.shared.local_sets.contains(&put.set.digest())
                 || Some(self.shared.on_all) > self.private.base_stamp()
         });
-        if let Some(stamp) = self.shared.base_stamp().filter(|_| self.follows && self.private.base.is_some()) {
+        if let Some(stamp) = self.shared.base_stamp()
+            && self.follows
+            && self.private.base.is_some()
+        {
             self.drop_private_before(stamp);
         }
         // a node that comes back into a group that it has deleted for itself gets the whole group
@@ -174,10 +177,13 @@ impl Roster {
 
     /// Returns whether an operator has removed a node from this roster, which is that of `all`, and it has not started since.
     pub(super) fn expels(&self, nid: &Nid, declarations: &Declarations) -> bool {
-        let Some(mark) = self.mark(nid).filter(|_| self.assigned_seat(nid).is_none()) else { return false };
+        let Some(mark) = self.mark(nid) else { return false };
+        if self.assigned_seat(nid).is_some() {
+            return false;
+        }
         // if nobody had heard from the node, only the time of the edit tells a later start from that one
-        let removed_in =
-            self.layers().filter_map(|layer| layer.last_overruled(nid)).max().unwrap_or(mark.stamp.time / 1_000);
+        let edit_millis = mark.stamp.time / 1_000;
+        let removed_in = self.layers().filter_map(|layer| layer.last_overruled(nid)).max().unwrap_or(edit_millis);
         declarations.of(nid).is_none_or(|declaration| self.overrules(declaration) || declaration.life <= removed_in)
     }
 

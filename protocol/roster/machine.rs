@@ -159,7 +159,9 @@ impl Rosters {
             for (_, absence) in self.absent.iter().filter(|(nid, _)| is_missing(nid) && !self.is_expelled(nid)) {
                 away.seat(&absence.seat);
             }
-        } else if let Some(roster) = self.rosters.get(gid).filter(|_| self.is_watching) {
+        } else if let Some(roster) = self.rosters.get(gid)
+            && self.is_watching
+        {
             let missing = roster.candidates(&self.declarations).filter(is_missing);
             for seat in missing.filter_map(|nid| roster.seat(&nid, &self.declarations)) {
                 away.seat(&seat);

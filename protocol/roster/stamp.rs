@@ -56,7 +56,8 @@ impl Stamp {
     /// A stamp from a fast clock does no lasting harm, because later edits exceed it. The bound only has to leave room for these, so it
     /// is wide, and rises with the time. A narrow one would make newcomers refuse a group for as long as that clock was ahead.
     pub(super) const fn is_possible(self, clock: u64) -> bool {
-        self.time <= clock.saturating_add(life::MOST * 1_000)
+        let max_lead_micros = life::MOST * 1_000;
+        self.time <= clock.saturating_add(max_lead_micros)
     }
 }
 

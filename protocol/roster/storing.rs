@@ -129,7 +129,10 @@ impl Rosters {
         groups: &mut Groups,
     ) {
         let is_current = stored.as_ref().is_some_and(|stored| !stored.is_outdated);
-        let mut snapshot = stored.map_or_else(|| Snapshot::new(gid.clone()), |stored| stored.roster);
+        let mut snapshot = match stored {
+            Some(stored) => stored.roster,
+            None => Snapshot::new(gid.clone()),
+        };
         if !is_current && !gid.is_all() {
             let latest = snapshot.shared.latest(None).max(snapshot.private.latest(None));
             let stamp = Stamp::relayed(latest.next().time).max(written);

@@ -111,7 +111,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             self.add_to_history(turn.now, &id);
         }
         self.note_predecessor(turn.now, &rumor);
-        if let Some(former) = former.filter(|_| known) {
+        if let Some(former) = former
+            && known
+        {
             self.doubt(turn, &id, MarkedFor::Former(former));
         } else if !was_told && self.config.expires_soon(urgency, age) {
             self.doubt(turn, &id, MarkedFor::Message(stable_hash(&id, &rumor.message)));

@@ -100,7 +100,10 @@ impl<P: PeerId> Swim<P> {
         if self.relation(stated, merge) == Relation::Stranger {
             return Relation::Stranger;
         }
-        let Some(theirs) = stated.cluster.filter(|_| !stated.is_passive()) else { return Relation::Member };
+        let Some(theirs) = stated.cluster else { return Relation::Member };
+        if stated.is_passive() {
+            return Relation::Member;
+        }
         match self.cluster.id {
             None => {
                 self.take_cluster(theirs);

@@ -67,9 +67,10 @@ impl<P: PeerId> Swim<P> {
 
     /// Handles a farewell that others report. Returns whether it needs a check, which this then arranges.
     pub(super) fn doubts_farewell(&mut self, now: Duration, update: Update<P>) -> bool {
-        let Some(member) = self.find(&update.peer).filter(|_| self.running) else {
+        let Some(member) = self.find(&update.peer) else { return false };
+        if !self.running {
             return false;
-        };
+        }
         let is_news = supersedes((update.incarnation, update.claim), (member.incarnation, member.claim));
         if !is_news || !can_answer(member.status()) {
             return false;

@@ -45,10 +45,10 @@ impl<P: PeerId> Swim<P> {
     /// peer could not contradict a claim about the last life or the last turn.
     fn believes(&self, now: Duration, update: &Update<P>) -> bool {
         let Incarnation { life, turn } = update.incarnation;
-        let (known, ahead) = self.find(&update.peer).map_or_else(Default::default, |member| {
-            let same = member.incarnation.life == life;
-            (if same { member.incarnation.turn } else { 0 }, if same { u32::from(member.ahead) } else { 0 })
-        });
+        let (known, ahead) = match self.find(&update.peer) {
+            Some(member) if member.incarnation.life == life => (member.incarnation.turn, u32::from(member.ahead)),
+            _ => (0, 0),
+        };
         let is_known = self.find(&update.peer).is_some_and(|member| member.incarnation.life == life);
         (is_known || life <= self.lives.limits(now).claimed) && turn.saturating_sub(known) + ahead <= TURNS_AHEAD
     }

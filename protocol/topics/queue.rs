@@ -93,7 +93,9 @@ impl Queue {
     fn push_gap(&mut self, gap: Gap) {
         match self.waiting.back_mut() {
             Some((Delivery::Gap(last), _)) => {
-                last.publisher = last.publisher.filter(|_| last.publisher == gap.publisher);
+                if last.publisher != gap.publisher {
+                    last.publisher = None;
+                }
                 last.missed = last.missed.zip(gap.missed).map(|(earlier, later)| earlier.saturating_add(later));
             }
             _ => self.waiting.push_back((Delivery::Gap(gap), 0)),

@@ -223,7 +223,7 @@ impl Schedule {
                 } else if is_first {
                     preferred.or(random)
                 } else {
-                    preferred.or_else(|| search.next((me, members), &self.asking, is_due, draw))
+                    preferred.or_else(|| search.next(me, members, &self.asking, is_due, draw))
                 }
             }
             (None, None) if is_due => {

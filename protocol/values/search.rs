@@ -118,7 +118,8 @@ impl Search {
     /// `draw` is a random number.
     pub(super) fn next(
         &mut self,
-        (me, members): (&Nid, &Group),
+        me: &Nid,
+        members: &Group,
         asking: &BTreeSet<Nid>,
         is_due: bool,
         draw: u64,
@@ -145,7 +146,7 @@ impl Search {
             Some(_) => {
                 self.credit = 0;
                 let other = unasked.or_else(|| self.silent().find(|member| !asking.contains(member)).copied());
-                other.filter(|_| is_due || doubts_leader)
+                if is_due || doubts_leader { other } else { None }
             }
             None if unasked.is_some() => unasked,
             None => {

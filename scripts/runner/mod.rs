@@ -239,7 +239,8 @@ impl Interpreter for Runner {
     }
 
     fn counts(&self) -> ScriptCounts {
-        ScriptCounts::new(self.used.get() / 1_000, self.starts.get())
+        let used_micros = self.used.get() / 1_000;
+        ScriptCounts::new(used_micros, self.starts.get())
     }
 
     fn close(&self) {

@@ -72,7 +72,10 @@ impl EngineState {
         if task.unanswered.get() {
             return self.answer_by_code(task, Err(error));
         }
-        let shown = error.shown.as_deref().map_or_else(|| format!("{}: {error}", error.kind.name()), str::to_owned);
+        let shown = match error.shown.as_deref() {
+            Some(shown) => shown.to_owned(),
+            None => format!("{}: {error}", error.kind.name()),
+        };
         (self.config.settings.console)(ConsoleLevel::Error, &format!("Uncaught {shown}"));
         (self.emit)(Output::uncaught(error));
     }

@@ -71,7 +71,10 @@ impl Answer {
             Answer::Gossip(answer) => gossip::write_answer(answer),
             _ => membership::write_answer(self),
         };
-        compact.map_or_else(|| self.pack(gid, me), Ok)
+        match compact {
+            Some(packed) => Ok(packed),
+            None => self.pack(gid, me),
+        }
     }
 }
 

@@ -33,7 +33,10 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
                 self.survey().request_round(now);
             }
         }
-        let survey = self.survey.as_mut().filter(|_| context.gossip.has_entered())?;
+        let survey = self.survey.as_mut()?;
+        if !context.gossip.has_entered() {
+            return None;
+        }
         if let Some((to, is_mutual)) = survey.next_peer(now, context.gossip.me, context.host) {
             return Some(Output::Ask {
                 to,

@@ -73,7 +73,9 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
                     let arrival = Arrival { place, messages, bytes, rumor: Some(rumor) };
                     return self.arrived(context, &id, arrival).map(Output::Perform);
                 }
-                if let Some(origin) = id.origin().filter(|_| !is_news) {
+                if let Some(origin) = id.origin()
+                    && !is_news
+                {
                     self.order.passed(origin);
                 }
                 return Some(Output::Perform(rumor));

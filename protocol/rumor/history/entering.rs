@@ -72,7 +72,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Makes a node that is alone in the group perform every rumor that is started from now on, also among members that it meets later.
     pub fn promise(&mut self, now: Duration) {
-        if let Some(entry) = self.entry.as_mut().filter(|_| matches!(self.stage, Stage::Outside)) {
+        if let Some(entry) = self.entry.as_mut()
+            && matches!(self.stage, Stage::Outside)
+        {
             entry.promised = entry.promised.min(micros(now));
         }
     }
@@ -358,7 +360,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     fn take_part(&mut self, turn: &mut Turn<'_, P, M>, history: Earlier<P>) {
         let now = micros(turn.now);
         let until = micros(turn.now + self.memory_lasts());
-        if let Some(entry) = self.entry.as_mut().filter(|_| history.size() != (0, 0)) {
+        if let Some(entry) = self.entry.as_mut()
+            && history.size() != (0, 0)
+        {
             let is_belated = entry.promised < now;
             if !is_belated {
                 self.seen.note_earlier(now, history.lives.keys().copied(), &history.opaque);

@@ -122,7 +122,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let id = rumor.id.clone();
         let born = micros(now) - micros(rumor.age);
         let is_useful = rumor.age <= self.config.age_limit(rumor.urgency) && self.started_formerly(&id);
-        if let Some(former) = self.former.as_deref_mut().and_then(Former::performed_mut).filter(|_| is_useful) {
+        if let Some(former) = self.former.as_deref_mut().and_then(Former::performed_mut)
+            && is_useful
+        {
             former.regained.mark(&id, born, micros(now), &self.config);
             self.hold(&id, Held::new(Rumor { hop: 0, ..rumor }, born, Source::Own));
         }

@@ -205,7 +205,9 @@ impl<P: Copy + Ord> Seen<P> {
             self.lives.insert(key, Box::new(Life { youngest: self.horizon, horizon: self.horizon, ..Life::default() }));
             self.supersede(key.0, config);
         }
-        if let Some(changed) = self.changed.as_mut().filter(|_| self.lives.contains_key(&key)) {
+        if let Some(changed) = self.changed.as_mut()
+            && self.lives.contains_key(&key)
+        {
             let passed = changed.passed.entry(key).or_default();
             *passed = sequence.max(*passed);
             changed.lives.insert(key);

@@ -99,7 +99,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             self.spread_all_calm(turn);
             self.store.trim(&self.config);
             let requests = first..=self.number;
-            if let Some(traffic) = self.traffic.as_deref_mut().filter(|_| !requests.is_empty()) {
+            if let Some(traffic) = self.traffic.as_deref_mut()
+                && !requests.is_empty()
+            {
                 traffic.calm_turn = Some((requests, turn.now));
                 self.calm_due = micros(turn.now + self.config.calm_interval * pause::LONGEST);
             }

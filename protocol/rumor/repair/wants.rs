@@ -78,7 +78,9 @@ impl<P: Copy + Ord> Wants<P> {
 
     /// Notes that `from` holds a rumor that this node lacks, for at most `limit` rumors.
     pub(crate) fn note(&mut self, id: &Id<P>, from: P, compared: bool, limit: usize) {
-        self.fitting = self.fitting.filter(|_| !self.wanted.is_empty());
+        if self.wanted.is_empty() {
+            self.fitting = None;
+        }
         if let Some(want) = self.wanted.get_mut(id) {
             if want.offerers.len() < MAX_OFFERERS && !want.offerers.contains(&from) {
                 want.offerers.push(from);
