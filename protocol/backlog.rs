@@ -148,10 +148,10 @@ impl Backlog {
         Some(gone)
     }
 
-    /// Does what [`set`](Backlog::set) does, and makes the entry stay until it is closed.
+    /// Sets how much an entry holds, and makes it stay until it is closed. Returns the entries that have given way to it.
     ///
     /// # Errors
-    /// [`Full`], also if the client has its share. Nothing has changed then.
+    /// [`Full`] if there is no room, or if the client already has its share. Nothing has changed then.
     pub fn settle(&mut self, entry: Entry, bytes: usize, now: Duration) -> Result<Vec<Entry>, Full> {
         let client = self.entries.get(&entry).ok_or(Full)?.client;
         let room = self.most - self.most / 8;

@@ -124,7 +124,7 @@ impl Record {
 }
 
 impl Outliers {
-    /// Notes that a message goes to one of so many members.
+    /// Notes that a message goes to `member`. `members` is the number of candidates.
     pub fn begin(&mut self, member: Nid, members: usize) -> NumberedCall {
         self.call += 1;
         if let Some(ejection) = self.ejected.get_mut(&member) {
@@ -145,7 +145,7 @@ impl Outliers {
         self.ejected.iter().filter(move |(_, ejection)| now < ejection.ends).map(|(member, _)| member)
     }
 
-    /// Returns which of so many members may get the next message.
+    /// Returns which of `count` members may get the next message.
     pub fn eligible(&mut self, now: Duration, count: usize, key: impl Fn(usize) -> Nid) -> Eligible {
         self.ejected.retain(|_, ejection| now < ejection.ends);
         let is_ejected =
@@ -188,13 +188,13 @@ impl Outliers {
         }
     }
 
-    /// Does the same for a member of another zone.
+    /// Notes that a member of another zone has answered a call.
     pub fn note_far_answer(&mut self, call: NumberedCall, took: Duration) {
         self.far.add(took);
         self.note_answer(call);
     }
 
-    /// Does the same for a member of the caller's zone. `took` is without the wait in its queue.
+    /// Notes that a member of the caller's zone has answered a call. `took` is without the wait in its queue.
     pub fn note_near_answer(&mut self, now: Duration, call: NumberedCall, took: Duration) {
         let far = (self.far.count > 0).then_some(self.far.mean);
         let is_trial = self.ejected.contains_key(&call.member);

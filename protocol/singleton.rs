@@ -134,7 +134,7 @@ pub struct RollCall<P> {
 }
 
 impl<P: PeerId> RollCall<P> {
-    /// Creates a roll call that needs so many members, this node included.
+    /// Creates a roll call that needs `least` members, this node included.
     pub fn new(least: usize) -> Self {
         Self { least, asked: None, answered: BTreeMap::new() }
     }

@@ -48,7 +48,7 @@ pub struct Spilling {
 }
 
 impl Spilling {
-    /// Notes how long a near member has taken to answer a call that had so many ahead of it.
+    /// Notes how long a near member has taken to answer a call that had `ahead` calls before it.
     pub fn note(&mut self, ahead: u64, took: Duration) {
         let took = took.as_secs_f64();
         let towards = |mean: f64, sample: f64| mean + GAIN * (sample - mean);
@@ -61,7 +61,7 @@ impl Spilling {
         }
     }
 
-    /// Returns for how long the caller's own actor has been behind, which has so many of its one-way messages to perform now.
+    /// Returns for how long the caller's own actor has been behind. It has `backlog` of the caller's one-way messages to perform now.
     pub const fn own_lag(&mut self, now: Duration, backlog: u64) -> Duration {
         if !is_backed_up(backlog, 0) {
             self.kept_up = now;
@@ -69,7 +69,7 @@ impl Spilling {
         now.saturating_sub(self.kept_up)
     }
 
-    /// Returns the time of a call on a near member without its wait behind so many others.
+    /// Returns the time of a call on a near member without its wait behind `ahead` other calls.
     #[doc(hidden)]
     pub fn without_wait(&self, ahead: u64, took: Duration) -> Duration {
         took.saturating_sub(Duration::try_from_secs_f64(self.each() * ahead as f64).unwrap_or_default())

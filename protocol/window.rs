@@ -293,7 +293,7 @@ impl ReceiveWindow {
         self.taken = self.taken.max(end);
     }
 
-    /// Notes that a batch of so many bytes has been passed on, which has the numbers before `end`.
+    /// Notes that a batch of `bytes` bytes has been passed on, which has the numbers before `end`.
     pub fn pass(&mut self, now: Duration, end: u64, bytes: usize) {
         let [present, last] = self.recent_bytes(now);
         self.bytes = [present.saturating_add(bytes.try_into().unwrap_or(u32::MAX)), last];
@@ -309,7 +309,7 @@ impl ReceiveWindow {
         }
     }
 
-    /// Returns what an answer says, if the receiver has so much room for this stream.
+    /// Returns what an answer says, given the `room` that the receiver has for this stream.
     pub fn update(&self, now: Duration, room: usize) -> WindowUpdate {
         let recent: usize = self.recent_bytes(now).into_iter().map(|bytes| MAX_CREDIT.min(bytes as usize)).sum();
         WindowUpdate { next: self.passed, credit: (FIRST_CREDIT + recent).min(MAX_CREDIT).min(room) }

@@ -145,7 +145,8 @@ pub(super) enum Output {
     /// The turn of an [`Input`] has ended. Reports the nanoseconds of processor time that it took, how many timers and
     /// calls of shipped code are pending, how many bytes the engine holds, and whether the code keeps state in the engine.
     TurnEnded { used: u64, pending: u64, memory: usize, keeps_state: bool },
-    /// The same, after timers fired.
+    /// A turn in which timers of `account` fired has ended. Reports its nanoseconds of processor time, the pending
+    /// timers and calls, the engine's bytes, and whether the code keeps state.
     TimersFired { account: Account, used: u64, pending: u64, memory: usize, keeps_state: bool },
     /// Reports an error that no code caught, and that no caller waits for.
     Uncaught(Uncaught),

@@ -28,7 +28,7 @@ impl Serialize for Portable {
     }
 }
 
-/// The same for a value that is borrowed.
+/// A borrowed value that can cross the boundary.
 struct Borrowed<'a>(&'a Value);
 
 impl Serialize for Borrowed<'_> {

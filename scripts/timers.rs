@@ -24,7 +24,7 @@ pub(super) struct Timer {
 #[derive(Default)]
 pub(super) struct Timers {
     timers: BTreeMap<u64, Timer>,
-    /// The same timers in the order in which they are due.
+    /// The timers that shipped code has set, in the order in which they are due.
     schedule: BTreeSet<(Instant, u64)>,
 }
 

@@ -73,12 +73,12 @@ impl Messages {
         [&self.signature(key, now, message), message].concat()
     }
 
-    /// Does the same, and returns only what is sent in front of the message.
+    /// Returns what is sent in front of `message`, which signs it if there is a key.
     pub fn signature(&mut self, key: Option<&Key>, now: Duration, message: &[u8]) -> Vec<u8> {
         self.signature_of_parts(key, now, &[message])
     }
 
-    /// Does the same for a message in several parts.
+    /// Returns what is sent in front of a message in several parts, which signs it if there is a key.
     pub fn signature_of_parts(&mut self, key: Option<&Key>, now: Duration, message: &[&[u8]]) -> Vec<u8> {
         self.count += 1;
         let mut sent = Vec::with_capacity(1 + 4 + TAG_BYTES + TIME_BYTES);

@@ -370,7 +370,7 @@ impl CallError {
         CallError::limit_exceeded(format!("the call was performed, and its answer cannot be sent: {why}"))
     }
 
-    /// Creates the error for an answer of so many bytes, which is more than this node reads.
+    /// Creates the error for an answer of `bytes` bytes, which is more than this node reads.
     pub fn unread_answer(bytes: usize, most: usize) -> CallError {
         CallError::limit_exceeded(format!(
             "the call was performed, and its answer has {bytes} bytes, of which this node reads {most} (--max-message)"

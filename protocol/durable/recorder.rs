@@ -277,7 +277,7 @@ impl Recorder {
         self.gossip_of_member(gid, machine, true);
     }
 
-    /// Does the same. The next process of a node that is no longer a member enters the group anew.
+    /// Records what a node has seen of the gossip in a group. The next process of a node that is no longer a member enters the group anew.
     #[doc(hidden)]
     pub fn gossip_of_member<M: Content>(&mut self, gid: &Gid, machine: &mut Gossip<Nid, M>, is_member: bool) {
         let before = self.gossip.get(gid).copied();

@@ -30,7 +30,8 @@ use serde::{Deserialize, Serialize};
 /// first of the nodes pauses before it joins the others.
 pub const LINGER: Duration = Duration::from_millis(250);
 
-/// The same for a node that has met nobody, although it has seeds besides itself. A guess: members probe a restarted node by then.
+/// How long a node waits before it starts a cluster if it has met nobody, although it has seeds besides itself. A
+/// guess: members probe a restarted node by then.
 pub const LINGER_ALONE: Duration = Duration::from_secs(3);
 
 /// How long a refusal can take. Windows repeats its attempt, and reports a closed port only after just over 2 s.

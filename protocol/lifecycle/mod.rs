@@ -47,7 +47,7 @@ const FINISHING: Duration = Duration::from_millis(7_500);
 /// How long the parts may take to hand over when the node leaves. With the farewell, this fits into the default deadline of a call.
 pub const LEAVE_TIME: Duration = Duration::from_secs(3);
 
-/// The same when the node stops without a drain.
+/// How long the parts may take to hand over when the node stops without a drain.
 pub const STOP_TIME: Duration = Duration::from_secs(1);
 
 /// How long a node that has handed over waits until the first peers have its farewell.

@@ -203,7 +203,7 @@ impl<T> CallerEnd<T> {
         parcel.write(&mut self.frames, lane, id);
     }
 
-    /// Returns whether a notice of so many bytes may be sent. Nothing ends a notice that waits, so only few do.
+    /// Returns whether a notice of `bytes` bytes may be sent. Nothing ends a notice that waits, so only few do.
     pub fn takes_notice(&self, bytes: usize) -> bool {
         self.frames.unsent() + bytes <= BATCH / 2
     }

@@ -73,7 +73,7 @@ pub struct Frames {
     arrived: Bytes,
     partial: [Partial; SLOTS],
     longest: usize,
-    /// The length of the last message that has arrived, also if it was too long.
+    /// The length of the last message that has arrived, even if it was too long.
     last_length: usize,
     /// Keeps its memory between the heads that are written.
     head: Vec<u8>,
@@ -167,7 +167,8 @@ impl Frames {
         self.next_parts().map(|[start, tail]| if tail.is_empty() { start } else { [start, tail].concat().into() })
     }
 
-    /// Does the same for a socket that copies the batch anyway. The second part is a long body as it was pushed, or empty.
+    /// Returns what is ready to be sent in two parts, for a socket that copies the batch anyway. The second part is a
+    /// long body as it was pushed, or empty.
     pub fn next_parts(&mut self) -> Option<[Bytes; 2]> {
         while self.has_room() && self.write_next() {}
         (!self.ready.is_empty()).then(|| [self.ready.split().freeze(), std::mem::take(&mut self.tail)])

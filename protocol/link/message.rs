@@ -50,7 +50,7 @@ pub const NOTICE: u32 = 0;
 /// an earlier connection, and must not arrive after a later message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Succession {
-    /// The same for all of these links, and for no others.
+    /// An id that only the links from one thread to one node share.
     pub caller: u64,
     /// Higher for a later link.
     pub number: u64,

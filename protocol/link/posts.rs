@@ -130,7 +130,7 @@ pub(crate) fn write_letters(letters: &[Letter], mut bytes: Vec<u8>) -> Vec<u8> {
     letters.iter().fold(bytes, |bytes, letter| write_letter(&letter.method, letter.message.bytes(), bytes))
 }
 
-/// Does the same for runs.
+/// Appends the letters of `runs` to `bytes`.
 pub(crate) fn write_runs(runs: &[&LetterRun], mut bytes: Vec<u8>) -> Vec<u8> {
     bytes.reserve(runs.iter().map(|run| run.bytes + run.count * (run.first.method.len() + 8)).sum());
     for LetterRun { first, further, .. } in runs {
@@ -183,7 +183,7 @@ impl Post {
         self.pack_before(&[], None)
     }
 
-    /// Does the same for a receiver that has answered with an update.
+    /// Returns the post and its `causes` as the message of a call, for a receiver that has answered with an update.
     pub fn pack_with(&self, causes: &Causes) -> Packed {
         self.pack_before(&[], Some(causes))
     }

@@ -104,7 +104,7 @@ impl Collecting {
         !self.unsent.is_empty()
     }
 
-    /// Returns at most so many pieces that a collector has to get now. A rumor may take `patience` longer than usual.
+    /// Returns up to `most` pieces that a collector has to get now. A rumor may take `patience` longer than usual.
     pub fn entrust(&mut self, now: Duration, most: usize, patience: Duration) -> Vec<Entry> {
         let news = Vec::from_iter(self.unsent.drain(..most.min(self.unsent.len())));
         self.entrusted.extend(news.iter().map(|piece| (piece.clone(), now + self.step * QUIET + patience)));

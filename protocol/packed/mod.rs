@@ -71,7 +71,7 @@ impl Packed {
         Packed::write(message).map(Packed::from_vec)
     }
 
-    /// Does the same for a caller that may only copy the bytes, which saves an allocation.
+    /// Serializes a message for a caller that may only copy the bytes, which saves an allocation.
     ///
     /// # Errors
     /// As [`new`](Packed::new).
@@ -80,7 +80,7 @@ impl Packed {
         write::after(&[], message)
     }
 
-    /// Does what [`write`](Packed::write) does, in the memory of a buffer that is no longer needed.
+    /// Serializes a message into the memory of a buffer that is no longer needed.
     ///
     /// # Errors
     /// As [`new`](Packed::new).
@@ -187,7 +187,7 @@ impl Packed {
         if is_result::<R>() { Packed::of_result(result)?.check() } else { Ok(()) }
     }
 
-    /// Does the same for a packed result.
+    /// Returns the error in a packed result, if there is one.
     ///
     /// # Errors
     /// As [`to_reply`](Packed::to_reply).

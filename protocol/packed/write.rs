@@ -34,7 +34,7 @@ pub(super) fn after<T: Serialize + ?Sized>(head: &[u8], value: &T) -> Result<Vec
     reusing(Vec::new(), head, value)
 }
 
-/// Does the same in the memory of a buffer, if that has any.
+/// Returns `head`, followed by `value`. Reuses the memory of `buffer`, if that has any.
 pub(super) fn reusing<T: Serialize + ?Sized>(
     mut buffer: Vec<u8>,
     head: &[u8],

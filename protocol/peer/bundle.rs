@@ -42,7 +42,8 @@ impl Bundle {
         )
     }
 
-    /// Does the same, but keeps the letters as bytes if the bundle has no options. [`Message::arguments`] then lacks them.
+    /// Converts the bundle into the message of a rumor. Keeps the letters as bytes if the bundle has no options.
+    /// [`Message::arguments`] then lacks them.
     pub fn into_message(self) -> Message {
         let Some(first) = self.letters.first() else { return self.to_message() };
         if self.options.is_some() {
@@ -91,7 +92,7 @@ impl Message {
         Message::new(Value::from(arguments), Remote::new("gossip", "bundle"))
     }
 
-    /// Does the same for letters that are bytes.
+    /// Returns the bundle without options that has these parts. The letters are raw bytes.
     pub(super) fn of_letters(actor: &str, method: &str, count: u32, letters: Bytes) -> Message {
         Message { letters: Some(letters), ..Message::of_bundle(actor, method, count, "") }
     }

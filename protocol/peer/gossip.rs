@@ -502,7 +502,8 @@ pub fn answer_of_failure(method: Method, error: &CallError) -> Option<Answer<Nid
     }
 }
 
-/// The same for a push. Its answer is what the message's own call answered there. Most errors are therefore errors of
+/// Returns the answer that a failed push stands for, if any. The answer to a push is what the message's own call
+/// answered there. Most errors are therefore errors of
 /// that call, which mean that the message arrived, whatever [`ErrorKind::performed`] says of the call itself.
 fn answer_of_failed_push(kind: &ErrorKind, message: &str) -> Option<Answer<Nid, Shared>> {
     match kind {

@@ -37,7 +37,8 @@ pub struct GossipConfig {
     ///
     /// Each further peer costs one request per node. Guessed.
     pub offers: usize,
-    /// The same for a payload that is pushed, which saves the pull and two of three latencies. From 0; default 1. Guessed.
+    /// The number of random peers to which each node of an epidemic pushes a payload, besides its two neighbours. A
+    /// push saves the pull and two of three latencies. From 0; default 1. Guessed.
     pub pushes: usize,
     /// An epidemic pushes payloads of at most this many bytes on the wire, and so does a node that serves an arc again. Larger ones are
     /// offered to peers that may have them. From 0; default 1,024.

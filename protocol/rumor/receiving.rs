@@ -185,7 +185,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         lacking
     }
 
-    /// Does the same for several peers, which are asked in this order.
+    /// Notes that `peers` hold a rumor, if this node lacks it. They are asked in this order.
     pub(super) fn note_all(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, peers: &[P], compared: bool) {
         for peer in peers {
             if !self.note(turn, id, *peer, compared) {

@@ -275,7 +275,8 @@ impl<P: PeerId> Swim<P> {
         1 + self.voters(peer).take(self.config.confirmations as usize).count()
     }
 
-    /// The same after the longest suspicion time, when half of those that could confirm are enough. A member in whose view an operator
+    /// Returns how many accusers a verdict on `peer` needs after the longest suspicion time, when half of those that
+    /// could confirm are enough. A member in whose view an operator
     /// has removed the peer never votes, and a small group has no other to ask.
     fn accusers_needed_at_last(&self, peer: &P) -> usize {
         1 + self.voters(peer).take(2 * self.config.confirmations as usize).count() / 2

@@ -451,7 +451,8 @@ impl<P: PeerId> Swim<P> {
     /// Handles an answer without a statement.
     pub(super) fn answered(&mut self, now: Duration, peer: P, chance: &mut Chance) {
         match self.status(&peer) {
-            // Calls on so many travel down trees. If each relay introduced those that answer it, every member would get hundreds of rumors.
+            // Calls on large groups travel down trees. If each relay introduced those that answer it, every member
+            // would get hundreds of rumors.
             Some(Status::Pending) if self.asking.most > MOST_DIRECT => {}
             // A probe shows whether the peer is passive.
             Some(Status::Pending | Status::Unreachable) => self.ask_soon(now, peer, chance),

@@ -109,7 +109,7 @@ pub struct TopicFigures {
     pub tracked: u64,
     /// The messages that this node has published.
     pub published: u64,
-    /// The same, once for each member that they were meant for.
+    /// The messages that this node has published, counted once for each member that they were meant for.
     pub sent: u64,
     /// The messages that members have brought.
     pub received: u64,
@@ -463,7 +463,7 @@ impl Topics {
         self.publish_by(now, name, message, Duration::MAX)
     }
 
-    /// Does the same, but waits for slow subscribers and members only until `latest`. Those that have no room then get a gap.
+    /// Publishes a message, but waits for slow subscribers and members only until `latest`. Those that have no room then get a gap.
     ///
     /// # Errors
     /// As [`publish`](Topics::publish).
@@ -478,7 +478,7 @@ impl Topics {
         self.publish_checked(now, name, message.bytes(), latest)
     }
 
-    /// Does the same for the bytes of a message whose [lengths](Topics::check_lengths) are right.
+    /// Publishes the bytes of a message whose [lengths](Topics::check_lengths) are right.
     #[doc(hidden)]
     pub fn publish_checked(
         &mut self,
@@ -532,7 +532,7 @@ impl Topics {
         Topics::check_lengths(name, message.bytes())
     }
 
-    /// Does the same for the bytes of a message.
+    /// Checks the lengths of the bytes of a message and of the name of its topic.
     #[doc(hidden)]
     pub fn check_lengths(name: &str, message: &[u8]) -> Result<(), CallError> {
         check_length("the name of a topic", name.len(), MOST_NAME_BYTES)?;
@@ -560,7 +560,7 @@ impl Topics {
         }
     }
 
-    /// Does the same for a node that leaves the group and runs on. Its subscribers get a gap, because they hear nothing more.
+    /// Tells the members that this node leaves the group and runs on. Its subscribers get a gap, because they hear nothing more.
     pub fn leave(&mut self) {
         if !self.is_ending {
             for topic in self.directory.topics.values() {

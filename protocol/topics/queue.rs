@@ -13,7 +13,8 @@ use crate::{allowance::Allowance, identity::Nid, packed::Packed, value::Text};
 /// How many bytes a subscriber can be behind until publishers wait. A guess: more than it takes between two questions of a publisher.
 const MAX_BYTES_BEHIND: usize = 1 << 20;
 
-/// The same while half of the memory is taken, so that subscribers that have stalled leave room for the others.
+/// How many bytes a subscriber can be behind while half of the memory is taken, so that subscribers that have stalled
+/// leave room for the others.
 const MAX_BYTES_BEHIND_IF_CROWDED: usize = 64 << 10;
 
 /// For how long a subscriber counts as slow after its queue was full. A guess: until an operator has looked.

@@ -143,7 +143,7 @@ impl Run {
 pub(super) enum Item {
     /// On the wire, this has one message.
     Messages(Text, Run),
-    /// The receiver has missed so many messages of the sender, or an unknown number.
+    /// The receiver has missed the given number of messages of the sender, or an unknown number.
     Gap(Text, Option<u64>),
     /// The sender subscribes to the topic. The flag says that `subscribe` has not waited for the receiver.
     Interest(Text, bool),

@@ -60,7 +60,7 @@ pub struct Asking {
 }
 
 impl Asking {
-    /// Begins to ask the relay of so many members. Returns the first step.
+    /// Begins to ask the relay of a part whose size is `members`. Returns the first step.
     pub fn begin(members: usize, time: Duration) -> (Asking, Step) {
         let mut asking = Asking {
             time,

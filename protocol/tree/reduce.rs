@@ -69,7 +69,7 @@ impl Reduce {
         lifted.map_err(|why| CallError::new(ErrorKind::BadAnswer, format!("the answer has no {self}: {why}")))
     }
 
-    /// Does the same with a reply.
+    /// Returns the reply of one member as a reduced value.
     ///
     /// # Errors
     /// As [`lift`](Reduce::lift), and the error of the reply.

@@ -222,7 +222,7 @@ impl Answer {
         Vec::from(lists.map(Value::from)).into()
     }
 
-    /// Reads the answer for a part of so many members.
+    /// Reads the answer for a part of `count` members.
     ///
     /// # Errors
     /// [`ErrorKind::BadAnswer`] if it is malformed.

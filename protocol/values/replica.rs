@@ -54,7 +54,7 @@ pub enum Slot {
 pub struct Key(pub Text, pub Slot);
 
 impl Key {
-    /// Checks that the key and a value of so many bytes are not too long to be written.
+    /// Checks that the key and a value of `value_bytes` bytes are not too long to be written.
     ///
     /// # Errors
     /// [`ErrorKind::BadArgument`], which says what is too long.
@@ -531,7 +531,8 @@ impl Replica {
         self.forget_past_removals(now, age, u64::MAX);
     }
 
-    /// Does the same, but keeps the removals whose stamps are ahead of the time of day, so that a wrong stamp raises those of no
+    /// Drops the removals that came `age` ago, but keeps those whose stamps are ahead of the time of day, so that a
+    /// wrong stamp raises those of no
     /// other key.
     pub fn forget_past_removals(&mut self, now: Duration, age: Duration, time_of_day: u64) {
         if self.figures.removals > 0 {

@@ -38,7 +38,7 @@ impl Request {
         Ok(Request::unpack_with_arc(method, message, last)?.0)
     }
 
-    /// Does the same, and also returns the arc that goes with the request.
+    /// Reads a request in either packed form, and the arc that goes with it.
     ///
     /// # Errors
     /// As [`unpack_after`](Request::unpack_after). A malformed arc is ignored, so that its sender serves it.

@@ -53,7 +53,7 @@ pub struct Context<'a, P, M, H> {
 #[derive(Debug)]
 #[allow(missing_docs, reason = "each variant describes its fields")]
 pub enum Input<P, T, W> {
-    /// A rumor of another node is new here. It has so many `messages`, takes so many `bytes`, and has a `place` if it needs an order.
+    /// A rumor of another node is new here. `messages` and `bytes` give its size. It has a `place` if it needs an order.
     Arrived { id: Id<P>, place: Option<Place>, messages: u64, bytes: usize, is_news: bool, rumor: T },
     /// This node wants to start a rumor. At `due`, it starts even if a member is too far behind.
     Submitted { rumor: W, due: Option<Duration> },
@@ -83,7 +83,7 @@ pub enum Output<P, T, W> {
     Perform(T),
     /// Drop this rumor, which has been reported as lost.
     Skip(T),
-    /// Report that so many messages of an origin are lost.
+    /// Report that `missed` messages of `origin` are lost.
     Gap { origin: P, missed: u64 },
     /// Let the spreading [seek](Gossip::seek) this rumor.
     Seek(Id<P>),

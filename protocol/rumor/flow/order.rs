@@ -38,7 +38,7 @@ pub struct Place {
 }
 
 impl Place {
-    /// Returns the place after a rumor that stands here, with this sequence and so many messages.
+    /// Returns the place after a rumor that stands here, with this `sequence` and this number of `messages`.
     #[doc(hidden)]
     #[must_use]
     pub fn after(self, sequence: u64, messages: u64) -> Place {
@@ -273,7 +273,8 @@ impl<P: Copy + Ord, T> Order<P, T> {
         self.step(now, origin, config, &mut Known(is_known))
     }
 
-    /// Does the same for the member with this machine. The order then also holds across a restart, and a gap stays final after one.
+    /// Returns the next step for the rumors of an origin, judged by what the member's gossip machine knows. The order
+    /// then also holds across a restart, and a gap stays final after one.
     pub fn next_of<M: Content>(
         &mut self,
         now: Duration,

@@ -82,7 +82,7 @@ pub(crate) struct Store<P, M> {
     calm: u32,
     /// The sum of the hashes of the rumors, which is the same for equal sets and takes one step per change.
     hash: u64,
-    /// The sum lacks so many of the youngest rumors.
+    /// How many of the youngest rumors the sum lacks.
     unhashed: u32,
 }
 
@@ -158,7 +158,8 @@ impl<P: PeerId, M: Content> Store<P, M> {
         self.trim_to(1..=config.retained_count, config.retained_bytes);
     }
 
-    /// Does what [`trim`](Self::trim) does, for other bounds. The start of `count` stays whatever its size.
+    /// Drops the oldest rumors until the rest fit `count` and `bytes`, except those that still have to be spread. The
+    /// start of `count` stays whatever its size.
     pub(crate) fn trim_to(&mut self, count: RangeInclusive<usize>, bytes: usize) {
         while self.held.len() > *count.start() && (self.held.len() > *count.end() || self.bytes > bytes) {
             let oldest = self.by_birth.iter().map(|(_, id)| id).find(|id| !self.is_waiting(id)).cloned();

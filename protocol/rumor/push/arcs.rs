@@ -188,7 +188,7 @@ impl Handover {
         zones
     }
 
-    /// Does what [`split`](Self::split) does without regard to zones.
+    /// Divides the arc into parts and draws a member of each, without regard to zones.
     fn divide<P: PeerId>(
         &self,
         view: &RingView<'_, P>,

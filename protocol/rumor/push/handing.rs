@@ -48,7 +48,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.traffic.as_deref()?.find(token)?.arc.as_ref()
     }
 
-    /// Does what [`respond`](Self::respond) does for a request that has come with an arc. Also returns whether this node has taken the arc.
+    /// Answers a request that has come with an arc. Also returns whether this node has taken the arc.
     /// The sender then needs a [receipt](Self::receipt) in place of the answer, unless it waits for the result of its own rumor.
     pub fn take_over<V: View<P> + ?Sized>(
         &mut self,
@@ -66,7 +66,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         is_suited.then(|| turn.view.ring()).flatten().filter(|ring| !ring.members.is_empty())
     }
 
-    /// Does the same in the order that an arc has. A sender that knows no zones has the order of the ids.
+    /// Returns the ring in the order that `arc` has, if the group uses arcs. A sender that knows no zones has the order of the ids.
     pub(crate) fn ring_of<'a>(&self, turn: &Turn<'a, P, M>, arc: &Handover) -> Option<RingView<'a, P>> {
         let ring = self.ring(turn)?;
         let plain = ring.members.plain();

@@ -220,7 +220,8 @@ impl<P: Copy + Ord> Traffic<P> {
         self.sent.iter().filter(|(_, sent)| late_peers.binary_search(&sent.to).is_ok()).count()
     }
 
-    /// Returns whether so many requests are under way that rumors wait. Those to late peers have a limit of their own, so that
+    /// Returns whether the requests under way have reached `limit`, so that rumors wait. Those to late peers have a
+    /// limit of their own, so that
     /// these delay nobody else.
     pub(crate) fn is_at_limit(&self, limit: usize) -> bool {
         self.sent.len() >= limit && self.sent.len() - self.requests_to_late_peers().min(LATE_SHARE * limit) >= limit
@@ -240,7 +241,7 @@ impl<P: Copy + Ord> Traffic<P> {
         self.sent_to(peer).any(|sent| matches!(sent.what, Sending::Offer { .. }))
     }
 
-    /// Does what [`wake_at`](Self::wake_at) does, with times since the node started. The timer is never early.
+    /// Sets the timer for awaited rumors and receipts, with times since the node started. The timer is never early.
     pub(crate) fn wake_in<M>(&mut self, now: Duration, due: Duration, out: &mut Vec<Output<P, M>>) {
         self.wake_at(micros(now), micros(due + Duration::from_nanos(999)).max(micros(now) + 1), out);
     }

@@ -103,7 +103,7 @@ impl<P: Copy + Ord> Wants<P> {
         self.wanted.get(id).is_some_and(|want| !want.arcs.is_empty())
     }
 
-    /// Notes that an answer had so many rumors, and whether it had no room for more.
+    /// Notes that an answer had `count` rumors, and whether it had no room for more.
     pub(crate) fn note_answer(&mut self, count: usize, is_full: bool) {
         self.fitting = match self.fitting {
             _ if is_full => Some(count),

@@ -35,7 +35,7 @@ pub(in crate::wire) fn write_pretty(value: &Value, out: &mut Bounded) -> Result<
     written.map_err(|error| unwritten(&error, out))
 }
 
-/// Does what [`write`] does, and changes no number.
+/// Appends the plain form of `value` as JSON text, and changes no number.
 pub(in crate::wire) fn write_exact(value: &Value, out: &mut Bounded) -> Result<(), EncodeError> {
     let written = serde_json::to_writer(&mut *out, &Plain(Walk::new(value).node(), Wide::Exact));
     written.map_err(|error| unwritten(&error, out))
