@@ -28,7 +28,7 @@ type Read<T> = Result<T, ConversionError>;
 
 /// The first bytes of a positive and a negative bignum.
 const POSITIVE_BIGNUM: u8 = 0xc2;
-const NEGATIVE: u8 = 0xc3;
+const NEGATIVE_BIGNUM: u8 = 0xc3;
 
 /// The head of a `RawValue`: a map with one entry, and a key of 30 bytes.
 const RAW_HEAD: [u8; 3] = [0xa1, 0x78, 30];
@@ -189,7 +189,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
         let first = self.peek()?;
         match (dec::if_major(first), first) {
             (major::UNSIGNED, _) => visitor.visit_u64(self.item()?),
-            (major::NEGATIVE, _) | (_, NEGATIVE) => {
+            (major::NEGATIVE, _) | (_, NEGATIVE_BIGNUM) => {
                 let integer: i128 = self.item()?;
                 match i64::try_from(integer) {
                     Ok(integer) => visitor.visit_i64(integer),

@@ -10,8 +10,7 @@ use super::machine::Swim;
 use crate::{Chance, peer_id::PeerId};
 
 /// A node sweeps if `LEAST_SUSPECTS` members, and one in `MEMBERS_PER_SUSPECT`, have been suspected for a period.
-/// Guesses: more than usually fail at once, and
-/// more than a lossy network leaves unrefuted.
+/// Guesses: more than usually fail at once, and more than a lossy network leaves unrefuted.
 const LEAST_SUSPECTS: usize = 4;
 const MEMBERS_PER_SUSPECT: usize = 64;
 

@@ -532,8 +532,7 @@ impl Replica {
     }
 
     /// Drops the removals that came `age` ago, but keeps those whose stamps are ahead of the time of day, so that a
-    /// wrong stamp raises those of no
-    /// other key.
+    /// wrong stamp raises those of no other key.
     pub fn forget_past_removals(&mut self, now: Duration, age: Duration, time_of_day: u64) {
         if self.figures.removals > 0 {
             self.drop_if(None, |entry, came| {

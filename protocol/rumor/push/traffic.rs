@@ -221,8 +221,7 @@ impl<P: Copy + Ord> Traffic<P> {
     }
 
     /// Returns whether the requests under way have reached `limit`, so that rumors wait. Those to late peers have a
-    /// limit of their own, so that
-    /// these delay nobody else.
+    /// limit of their own, so that these delay nobody else.
     pub(crate) fn is_at_limit(&self, limit: usize) -> bool {
         self.sent.len() >= limit && self.sent.len() - self.requests_to_late_peers().min(LATE_SHARE * limit) >= limit
     }
