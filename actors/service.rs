@@ -345,7 +345,7 @@ impl<S: 'static> Service<S> {
         })
     }
 
-    /// Does the same for a built-in method whose errors say themselves whether it has changed anything.
+    /// Adds an asynchronous built-in method whose errors say themselves whether it has changed anything.
     pub(crate) fn refusing_method<
         A: FromArguments,
         R: Serialize,

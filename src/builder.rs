@@ -390,7 +390,7 @@ impl Builder {
         self
     }
 
-    /// Keeps the node from becoming ready until so many members answer, itself included. Default: 1. Later
+    /// Keeps the node from becoming ready until `members` members answer, itself included. Default: 1. Later
     /// [`settings`](Builder::settings) or [`membership`](Builder::membership) replace it.
     ///
     /// ```

@@ -33,7 +33,7 @@ pub(crate) fn microseconds() -> u64 {
     u64::try_from(since.as_micros()).unwrap_or(u64::MAX)
 }
 
-/// The same in milliseconds.
+/// The time by the system's clock, in milliseconds since 1970.
 pub(crate) fn milliseconds() -> u64 {
     microseconds() / 1_000
 }

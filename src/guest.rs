@@ -245,7 +245,7 @@ impl End {
         let _ = self.gone.send(true);
     }
 
-    /// Does what [`wait`](End::wait) does for a node on a worker, and says farewell for it if the worker ended first. Before that, it
+    /// Waits for the end of a node on a worker, and says farewell for it if the worker ended first. Before that, it
     /// makes the node offer its actors; a node that cannot offer one of them ends.
     async fn wait_on_worker(
         mut self,

@@ -23,7 +23,8 @@ pub fn read_text(source: impl Read, most_bytes: u64) -> io::Result<String> {
     })
 }
 
-/// Does what [`read_text`] does, and keeps bytes that are not UTF-8. Formats such as PEM allow them between their parts.
+/// Reads all text of `source` as [`read_text`] does, and keeps bytes that are not UTF-8. Formats such as PEM allow them between their
+/// parts.
 pub(crate) fn read_bytes(source: impl Read, most_bytes: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     source.take(most_bytes.saturating_add(1)).read_to_end(&mut bytes)?;

@@ -18,7 +18,7 @@ use chinwag_protocol::{
 /// Polls for the next answer of a watch, as a stream does. An error stands in for an answer, and `None` ends the watch.
 pub type PollAnswer = Box<dyn FnMut(&mut Context<'_>) -> Poll<Option<Result<Value, CallError>>>>;
 
-/// Does the same for answers that many watchers share. Only a first item that is an `Err` refuses the request.
+/// Polls for the next of the answers that many watchers share. Only a first item that is an `Err` refuses the request.
 pub type PollShared = Box<dyn FnMut(&mut Context<'_>) -> Poll<Option<Result<SharedAnswer, CallError>>>>;
 
 /// An answer, or an error that stands in for one. It is encoded once, and its clones share the bytes.
@@ -53,7 +53,7 @@ pub trait Watchable: Send + Sync + 'static {
         Box::new(move |_| Poll::Ready(Some(Err(why.clone()))))
     }
 
-    /// Does the same for a service that gives the same answer to many watchers. The default encodes the answers of `watch` for each.
+    /// Begins a watch for a service that gives the same answer to many watchers. The default encodes the answers of `watch` for each.
     fn watch_shared(&self, method: &str, key: &str, message: serde_json::Value) -> PollShared {
         let mut poll = self.watch(method, key, message);
         let share = |answer: Result<Value, CallError>| match answer {
@@ -64,7 +64,7 @@ pub trait Watchable: Send + Sync + 'static {
         Box::new(move |task| poll(task).map(|answer| answer.map(share)))
     }
 
-    /// Does the same for a message as its client has written it. A `serde_json::Value` rounds integers beyond 64 bits.
+    /// Begins a shared watch for a message as its client has written it. A `serde_json::Value` rounds integers beyond 64 bits.
     #[doc(hidden)]
     fn watch_json(&self, method: &str, key: &str, message: &str) -> serde_json::Result<PollShared> {
         Ok(self.watch_shared(method, key, serde_json::from_str(message)?))

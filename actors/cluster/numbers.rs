@@ -83,7 +83,7 @@ impl Numbers {
     /// How many calls on a key may follow the oldest open one. The receiver remembers all of these, so further calls wait.
     pub const WINDOW: u64 = 2_048;
 
-    /// Creates a sender that no other node and no other life of this node is, also if they have drawn the same number.
+    /// Creates a sender that differs from every other node and every other life of this node, even if `drawn` is equal.
     pub fn new(drawn: u64, node: &NodeAddr, micros: u64) -> Numbers {
         let address = node.to_string().bytes().fold(0, |hash, byte| mix(hash ^ u64::from(byte)));
         Numbers { sender: drawn ^ mix(micros ^ address), open: Mutex::default(), closed: Notify::new() }
@@ -111,7 +111,7 @@ impl Numbers {
         Some(OpenCall { numbers: self, key, number: *last })
     }
 
-    /// Does the same, and waits for room in the window.
+    /// Waits for room in the window of `key`, and opens a call whose number is `least` or higher.
     pub async fn open<'a>(&'a self, key: &'a str, least: u64) -> OpenCall<'a> {
         loop {
             let closed = self.closed.notified();

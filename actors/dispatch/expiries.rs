@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tokio::time::Instant;
 
-/// The same entries by name and in order of time.
+/// The expiry times of callbacks, indexed by name and by time.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Expiries {
     by_name: BTreeMap<String, Instant>,

@@ -521,7 +521,7 @@ impl Inbox {
         self.pipeline.caller.wiring().stage.has_ended()
     }
 
-    /// Notes that so many messages for one method have ended. A failure has the index of one, and is reported.
+    /// Notes that `count` messages for one method have ended. A failure has the index of one, and is reported.
     fn end(&self, message: &Accepted, count: usize, failure: Option<(usize, &CallError)>) {
         if let btree_map::Entry::Occupied(mut left) = self.unfinished.borrow_mut().entry(message.origin) {
             *left.get_mut() -= count;

@@ -32,7 +32,7 @@ pub(crate) fn check_rights(call: &Call) -> Result<(), CallError> {
     Err(CallError::new(ErrorKind::Forbidden, format!("{call} is refused: {why}")))
 }
 
-/// Does the same for a call whose first argument is a typed message.
+/// Checks the caller's rights for a call whose first argument is a typed message.
 pub(crate) fn check_rights_of_packed(call: &Call, message: &Packed) -> Result<(), CallError> {
     if call.is_protocol() {
         return Err(CallError::new(ErrorKind::BadCall, format!("{call} takes no typed message")));

@@ -44,7 +44,7 @@ pub(crate) struct Table {
     service_bytes: usize,
     limits: ServiceLimits,
     expiries: Expiries,
-    /// The same names, as shipped code sees them.
+    /// The names of the services, as shipped code sees them.
     directory: Directory,
     /// Notified when a service is added.
     pub(super) added: Rc<Notify>,

@@ -73,7 +73,7 @@ impl Options {
     }
 }
 
-/// Returns a caller that gives members the time that the call on the group has left, also if that is more than the default.
+/// Returns a caller that gives members the time that the call on the group has left, even if that is more than the default.
 pub(super) fn patient(scope: &Scope) -> Caller {
     scope.caller().with_deadline(MAX_DEADLINE)
 }

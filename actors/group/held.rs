@@ -64,7 +64,7 @@ impl<T> Clone for Held<T> {
 }
 
 impl<T: Clone + 'static> Held<T> {
-    /// Runs a task that holds so many bytes, and answers with its name.
+    /// Runs a task that holds `bytes` bytes, and answers with its name.
     pub(super) async fn start(
         &self,
         scope: &Scope,

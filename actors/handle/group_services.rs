@@ -460,7 +460,7 @@ impl GroupGossip<'_> {
         self.0.each("gossip", "send", vec![message, remote.to_value()]).await
     }
 
-    /// Does what [`send`](GroupGossip::send) does, and nodes that enter the group later also call their `remote`, for as long
+    /// Spreads a message as [`send`](GroupGossip::send) does, and nodes that enter the group later also call their `remote`, for as long
     /// as members hold the message. They hold it for ten minutes, unless the group is configured otherwise.
     ///
     /// # Errors

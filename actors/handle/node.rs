@@ -488,8 +488,8 @@ impl NodeHandle {
         self.wiring().actors.routes.deliver(ScriptsIdle).await
     }
 
-    /// Does what [`scripts_idle`](Self::scripts_idle) does, and also waits while a script of this program subscribes to a topic or watches
-    /// a map.
+    /// Waits until shipped code is idle, as [`scripts_idle`](Self::scripts_idle) does, and also waits while a script of this program
+    /// subscribes to a topic or watches a map.
     ///
     /// # Errors
     /// As `scripts_idle`.

@@ -113,7 +113,7 @@ impl NodeHandle {
         self.spawn_marked(Box::pin(task), guest::future)
     }
 
-    /// Does the same for a task that callers wait for. The simulator drops it when it kills the node, which ends their wait.
+    /// Runs a task that callers wait for on the node's thread. The simulator drops it when it kills the node, which ends their wait.
     #[doc(hidden)]
     pub fn spawn_own_task(&self, task: impl Future<Output = ()> + Send + 'static) -> Result<(), CallError> {
         self.spawn_marked(Box::pin(task), |task| task)

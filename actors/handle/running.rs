@@ -43,7 +43,7 @@ impl NodeHandle {
         self.wiring().dispatch(Source::Handle, call).await
     }
 
-    /// Does what [`events`](NodeHandle::events) does, for a client of the node, which has a share of the places for subscribers.
+    /// Subscribes `client` to the node's [`events`](NodeHandle::events), within its share of the places for subscribers.
     #[doc(hidden)]
     pub async fn events_for(&self, client: Client) -> Result<Events, CallError> {
         self.wiring().actors.ask_membership(Subscribe(client)).await?
@@ -82,7 +82,7 @@ impl NodeHandle {
         self.wiring().actors.answer(FromPeer::new(request, time_left, self.wiring().time.clock)).await?
     }
 
-    /// Does the same for a request that a node of this process has made, with its arc.
+    /// Answers a gossip or membership request that a node of this process has made, with its arc.
     ///
     /// # Errors
     /// As [`answer`](Self::answer).
@@ -170,8 +170,8 @@ impl NodeHandle {
         crate::runtime::task::spawn(async move { node.probe_closed(peer).await });
     }
 
-    /// Does what [`connection_closed`](NodeHandle::connection_closed) does, for a caller on any thread. Returns once the node
-    /// has begun to probe the peer.
+    /// Tells the node, from any thread, that the kept connection of `peer` has [closed](NodeHandle::connection_closed). Returns once the
+    /// node has begun to probe the peer.
     #[doc(hidden)]
     pub async fn probe_closed(&self, peer: NodeAddr) {
         // on an error, the node takes no part in membership or has ended

@@ -44,7 +44,7 @@ impl NodeHandle {
         self.caller().trace()
     }
 
-    /// Does what [`with_trace`](NodeHandle::with_trace) does, and also passes a `tracestate` on.
+    /// Returns a handle whose calls belong to `trace`, and pass `state` on as their `tracestate`.
     #[must_use]
     pub fn with_trace_context(&self, trace: TraceParent, state: Option<TraceState>) -> NodeHandle {
         NodeHandle { caller: self.caller().with_trace(trace, state) }

@@ -113,7 +113,7 @@ pub fn is_limit(name: &str) -> bool {
     is_limit_of_node(name) && !name.contains(".cached") && !name.ends_with(".trouble")
 }
 
-/// Does the same for an entry that is not that of a part.
+/// Returns whether the load entry `name`, which must not belong to a part, is a limit.
 pub(crate) fn is_limit_of_node(name: &str) -> bool {
     !CACHES.contains(&name) && !name.starts_with("data.") && !["unauthorizedRequests", CERTIFICATE].contains(&name)
 }

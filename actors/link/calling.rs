@@ -149,7 +149,7 @@ impl<N: Network> Links<N> {
         }))
     }
 
-    /// Returns the same links, of which at most so many are open at a time.
+    /// Limits the number of links that are open at a time to `most`.
     #[doc(hidden)]
     #[must_use]
     pub fn limited_to(self, most: usize) -> Links<N> {

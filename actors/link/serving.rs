@@ -92,7 +92,7 @@ impl Answers {
         }
     }
 
-    /// Does the same for an answer that was there at once. Such a receipt is that of a leaf, and nobody waits behind it.
+    /// Adds an answer that was ready at once. Such a receipt is that of a leaf, and nobody waits behind it.
     fn add_at_once(&mut self, id: u32, answer: PackedReply) {
         match answer {
             Ok(answer) if id != NOTICE && answer == Packed::RECEIPT => {

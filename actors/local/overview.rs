@@ -22,7 +22,7 @@ use crate::{
 /// The most offers in one answer, so that the answer of a node of a large cluster can be written. A guess.
 const MAX_OFFERS: usize = 4_096;
 
-/// The same for slow subscribers, and for lines that wait.
+/// The most slow subscribers, and the most waiting lines, in one answer.
 const MAX_SLOW: usize = 100;
 
 /// From how many seconds on a line that waits is listed.

@@ -145,7 +145,7 @@ impl Posts {
         })))
     }
 
-    /// Begins the calls that follow no more than so many letters of a stream.
+    /// Begins the calls that follow no more than `end` letters of a stream.
     fn begin_followers(&self, stream: u32, end: u64) {
         let positions = (stream, 0, 0)..=(stream, end, u64::MAX);
         let due = Vec::from_iter(self.followers.borrow().range(positions).map(|(position, _)| *position));

@@ -466,7 +466,7 @@ impl AnyOffer {
         }
     }
 
-    /// Does what [`Offer::only_in`] does.
+    /// Restricts the offer to the group `gid`, as [`Offer::only_in`] does.
     pub fn only_in(self, gid: Gid) -> AnyOffer {
         AnyOffer { gid, each_group: false, ..self }
     }

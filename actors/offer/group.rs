@@ -269,8 +269,8 @@ impl<M: RemoteMessage> GroupActor<M> {
         check_first_peers(replies, own.as_ref())
     }
 
-    /// Does what [`gossip`](Self::gossip) does, in the same order, but waits only for room. A loop of these calls goes as fast as the
-    /// network and the slowest member allow, at any distance.
+    /// Spreads a message as [`gossip`](Self::gossip) does, in the same order, but waits only for room. A loop of these calls goes as fast
+    /// as the network and the slowest member allow, at any distance.
     ///
     /// A node that drains delivers the messages that it has accepted. One that fails later is logged and counted.
     ///

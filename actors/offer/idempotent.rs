@@ -23,8 +23,8 @@ use crate::outbound::attempts::Retry;
 pub struct Idempotent<M: RemoteMessage>(OneMember<M>);
 
 impl<M: RemoteMessage> OneMember<M> {
-    /// The same, for messages that can be performed twice. A message that fails because of the member is sent to another one, while
-    /// there is time, and to three at the most.
+    /// Returns an address for messages that can be performed twice. A message that fails because of the member is sent to another one,
+    /// while there is time, and to three at the most.
     ///
     /// ```
     /// # use chinwag_actors::example::*;

@@ -159,7 +159,7 @@ trait Performs<F: Form>: Send + Sync {
     fn perform(&self, form: F, call: &mut Invocation<'_>) -> Result<Response<F::Answer>, CallError>;
 }
 
-/// The same for all kinds of messages.
+/// The part of a method that knows the type of its message, for calls of every form.
 trait TypedMethod: Performs<Values> + Performs<Packed> + Any {
     /// Returns `None` if each letter needs a request of its own.
     fn sink(&self, letters: usize) -> Option<Box<dyn LetterSink>>;

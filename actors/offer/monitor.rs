@@ -88,7 +88,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
         self.0.monitor()
     }
 
-    /// Does what [`monitor`](Self::monitor) does, from its first poll on and without the reason.
+    /// Waits until the actor is gone. Unlike [`monitor`](Self::monitor), it begins at its first poll and returns no reason.
     pub async fn closed(&self) {
         self.monitor().await;
     }

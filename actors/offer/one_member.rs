@@ -209,7 +209,7 @@ impl<M: RemoteMessage> OneMember<M> {
         self.chooser.choose_once(&self.actor.0, &offering)?.tell(message, Pacing::None).map(drop)
     }
 
-    /// Does what [`do_send`](Self::do_send) does, and waits while the actor is too far behind, as [`RemoteRecipient::tell`] does.
+    /// Sends a one-way message, and waits while the actor is too far behind, as [`RemoteRecipient::tell`] does.
     ///
     /// # Errors
     /// As [`do_send`](Self::do_send).

@@ -79,8 +79,8 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
         self.0.tell(message, Pacing::None).map(drop)
     }
 
-    /// Does what [`do_send`](Self::do_send) does, and waits while the actor is too far behind. A sender that awaits each message
-    /// therefore keeps pace with the actor, and is never refused as busy.
+    /// Sends a one-way message as [`do_send`](Self::do_send) does, and waits while the actor is too far behind. A sender that awaits each
+    /// message therefore keeps pace with the actor, and is never refused as busy.
     ///
     /// # Errors
     /// As [`do_send`](Self::do_send).

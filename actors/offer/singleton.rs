@@ -268,7 +268,7 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
         self
     }
 
-    /// Lets the actor run here only while at least so many members of the group, this node included, have answered it within the last
+    /// Lets the actor run here only while at least `members` nodes of the group, this node included, have answered it within the last
     /// five seconds. With more than half of the members, only one side of a partition runs it. Two can still overlap for a moment, so the
     /// [`Term`] is needed all the same.
     ///
@@ -388,7 +388,7 @@ impl Candidate {
         stage.is_active(SingletonsPart::NAME) && (stage.phase() != Phase::Draining || self.machine.running().is_some())
     }
 
-    /// Does what there is to do now. Returns when to look again.
+    /// Takes the next step in deciding whether this node runs the instance. Returns when to look again.
     async fn follow(&mut self, questions: &mut Questions) -> Result<Duration, CallError> {
         let service = self.offer.service();
         if self.machine.running().is_some() && self.wiring.offers.find(&service).is_none() {

@@ -156,7 +156,7 @@ impl<I: Instance> Offer<I> {
         self.handles_with_text_error_by::<M>(method, TextError::new)
     }
 
-    /// Does the same for any other error, given what describes it, such as `|why| TextError::new(format!("{why:?}"))`.
+    /// Adds a type of message with any error. `describe` converts the error, such as `|why| TextError::new(format!("{why:?}"))`.
     pub fn handles_with_text_error_by<M: FallibleMessage>(
         self,
         method: impl Into<Text>,

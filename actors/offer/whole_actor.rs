@@ -160,7 +160,7 @@ impl<A> RemoteAddr<A> {
         RemoteRecipient::new(self.0.with_method(A::METHOD))
     }
 
-    /// Does what [`RemoteRecipient::recipient`] does.
+    /// Returns an actix recipient for one type of message, as [`RemoteRecipient::recipient`] does.
     pub fn recipient<M: RemoteMessage>(&self) -> Recipient<M>
     where
         A: Takes<M, Sent = M>,
@@ -209,23 +209,23 @@ impl<A> RemoteAddr<A> {
         self.0.to.node()
     }
 
-    /// Does what [`RemoteRecipient::connected`] does.
+    /// Returns whether the actor counts as connected, as [`RemoteRecipient::connected`] does.
     pub fn connected(&self) -> bool {
         self.0.is_connected()
     }
 
-    /// Does what [`RemoteRecipient::monitor`] does.
+    /// Monitors the actor and returns why it is gone, as [`RemoteRecipient::monitor`] does.
     pub fn monitor(&self) -> impl Future<Output = Down> + Send + use<A> {
         self.0.monitor()
     }
 
-    /// Does what [`RemoteRecipient::through`] does.
+    /// Returns an address that sends through `node`, as [`RemoteRecipient::through`] does.
     #[must_use]
     pub fn through(&self, node: impl AsRef<NodeHandle>) -> RemoteAddr<A> {
         RemoteAddr(self.0.through(node.as_ref().caller()), PhantomData)
     }
 
-    /// Does what [`RemoteRecipient::with_deadline`] does.
+    /// Returns an address whose calls have `deadline`, as [`RemoteRecipient::with_deadline`] does.
     #[must_use]
     pub fn with_deadline(&self, deadline: Duration) -> RemoteAddr<A> {
         RemoteAddr(self.0.with_deadline(deadline), PhantomData)
@@ -233,7 +233,8 @@ impl<A> RemoteAddr<A> {
 }
 
 impl NodeHandle {
-    /// Does what [`address_of`](Self::address_of) does, for all messages that [`takes!`](crate::takes) lists for the actor.
+    /// Returns an address of `actor`, as [`address_of`](Self::address_of) does, for all messages that [`takes!`](crate::takes) lists for
+    /// the actor.
     ///
     /// # Errors
     /// As [`address_of`](Self::address_of), and `BadArgument` if two messages have one name, or a name cannot be part of a path.

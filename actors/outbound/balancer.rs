@@ -47,7 +47,7 @@ impl Balancer {
         self.zone.is_some() && member.zone == self.zone
     }
 
-    /// Returns the index of the member for a message, out of so many.
+    /// Returns the index of the member for a message, out of `count` members.
     pub(super) fn choose<'a>(
         &self,
         gauges: Gauges<'_>,
@@ -122,12 +122,12 @@ impl Balancer {
         best(false).filter(|far| !is_shunned(*far)).filter(is_quicker).or(Some(near))
     }
 
-    /// Notes that a one-way message goes to one of so many members.
+    /// Notes that a one-way message goes to `member`, one of `members` candidates.
     pub(super) fn count(&self, member: &Provider, members: usize) -> NumberedCall {
         locked(&self.times).outliers.begin(member.key, members)
     }
 
-    /// Begins to time a call on one of so many members. It is not yet counted among those under way.
+    /// Begins to time a call on `member`, one of `members` candidates. It is not yet counted among those under way.
     pub(super) fn time<'a>(&'a self, gauges: Gauges<'a>, member: Candidate<'a>, members: usize) -> Timing<'a> {
         let began = self.zone.as_ref().map(|_| gauges.time.now());
         let ahead = began.map_or(0, |_| gauges.load_of(member));

@@ -61,7 +61,7 @@ pub(crate) fn destination(node: &NodeAddr, actor: &str) -> Client {
     client_of(client_of(Client::origin(node.port().into()), node.ip()), actor)
 }
 
-/// Does what [`reserve`] does, and waits for the room.
+/// Waits until there is room for `bytes` of one-way messages to `destination`, and reserves it.
 ///
 /// # Errors
 /// [`ErrorKind::Busy`] if the message is larger than all room, and [`ErrorKind::Stopping`].

@@ -154,7 +154,8 @@ impl Receipt {
         self.mark_by(|gid, id| (self.backlog.reserve)(gid, id))
     }
 
-    /// Does the same for a caller that has the rumor's group at hand, and reserves the rumor there.
+    /// Marks the rumor as being performed, for a caller that has its group at hand and reserves it there with `reserve`. Returns whether
+    /// the mark is new.
     pub(crate) fn mark_by(&self, reserve: impl FnOnce(&Gid, &Id<Nid>)) -> bool {
         let saving = &self.backlog.saving;
         let waiting = &self.waiting;

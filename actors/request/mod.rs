@@ -234,7 +234,7 @@ pub(crate) trait Invoke {
     /// Begins to answer a call, on the node's thread.
     fn invoke(&self, request: Request) -> Response;
 
-    /// The same for a call whose first argument is a typed message. A service that takes values gets it as one.
+    /// Begins to answer a call whose first argument is a typed message. A service that takes values gets it as one.
     fn invoke_packed(&self, request: Request, message: Packed) -> Response<Packed> {
         request.with_value(&message, |request| self.invoke(request))
     }
@@ -346,7 +346,7 @@ impl Origin {
         Origin { context, deadline: None, is_endless: false, clock }
     }
 
-    /// The same origin for a function that the node waits for until it has ended, however long that takes.
+    /// Returns this origin without a deadline, for a function that the node waits for until it has ended, however long that takes.
     pub(crate) fn endless(self) -> Origin {
         Origin { deadline: None, is_endless: true, ..self }
     }
@@ -362,7 +362,7 @@ impl Origin {
         self.deadline.is_some()
     }
 
-    /// The same origin, for what this sender asked for.
+    /// Returns this origin for work that `sender` asked for.
     pub fn of(mut self, sender: Sender) -> Origin {
         self.context.peer = sender.peer;
         self.context.identity = sender.identity;
@@ -370,7 +370,7 @@ impl Origin {
         self
     }
 
-    /// The same origin, with these rights at the most.
+    /// Returns this origin with its rights limited to `rights`.
     pub fn limited_to(mut self, rights: Rights) -> Origin {
         self.context.rights = self.context.rights.and(rights);
         self

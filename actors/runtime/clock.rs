@@ -136,7 +136,7 @@ pub type TimeOfDay = Arc<dyn Fn() -> u64 + Send + Sync>;
 #[derive(Clone)]
 pub(crate) enum WallClock {
     Given(TimeOfDay),
-    /// It has shown so many milliseconds at this instant, and never jumps.
+    /// A clock that never jumps: its reading in milliseconds, and the instant of that reading.
     Steady(u64, Instant, Clock),
 }
 

@@ -158,7 +158,7 @@ impl<M: Message<Result: Send> + Send + 'static, T> Unanswered<M, T> {
         true
     }
 
-    /// Gives `end` the results that have come, and keeps the memory for so many further messages. It is ready after the last one.
+    /// Gives `end` the results that have come, and keeps the memory for `further` more messages. It is ready after the last one.
     pub(crate) fn collect(
         &mut self,
         task: &mut Context<'_>,

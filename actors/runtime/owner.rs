@@ -54,7 +54,7 @@ impl<T> Owner<Published<T>> {
         self.0.0.borrow_mut()
     }
 
-    /// Does the same, unless the value is borrowed.
+    /// Borrows the value mutably, or returns `None` if it is already borrowed.
     pub(crate) fn try_borrow_mut(&self) -> Option<RefMut<'_, T>> {
         self.0.0.try_borrow_mut().ok()
     }

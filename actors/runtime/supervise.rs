@@ -114,7 +114,7 @@ impl<A: Actor> Supervised<A> {
         Supervised(Arc::new(Slot { name: name.into(), on_demand: None, observer: None, instance: OnceLock::new() }))
     }
 
-    /// The same, for an actor whose fate somebody has to hear of.
+    /// Creates the address of an actor that has yet to be started, and whose fate is reported to `observer`.
     pub(crate) fn observed(name: impl Into<Arc<str>>, observer: Observer) -> Supervised<A> {
         Supervised(Arc::new(Slot {
             name: name.into(),
@@ -218,7 +218,7 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
         }
     }
 
-    /// Does what [`start`](Self::start) does, on a new thread that ends with the actor. Returns once the actor has a mailbox.
+    /// Starts and supervises the actor on a new thread that ends with the actor. Returns once the actor has a mailbox.
     ///
     /// The actor sees the `System` of this thread, if there is one. Its thread is no arbiter of that system, and so does not end with it.
     pub(crate) fn start_on_own_thread(&self, make: impl Fn() -> A + Send + 'static) -> io::Result<()> {

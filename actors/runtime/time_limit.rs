@@ -53,7 +53,7 @@ pub fn in_time<F: Future>(limit: TimeLimit, result: F) -> impl Future<Output = O
     wait(Some(limit), result).map(|waited| waited.result)
 }
 
-/// Does what [`in_time`] does, with or without a limit, and says more about the wait.
+/// Waits for `result`, within `limit` if there is one, and reports how the wait went.
 pub(crate) fn wait<F: Future>(limit: Option<TimeLimit>, result: F) -> impl Future<Output = Waited<F::Output>> {
     InTime { result, limit, timer: LazyTimer::NotNeeded }
 }

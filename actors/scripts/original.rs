@@ -42,7 +42,7 @@ impl Original {
         Original { number, _held: None, told: AtomicBool::new(false) }
     }
 
-    /// The same function, held by the node.
+    /// Stands for the function with this `number` while the node holds it.
     pub fn held(number: u64, ended: &Ended) -> Original {
         Original { number, _held: Some(Numbered { number, ended: ended.clone() }), told: AtomicBool::new(false) }
     }

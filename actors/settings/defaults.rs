@@ -27,7 +27,7 @@ pub(crate) const STALL_TIME: std::time::Duration = std::time::Duration::from_sec
 
 /// The number of messages in the inbox from which on the node accepts no more.
 pub(crate) const MESSAGES: usize = 12_288;
-/// The same for their memory: twice the largest message, so that one origin cannot reach it.
+/// The size of the inbox in bytes at which the node accepts no more: twice the largest message, so that one origin cannot reach it.
 pub(crate) const MESSAGE_BYTES: usize = 64 << 20;
 /// The most that the inbox can hold: the two sizes above, and what one more answer of a peer can bring.
 pub(crate) const MOST_MESSAGES: usize = 16_384;

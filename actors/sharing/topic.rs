@@ -129,7 +129,7 @@ impl Publication {
         self.message.len()
     }
 
-    /// Does what [`Topic::publish`] does.
+    /// Publishes the serialized message, as [`Topic::publish`] does.
     ///
     /// # Errors
     /// [`ErrorKind::UnknownGroup`] if this node is no member of the group, and [`ErrorKind::Stopping`].
@@ -174,7 +174,7 @@ impl<M: Message<Result: Send> + DeserializeOwned + Send + 'static> Topic<M> {
         async move { Subscription::forward(messages.await?, actor, None) }
     }
 
-    /// The same for an actor that also gets each [`Gap`], in its place among the messages.
+    /// Subscribes `actor`, and sends each [`Gap`] to `gaps`, in its place among the messages.
     ///
     /// # Errors
     /// As [`messages`](Topic::messages).

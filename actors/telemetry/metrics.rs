@@ -52,7 +52,7 @@ pub struct Metrics {
     /// The topics of each group in which a member uses them.
     #[serde(default)]
     pub topics: BTreeMap<String, TopicFigures>,
-    /// The same for maps and counters.
+    /// The maps and counters of each group in which a member uses them.
     #[serde(default)]
     pub values: BTreeMap<String, ValueFigures>,
     /// Up to 100 subscribers on this node whose queues have been full within the last minute.

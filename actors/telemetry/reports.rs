@@ -61,7 +61,7 @@ impl Reports {
         self.messages_failed(1, kind, method, why);
     }
 
-    /// Does the same for several messages.
+    /// Counts and logs `count` messages that were not performed, or whose handlers have failed.
     pub(crate) fn messages_failed(&self, count: usize, kind: MessageKind, method: &dyn fmt::Display, why: &CallError) {
         let (reason, what) = match (why.performed(), &why.kind) {
             (Performed::Yes, _) => ("failed", "has failed"),

@@ -87,7 +87,7 @@ impl Caller {
         }
     }
 
-    /// How much time calls have at the most. Those that serve another call have what it has left, also if that is more than the default.
+    /// How much time calls have at the most. Those that serve another call have what it has left, even if that is more than the default.
     pub(crate) fn deadline(&self) -> Duration {
         let inherited = || self.time_to_answer().unwrap_or_default().max(DEFAULT_DEADLINE);
         self.deadline.unwrap_or_else(inherited)
@@ -213,7 +213,7 @@ impl Caller {
         if stage.refuses_sends() { self.refuse_new_offer().inspect_err(|_| stage.note_refused_send()) } else { Ok(()) }
     }
 
-    /// Does the same from the moment at which the node refuses the calls of others.
+    /// Refuses an offer that no call under way has asked for, from the moment at which the node refuses the calls of others.
     pub(crate) fn refuse_new_offer(&self) -> Result<(), CallError> {
         if self.wiring.stage.refuses(|| self.origin.is_none() && !self.outlasts_drain) {
             Err(stopping(&"this call"))

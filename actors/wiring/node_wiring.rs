@@ -169,7 +169,7 @@ pub(crate) trait Ingress {
     /// Authenticates, admits, routes and invokes a call.
     fn run(self: Rc<Self>, source: Source, request: Request) -> Response;
 
-    /// The same for a call whose first argument is a typed message.
+    /// Authenticates, admits, routes and invokes a call whose first argument is a typed message.
     fn run_packed(self: Rc<Self>, source: Source, request: Request, message: Packed) -> Response<Packed>;
 }
 

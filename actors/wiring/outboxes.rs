@@ -104,7 +104,7 @@ impl Target {
         }
     }
 
-    /// Does the same, unless the node is no valid address.
+    /// Creates the target for `actor` on `node`, unless `node` is not a valid address.
     pub(crate) fn checked(node: NodeAddr, actor: Text) -> Result<Target, AddrError> {
         node.check()?;
         Ok(Target { is_checked: true, ..Target::new(node, actor) })
@@ -263,7 +263,7 @@ pub(crate) struct Queue {
     senders: Vec<(Pacing, oneshot::Sender<()>)>,
     /// How many batches have left it.
     pub taken: u64,
-    /// Dropped once so many letters wait, or anything else does.
+    /// A number of letters, and a sender that is dropped once that number of letters waits, or anything else does.
     awaited: Option<(usize, oneshot::Sender<()>)>,
 }
 
@@ -440,7 +440,7 @@ impl Queue {
         std::mem::take(&mut self.items)
     }
 
-    /// Returns what ends once so many more letters wait, or a whole batch does.
+    /// Returns a receiver that resolves once `more` further letters wait, or a whole batch does.
     pub(crate) fn arrival_of(&mut self, more: usize) -> oneshot::Receiver<()> {
         let (arrived, arriving) = oneshot::channel();
         if self.letters < MOST_LETTERS && self.bytes < MOST_BYTES {

@@ -16,7 +16,7 @@ pub(crate) fn reading<T>(caller: &Caller, read: impl FnOnce() -> T) -> T {
     reading_as(caller.on_its_own(), read)
 }
 
-/// Does the same for a caller that acts on its own.
+/// Reads a message whose addresses make their calls as `caller`, which acts on its own.
 pub(crate) fn reading_as<T>(caller: Caller, read: impl FnOnce() -> T) -> T {
     /// Puts back what was there before, even if a type panics while it is read.
     struct Before(Option<Caller>);

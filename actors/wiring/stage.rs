@@ -56,7 +56,7 @@ impl Stage {
         self.refuse_calls_from_outside();
     }
 
-    /// Does the same for all but the calls and messages of the node's own program.
+    /// Refuses all further calls and messages, except those of the node's own program.
     pub(crate) fn refuse_calls_from_outside(&self) {
         self.refuses_calls.store(true, Ordering::Release);
     }

@@ -196,7 +196,7 @@ impl NodeState {
         self.transport.ask(to, request, time_left)
     }
 
-    /// Does the same for a request whose answer is not needed. Returns `None` if it has left as a notice.
+    /// Sends a gossip or membership request whose answer is not needed. Returns `None` if it has left as a notice.
     pub(crate) fn notify(
         &self,
         to: &NodeAddr,

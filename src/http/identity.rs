@@ -51,7 +51,7 @@ pub(super) fn check_answerer(identity: &Identity, call: &Call, answer: &Value) -
     check("an answer", identity, peer::answerer(call, answer))
 }
 
-/// Does the same for an answer that has been read.
+/// Checks that a decoded `answer` comes from the node that it names.
 pub(super) fn check_answer(identity: &Identity, answer: &peer::Answer) -> Result<(), String> {
     let peer::Answer::Compared(compared) = answer else { return Ok(()) };
     check("an answer", identity, Ok(compared.from.clone()))

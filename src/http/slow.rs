@@ -27,7 +27,8 @@ use tokio::{sync::Semaphore, task::spawn_blocking, time::Instant};
 /// The bound, as a number of the longest bodies or answers. This is a guess.
 const BODIES: usize = 32;
 
-/// The same on a node with little memory. One client gets half, and its values take more memory than their text.
+/// The bound on a node with little memory, as a number of the longest bodies or answers. One client gets half, and its values take more
+/// memory than their text.
 const FEWEST_BODIES: usize = 4;
 
 /// The memory that slow clients of a node take. The workers of an application's server share it.
@@ -58,7 +59,7 @@ impl SlowClients {
         SlowClients::new(BODIES.saturating_mul(limits.bytes.max(limits.written)))
     }
 
-    /// The same, within the memory of a node. The longest message fits in any case.
+    /// Bounds the memory of all slow clients together, within the node's memory in `settings`. The longest message fits in any case.
     pub(crate) fn fitted(limits: &Limits, settings: &Settings) -> Arc<SlowClients> {
         let longest = limits.bytes.max(limits.written);
         SlowClients::new(settings.fitted(BODIES.saturating_mul(longest)).max(FEWEST_BODIES.saturating_mul(longest)))

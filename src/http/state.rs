@@ -50,7 +50,7 @@ pub(crate) struct ServerState {
     pub peers: Arc<SlowClients>,
     /// The number of connections, and how many there may be. A node in an application's server does not count them.
     pub connections: (Arc<AtomicUsize>, usize),
-    /// The same for those that read server-sent events.
+    /// The number of connections that read server-sent events, and how many there may be.
     pub streams: (AtomicUsize, usize),
     /// Whether they can make publishers wait.
     pub streams_slow_publishers: bool,

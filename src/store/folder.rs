@@ -145,7 +145,7 @@ impl Folder {
         let value = self.get(place)?;
         let file = self.file(place);
         let removed = remove_file(&file);
-        // the file is gone also if only its folder could not be synchronized
+        // the file is gone even if only its folder could not be synchronized
         if !file.exists() {
             self.contents()?.remove(place);
         }

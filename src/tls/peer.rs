@@ -37,7 +37,7 @@ struct Peer {
     rights: Rights,
     /// What the files contained when the connection was opened.
     opened_with: Weak<Credentials>,
-    /// The same for the last check that has passed, and its time.
+    /// What the files contained at the last check that has passed, and the time of that check.
     checked: RefCell<(Weak<Credentials>, Instant)>,
     /// The node as which the peer spoke last. Most peers are one node, which need not be compared with the certificate again.
     spoke_as: RefCell<Option<(String, u16)>>,

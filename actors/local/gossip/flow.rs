@@ -35,7 +35,7 @@ impl Gossip {
         driven.map(drop)
     }
 
-    /// Does the same for the end of a timer or a question, unless its group has been deleted since.
+    /// Gives the flow of `gid` the end of a timer or a question, unless the group has been deleted since.
     pub(super) fn report_to_flow(&self, gid: &Gid, instance: u64, input: FlowInput) {
         if self.shared.is_current(gid, instance) {
             let _ = self.drive_flow(gid, input);

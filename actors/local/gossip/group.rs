@@ -224,7 +224,7 @@ impl GroupGossip {
         self.machine.reserve(id);
     }
 
-    /// Does the same for a rumor that begins. A node that stops records nothing by itself.
+    /// Reserves the rumor `id`, which begins, and records the group if saving is frozen. A node that stops records nothing by itself.
     pub(super) fn reserve_for_batch(&mut self, gid: &Gid, id: &RumorId, state: &NodeState) {
         self.reserve(id);
         if let Some(saving) = state.saving.as_ref().filter(|saving| saving.is_frozen()) {

@@ -55,7 +55,7 @@ impl Options {
         Options::over(group, GossipConfig::default())
     }
 
-    /// Does the same on a node whose settings say how much is retained.
+    /// Reads the options of gossip, with the defaults for retention from `settings`.
     pub(crate) fn of_node(group: &GroupConfig, settings: &Settings) -> Result<Options, CallError> {
         let mut config = GossipConfig::default();
         config.retained_count = settings.retained_rumors.max(1);

@@ -120,7 +120,7 @@ impl PendingBroadcast {
         }
     }
 
-    /// The same broadcast under another rumor id. Replies to the former pushes still count, but only the new id settles it.
+    /// Returns this broadcast under another rumor id. Replies to the former pushes still count, but only the new id settles it.
     pub(super) fn reissue(&self) -> PendingBroadcast {
         let shared = BroadcastState {
             replies: self.0.replies.clone(),

@@ -89,7 +89,7 @@ impl Gossip {
         receiver
     }
 
-    /// Performs a rumor that the former process has left under a number, with so many of its messages begun.
+    /// Performs a rumor that the former process has left. `left` holds its number, and how many of its messages have begun.
     pub(super) fn perform_left(&self, gid: &Gid, Rumor { id, message, .. }: Rumor<Nid, Shared>, left: (u64, usize)) {
         let Some(backlog) = self.shared.backlog.get() else { return };
         let members = self.state.groups.borrow().get(gid).unwrap_or_default();

@@ -142,7 +142,7 @@ impl Groups {
         call.context.depth > 0 || call.context.outside && self.membership.as_ref().is_some_and(has_passive)
     }
 
-    /// Makes the membership and the services follow a change, also if the caller gives up.
+    /// Makes the membership and the services follow a change, even if the caller gives up.
     fn finish(
         &self,
         entered: Option<Gid>,

@@ -168,7 +168,7 @@ impl Membership {
         }
     }
 
-    /// Does what is necessary after each change of the state machine.
+    /// Brings the groups and their services up to date, among other effects of a change. Call it after each change of the state machine.
     pub(super) fn finish(&mut self, membership: &mut MembershipState, context: &mut Context<Membership>) {
         self.settle_groups(membership);
         let changes = membership.owned.groups.take_service_changes();

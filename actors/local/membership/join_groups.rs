@@ -30,7 +30,7 @@ pub(super) async fn fetch_groups(state: &NodeState, handle: &ActorHandle, from: 
     }
 }
 
-/// Does the same with a member of each group that the seed is not in, because the seed may lack its last edits.
+/// Fetches this node's groups from a member of each group that the seed is not in, because the seed may lack its last edits.
 pub(super) async fn consult_members(state: &NodeState, handle: &ActorHandle, seed: &Nid) {
     let Ok(members) = handle.ask(ChooseMembers(*seed)).await else { return };
     let consult = async |member: Member| {

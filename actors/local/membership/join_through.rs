@@ -28,11 +28,12 @@ use crate::wiring::{
 pub(super) enum Through {
     /// An operator named it, which is a request to merge the clusters.
     Seed,
-    /// The same, for a node that has joined before. Its groups stay as they are, because an operator may have changed them since.
+    /// An operator named it as the seed of a node that has joined before. Its groups stay as they are, because an operator may have changed
+    /// them since.
     SeedAgain,
     /// This node knows it as a member.
     Member,
-    /// The same, for a node that had left. The members put it back into its groups, so it only compares.
+    /// This node had left, and knows it as a member. The members put it back into its groups, so it only compares.
     Rejoin,
 }
 

@@ -38,7 +38,7 @@ const MAX_BUSY_ATTEMPTS: usize = 20;
 /// version read. A guess: more than return at once in a rolling restart.
 const ROSTER: usize = 4;
 
-/// The same for suspicions and verdicts.
+/// The number of suspicions and verdicts from which they are written as a roster.
 const ACCUSATIONS: usize = 8;
 
 impl Membership {

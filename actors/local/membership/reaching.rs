@@ -38,7 +38,7 @@ pub(super) async fn question(state: &NodeState, node: &NodeAddr) -> Result<Repor
     question_within(state, node, Duration::ZERO).await
 }
 
-/// Does the same, and waits at least for some time.
+/// Asks `node` whether it is settled, with a timeout of `least` or more.
 pub(super) async fn question_within(state: &NodeState, node: &NodeAddr, least: Duration) -> Result<Report, CallError> {
     let peer = node.key();
     let asked = state.now();

@@ -47,7 +47,7 @@ pub(crate) struct RouteMethods {
 
 type Closers = BTreeMap<String, Box<dyn Fn()>>;
 
-/// Empties the route table when the task of its actor ends, also if the node was never closed. The table, its services and the script
+/// Empties the route table when the task of its actor ends, even if the node was never closed. The table, its services and the script
 /// engine refer to each other, and would otherwise stay in memory.
 pub(crate) struct TableGuard(pub RouteMethods);
 

@@ -26,7 +26,7 @@ impl Event {
         Event::write(event, Bytes::new(), id)
     }
 
-    /// Does the same for an object whose last field is `null`, and puts `json` in the place of that. `None` stands for too long a value.
+    /// Writes `event`, an object whose last field is `null`, with `json` in place of that `null`. `None` stands for too long a value.
     pub(super) fn with_json(event: &Value, json: Option<Bytes>, id: Option<&str>) -> Event {
         json.map_or_else(|| Event::too_long(id), |json| Event::write(event, json, id))
     }
