@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! main     init()                    notes that this program can be started again as an engine
-//! node     the first shipped call    starts this program with ENGINE set; messages cross its standard input and output
+//! node     the first shipped call    starts this program with ENGINE_VARIABLE set; messages cross its standard input and output
 //! engine   main, init()              runs the engine, and does not return
 //! ```
 
@@ -42,10 +42,10 @@ pub(crate) const INTERPRETER: Option<MakeInterpreter> = Some(chinwag_scripts::in
 pub(crate) const INTERPRETER: Option<MakeInterpreter> = None;
 
 /// The environment variable that makes [`init`] run an engine.
-const ENGINE: &str = "CHINWAG_ENGINE";
+const ENGINE_VARIABLE: &str = "CHINWAG_ENGINE";
 
 /// How many frames of an engine wait for the node. Then the engine waits.
-const FRAMES: usize = 64;
+const MAX_QUEUED_FRAMES: usize = 64;
 
 /// Whether this program can be started again as an engine. It is a property of the program, and no node changes it.
 static CAN_BE_AN_ENGINE: AtomicBool = AtomicBool::new(false);
@@ -67,7 +67,7 @@ static CAN_BE_AN_ENGINE: AtomicBool = AtomicBool::new(false);
 /// }
 /// ```
 pub fn init() {
-    if env::var_os(ENGINE).is_none() {
+    if env::var_os(ENGINE_VARIABLE).is_none() {
         return CAN_BE_AN_ENGINE.store(true, Ordering::Relaxed);
     }
     #[cfg(feature = "scripts")]
@@ -154,7 +154,7 @@ impl EngineStarter for ProgramStarter {
         let mut command = Command::new(&self.program);
         command
             .env_remove(SECRET_FILE)
-            .env(ENGINE, "1")
+            .env(ENGINE_VARIABLE, "1")
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .kill_on_drop(true);
@@ -166,7 +166,7 @@ impl EngineStarter for ProgramStarter {
         let stdin = child.stdin.take().ok_or_else(missing)?;
         let stdout = child.stdout.take().ok_or_else(missing)?;
         let (input, written) = mpsc::unbounded_channel();
-        let (read, output) = mpsc::channel(FRAMES);
+        let (read, output) = mpsc::channel(MAX_QUEUED_FRAMES);
         let (kill, killed) = oneshot::channel::<()>();
         task::spawn(write(stdin, written));
         task::spawn(attend(child, stdout, read, killed));

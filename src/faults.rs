@@ -33,10 +33,10 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 /// The longest delay and the longest pause.
-const LONGEST: Duration = Duration::from_secs(600);
+const MAX_DURATION: Duration = Duration::from_secs(600);
 
 /// How long a node that is about to pause or to end goes on, so that the answer to the call arrives.
-const ANSWERING: Duration = Duration::from_millis(20);
+const ANSWER_TIME: Duration = Duration::from_millis(20);
 
 /// The faults that hold at a node.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -83,9 +83,9 @@ impl Faults {
             return refuse(format!("the loss is a share from 0 to less than 1, not {loss}"));
         }
         if let Some(delay) = change.delay
-            && Duration::from_millis(delay.into()) > LONGEST
+            && Duration::from_millis(delay.into()) > MAX_DURATION
         {
-            return refuse(format!("a delay is at most {LONGEST:?}, not {delay} ms"));
+            return refuse(format!("a delay is at most {MAX_DURATION:?}, not {delay} ms"));
         }
         let mut state = self.state();
         let before = state.clone();
@@ -131,12 +131,12 @@ impl Faults {
             .method("set", |faults: &mut Faults, (change,): (Change,)| faults.change(change))
             .method("pause", |_, (milliseconds,): (u32,)| {
                 let pause = Duration::from_millis(milliseconds.into());
-                if pause > LONGEST {
-                    let why = format!("a pause is at most {LONGEST:?}, not {milliseconds} ms");
+                if pause > MAX_DURATION {
+                    let why = format!("a pause is at most {MAX_DURATION:?}, not {milliseconds} ms");
                     return Err(CallError::new(ErrorKind::BadArgument, why));
                 }
                 task::spawn(async move {
-                    sleep(ANSWERING).await;
+                    sleep(ANSWER_TIME).await;
                     // this stops everything that the node does, which is the purpose
                     std::thread::sleep(pause);
                 });
@@ -144,7 +144,7 @@ impl Faults {
             })
             .method("kill", |_, ()| {
                 task::spawn(async {
-                    sleep(ANSWERING).await;
+                    sleep(ANSWER_TIME).await;
                     std::process::exit(1);
                 });
             })

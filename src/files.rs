@@ -14,10 +14,10 @@ pub(crate) fn most_open() -> Option<usize> {
 pub(crate) fn warn_of_low_limit() {
     /// The fewest files that `docs/limits.md` asks for.
     #[cfg(unix)]
-    const NEEDED: u64 = 8_192;
+    const NEEDED_FILES: u64 = 8_192;
     #[cfg(unix)]
     if let Ok((soft, hard)) = rlimit::Resource::NOFILE.get()
-        && soft < hard.min(NEEDED)
+        && soft < hard.min(NEEDED_FILES)
     {
         log::warn!(
             target: "chinwag::node",

@@ -67,10 +67,10 @@ use crate::{
 use crate::http::dashboard::access::Dashboard;
 
 /// How long a node waits for a server before it logs that it has none.
-const UNSERVED: Duration = Duration::from_secs(10);
+const SERVER_WARNING_DELAY: Duration = Duration::from_secs(10);
 
 /// How often a node looks whether its server still accepts connections.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long it waits for a refusal, which takes just over 2 s on Windows.
 const REFUSAL_TIME: Duration = Duration::from_secs(5);
@@ -321,20 +321,20 @@ async fn closed(mount: &Mount, me: &NodeAddr) {
     mount.served().await;
     // the address may lead here only from outside, or through a proxy, which can end before the server does
     let address = loop {
-        if let Ok(Ok(connection)) = timeout(LOOK, TcpStream::connect(me.authority())).await
+        if let Ok(Ok(connection)) = timeout(POLL_INTERVAL, TcpStream::connect(me.authority())).await
             && let (Ok(here), Ok(there)) = (connection.local_addr(), connection.peer_addr())
             && here.ip() == there.ip()
         {
             break there;
         }
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     };
     let is_refused = async || {
         let connected = timeout(REFUSAL_TIME, TcpStream::connect(address)).await;
         connected.is_ok_and(|connected| connected.is_err_and(|why| why.kind() == io::ErrorKind::ConnectionRefused))
     };
     loop {
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
         if is_refused().await {
             sleep(REPLACEMENT).await;
             if is_refused().await {
@@ -346,7 +346,7 @@ async fn closed(mount: &Mount, me: &NodeAddr) {
 
 /// Logs once that no server serves the node, if that is so after a while. Never returns.
 async fn warn_unserved(mount: &Mount, me: &NodeAddr) {
-    if timeout(UNSERVED, mount.served()).await.is_err() {
+    if timeout(SERVER_WARNING_DELAY, mount.served()).await.is_err() {
         log::warn!(
             target: "chinwag::node",
             "no server serves the node {me}, so no other node can reach it; App::configure(node.mount()) makes yours do it"

@@ -60,23 +60,23 @@ pub use crate::deprecated::launcher::ProcessLauncher;
 const LAST_LINES: usize = 20;
 
 /// What the first line of `chinwag` on standard output contains. It is not passed on.
-const LISTENS: &str = " listens on ";
+const LISTENING_MARKER: &str = " listens on ";
 
 /// The subsystems whose routine lines a child would repeat after its parent: who may call it, and which members come and go.
-const REPEATED: [&str; 2] = ["access", "members"];
+const REPEATED_SUBSYSTEMS: [&str; 2] = ["access", "members"];
 
 /// The longest part of a line that is passed on at once, in bytes.
-const LINE: u64 = 8 << 10;
+const MAX_LINE_BYTES: u64 = 8 << 10;
 
 /// The beginning of the names of the environment variables with which the program `chinwag` configures a node.
-const VARIABLES: &[u8] = b"CHINWAG_";
+const VARIABLE_PREFIX: &[u8] = b"CHINWAG_";
 
 /// How long the output of a child that has ended is read. A process that the child left behind may hold it open.
 const LAST_WORDS: Duration = Duration::from_millis(500);
 
 /// The longest configuration that is passed as an argument, in bytes. Linux allows 128 KiB for one argument. Other systems
 /// allow less for all arguments together; Windows allows 32 Ki characters.
-const ARGUMENT: usize = 24 << 10;
+const MAX_ARGUMENT_BYTES: usize = 24 << 10;
 
 /// The end of a spawned node that had been up. [`Builder::on_child_exit`](crate::Builder::on_child_exit) gets it.
 ///
@@ -225,7 +225,7 @@ impl Launcher for ChildLauncher {
         raise_file_limit();
         let mut command = Command::new(&program);
         // the wire format has no line breaks, so the configuration is one line
-        let fed = config.len() > ARGUMENT;
+        let fed = config.len() > MAX_ARGUMENT_BYTES;
         command.arg("--config").arg(if fed { "-" } else { &config });
         let bound = !self.detached;
         if bound {
@@ -237,7 +237,7 @@ impl Launcher for ChildLauncher {
         }
         command.args(&self.heritage.arguments);
         // children inherit neither this node's other settings nor its service manager's socket
-        let is_own = |name: &OsString| name.as_encoded_bytes().starts_with(VARIABLES) || name == "NOTIFY_SOCKET";
+        let is_own = |name: &OsString| name.as_encoded_bytes().starts_with(VARIABLE_PREFIX) || name == "NOTIFY_SOCKET";
         for (name, _) in env::vars_os().filter(|(name, _)| is_own(name)) {
             command.env_remove(name);
         }
@@ -323,7 +323,7 @@ async fn attend(
                 let mut is_first = true;
                 listen(stdout, |line| {
                     // the node knows that its child listens
-                    if !(std::mem::take(&mut is_first) && line.contains(LISTENS)) {
+                    if !(std::mem::take(&mut is_first) && line.contains(LISTENING_MARKER)) {
                         output.line(line);
                     }
                 })
@@ -387,7 +387,8 @@ async fn attend(
 
 /// Returns whether a line of a child's log, as text or as JSON, says what its parent says itself. `chinwag logs` still shows it.
 fn is_repeated(line: &str) -> bool {
-    let is_routine = |level: &str, subsystem: &str| matches!(level, "INFO" | "WARN") && REPEATED.contains(&subsystem);
+    let is_routine =
+        |level: &str, subsystem: &str| matches!(level, "INFO" | "WARN") && REPEATED_SUBSYSTEMS.contains(&subsystem);
     if let Ok(line) = serde_json::from_str::<serde_json::Value>(line) {
         return line["level"].as_str().zip(line["subsystem"].as_str()).is_some_and(|(level, of)| is_routine(level, of));
     }
@@ -402,7 +403,7 @@ async fn listen(stream: impl AsyncRead + Unpin, mut each: impl FnMut(String)) {
     let mut reader = BufReader::new(stream);
     loop {
         let mut line = Vec::new();
-        match (&mut reader).take(LINE).read_until(b'\n', &mut line).await {
+        match (&mut reader).take(MAX_LINE_BYTES).read_until(b'\n', &mut line).await {
             Ok(0) => return,
             Ok(_) => {}
             Err(why) if why.kind() == io::ErrorKind::Interrupted => continue,

@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// The keys whose values are added up.
-const SUMMED: [&str; 3] = ["counts", "heapTotal", "heapUsed"];
+const SUMMED_KEYS: [&str; 3] = ["counts", "heapTotal", "heapUsed"];
 
 /// Returns the definition of the service.
 pub(crate) fn service() -> AnyService {
@@ -37,7 +37,7 @@ pub(crate) fn service() -> AnyService {
 }
 
 async fn get(scope: Scope, arguments: Vec<Value>) -> Reply {
-    let summed = arguments.first().and_then(Value::as_str).is_some_and(|key| SUMMED.contains(&key));
+    let summed = arguments.first().and_then(Value::as_str).is_some_and(|key| SUMMED_KEYS.contains(&key));
     let remote = Remote::new("status", "get");
     if !summed {
         return Ok(every_member(&scope, &remote, arguments).await?.into());

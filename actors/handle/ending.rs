@@ -25,8 +25,8 @@ const SAVING_TIME: Duration = Duration::from_millis(6_500);
 pub const ENDING_TIME: Duration = CALLS_TIME.saturating_add(SAVING_TIME);
 
 /// How often the server is asked whether its calls have finished, and how long it then gets to write the last answers.
-const LOOK: Duration = Duration::from_millis(5);
-const FLUSH: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+const FLUSH_TIME: Duration = Duration::from_millis(20);
 
 /// What takes the calls of a node from outside.
 pub trait Server {
@@ -46,14 +46,14 @@ impl NodeHandle {
     pub async fn wind_down(&self, server: &impl Server) -> bool {
         self.refuse_calls();
         // a drain that has used all its time leaves only that of the farewell
-        let end_of_calls = Instant::now() + CALLS_TIME.min(self.time_to_drain() + FAREWELL_TIME + FLUSH);
+        let end_of_calls = Instant::now() + CALLS_TIME.min(self.time_to_drain() + FAREWELL_TIME + FLUSH_TIME);
         let has_left = timeout(STOP_TIME + FAREWELL_TIME, self.farewell()).await.unwrap_or(true);
         server.close().await;
         let answered = async {
             while server.has_calls() {
-                sleep(LOOK).await;
+                sleep(POLL_INTERVAL).await;
             }
-            sleep(FLUSH).await;
+            sleep(FLUSH_TIME).await;
         };
         let _ = timeout_at(end_of_calls, answered).await;
         server.abandon_calls();

@@ -43,14 +43,14 @@ pub const MOST_LINKS: usize = 1_024;
 /// How many of them stay open without a call. Each further one closes after 20 s. Both are guesses: a group of this size has links
 /// between all its members, and a thousand nodes on one machine do not fill its memory with sockets.
 pub const KEPT_LINKS: usize = 128;
-const IDLE: Duration = Duration::from_secs(20);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// How long a peer is not asked again that knows no links, and one that opens none at present. Both are guesses.
-const UNSUPPORTED: Duration = Duration::from_secs(10);
-const REFUSED: Duration = Duration::from_secs(1);
+const PAUSE_IF_UNSUPPORTED: Duration = Duration::from_secs(10);
+const PAUSE_IF_REFUSED: Duration = Duration::from_secs(1);
 
 /// The deadline of a flush: the longest that a node grants by default.
-const FLUSH: Duration = Duration::from_secs(60);
+const FLUSH_DEADLINE: Duration = Duration::from_secs(60);
 
 /// What a call that needs no order allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -306,7 +306,7 @@ impl<N: Network> Links<N> {
     /// Replies once the peer has begun with the messages of a lane.
     pub fn flush(&self, to: &NodeAddr, lane: Lane, replier: Replier) {
         match self.0.find(to) {
-            Some(link) => link.send(Unsent::Flush(lane), FLUSH, replier),
+            Some(link) => link.send(Unsent::Flush(lane), FLUSH_DEADLINE, replier),
             None => replier.reply(Ok(Bytes::new())),
         }
     }
@@ -348,7 +348,7 @@ impl<N: Network> Pool<N> {
         }
         let (most, life) = self.kept;
         let stay = || links.values().filter(|link| link.idle.get() == life).count();
-        let idle = if links.len() < most || stay() < most { life } else { life.min(IDLE) };
+        let idle = if links.len() < most || stay() < most { life } else { life.min(IDLE_TIMEOUT) };
         let link = Rc::new(Link::new(to.bare(), self.began, self.longest, idle));
         link.end.borrow_mut().expect_grace(self.grace.get());
         links.insert(key, link.clone());
@@ -372,7 +372,10 @@ impl<N: Network> Pool<N> {
         if refusals.len() >= MOST_LINKS {
             refusals.pop_first();
         }
-        refusals.insert(key(to), (Instant::now() + if is_lasting { UNSUPPORTED } else { REFUSED }, is_lasting));
+        refusals.insert(
+            key(to),
+            (Instant::now() + if is_lasting { PAUSE_IF_UNSUPPORTED } else { PAUSE_IF_REFUSED }, is_lasting),
+        );
     }
 
     /// Lets something that has waited go on without a link.

@@ -22,11 +22,11 @@ use crate::platform::transport::{Replier, Typed};
 
 /// How long one attempt to open a link may take, and after what time it is doubted. TCP waits longer and longer between its own attempts,
 /// so a request on a new connection may then be sooner. Both are guesses.
-const ATTEMPT: Duration = Duration::from_secs(10);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 const SLOW_ATTEMPT: Duration = Duration::from_secs(1);
 
 /// How often the calls that wait for a link are checked for callers that have given up. A guess.
-const CHECK: Duration = Duration::from_millis(100);
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) struct Link<I> {
     pub to: NodeAddr,
@@ -116,7 +116,7 @@ impl<I> Link<I> {
             let late = format!("{} did not answer on a link in time", self.to);
             over.replier.reply(Err(CallError::new(ErrorKind::DeadlineExceeded, late)));
         }
-        waiting.iter().map(|waiting| waiting.deadline.min(now + CHECK)).min()
+        waiting.iter().map(|waiting| waiting.deadline.min(now + CHECK_INTERVAL)).min()
     }
 
     /// Opens the socket. Returns `None` if nothing waits for it any more.
@@ -124,7 +124,7 @@ impl<I> Link<I> {
         let mut dialling = network.dial(&self.to);
         let mut began = Instant::now();
         // This sleeps unless calls wait. A thousand nodes that polled here would starve the one that they all wait for.
-        let mut timer = pin!(sleep(ATTEMPT));
+        let mut timer = pin!(sleep(ATTEMPT_TIMEOUT));
         poll_fn(|task| {
             loop {
                 self.task.register(task.waker());
@@ -136,7 +136,7 @@ impl<I> Link<I> {
                 if timer.is_elapsed() {
                     self.end.borrow_mut().note_late(timer.deadline().elapsed());
                 }
-                let [slow, long] = [SLOW_ATTEMPT, ATTEMPT].map(|time| time + self.end.borrow().grace());
+                let [slow, long] = [SLOW_ATTEMPT, ATTEMPT_TIMEOUT].map(|time| time + self.end.borrow().grace());
                 if spent >= slow {
                     self.health.set(Health::Doubted);
                 }

@@ -40,7 +40,7 @@ const CALLS_IN_A_TURN: usize = 22;
 const BYTES_IN_A_TURN: usize = 16 << 10;
 
 /// How often the caller is told that a long message is arriving. A guess: well within the shortest timeout of a transfer.
-const PROGRESS: Duration = Duration::from_millis(100);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The node behind a link, and the socket in front of it.
 pub trait Host {
@@ -281,7 +281,7 @@ impl Serving {
     /// Notes that bytes have arrived that complete no message.
     fn report_progress(&mut self) {
         let now = Instant::now();
-        if now >= *self.unreported.get_or_insert(now) + PROGRESS {
+        if now >= *self.unreported.get_or_insert(now) + PROGRESS_INTERVAL {
             self.unreported = Some(now);
             write_progress(&mut self.answers.frames);
         }

@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use crate::{request::value, wiring::node_wiring::NodeWiring};
 
 /// How often the node looks whether its calls on the member have ended. Any thread can have made them, so none is asked to say it.
-const LOOK: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Answers once what the member asks for holds. The deadline of the call bounds the wait.
 pub(super) async fn acknowledge(wiring: Arc<NodeWiring>, request: Bytes) -> Reply {
@@ -17,7 +17,7 @@ pub(super) async fn acknowledge(wiring: Arc<NodeWiring>, request: Bytes) -> Repl
     if asked == Acknowledgement::Answered {
         let calls = wiring.traffic.calls.on(wiring.time.now(), member, false);
         while calls.under_way() > 0 {
-            wiring.time.clock.sleep(LOOK).await;
+            wiring.time.clock.sleep(POLL_INTERVAL).await;
         }
         return value(Value::Null);
     }

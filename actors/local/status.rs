@@ -60,7 +60,7 @@ const STDERR_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How many nodes boot at a time; the others wait within their deadlines. A guess: enough to use all cores, and few enough that
 /// this node answers the first ones before it starts the last.
-const BOOTING: usize = 16;
+const MAX_BOOTING_NODES: usize = 16;
 
 /// The actor that answers for the node as a whole.
 pub(crate) struct Status {
@@ -72,7 +72,7 @@ pub(crate) struct Status {
 
 impl Status {
     pub(crate) fn new(state: Rc<NodeState>, caller: Caller, load_sources: LoadSources) -> Status {
-        Status { state, caller, load_sources, booting: Rc::new(Semaphore::new(BOOTING)) }
+        Status { state, caller, load_sources, booting: Rc::new(Semaphore::new(MAX_BOOTING_NODES)) }
     }
 
     fn get(&self, key: &Value, argument: Option<&Value>) -> Reply {

@@ -34,17 +34,17 @@ use crate::{
 };
 
 /// How many members are asked at a time. A guess.
-const AT_ONCE: usize = 128;
+const MAX_CONCURRENT_CALLS: usize = 128;
 
 /// How long a member may take to acknowledge, and the pause before it is asked again. Both are guesses.
 const ANSWER_TIME: Duration = Duration::from_secs(3);
-const AGAIN: Duration = Duration::from_millis(50);
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How long a member of an earlier release gets, which acknowledges nothing. A guess: facts take less than half a second.
-const NOTICE: Duration = Duration::from_millis(500);
+const NOTICE_PERIOD: Duration = Duration::from_millis(500);
 
 /// How often the node looks at its inbox.
-const LOOK: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// How long the node still takes sends after the last answer of a handler, which may have left work to a future or to a plain address of
 /// actix. The node sees neither. A guess.
@@ -121,7 +121,7 @@ async fn until_idle(state: &NodeState, stage: &Stage) {
                 return;
             }
         }
-        state.clock.sleep(LOOK).await;
+        state.clock.sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -135,7 +135,7 @@ async fn ask_all(
 ) {
     let mut awaited: BTreeSet<String> = members.iter().map(NodeAddr::to_string).collect();
     let asking = stream::iter(members).map(async |member| (ask(state, &member, asked).await, member));
-    let mut answers = asking.buffer_unordered(AT_ONCE);
+    let mut answers = asking.buffer_unordered(MAX_CONCURRENT_CALLS);
     while let Some(first) = awaited.first() {
         let more = if awaited.len() > 1 { format!(" and {} more", awaited.len() - 1) } else { String::new() };
         progress.waits_for(format!("the acknowledgement of {first}{more}"));
@@ -155,12 +155,12 @@ async fn ask(state: &NodeState, member: &NodeAddr, asked: Acknowledgement) -> Re
         let Err(why) = state.call(member, call.clone(), ANSWER_TIME).await else { return Ok(()) };
         match Outcome::of_error(&why) {
             Outcome::Unsupported => {
-                state.clock.sleep(NOTICE).await;
+                state.clock.sleep(NOTICE_PERIOD).await;
                 return Err(why);
             }
             Outcome::Refused | Outcome::Ending => return Err(why),
             _ if !is_member() => return Err(why),
-            _ => state.clock.sleep(AGAIN).await,
+            _ => state.clock.sleep(RETRY_INTERVAL).await,
         }
     }
 }

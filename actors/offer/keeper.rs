@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// How often a node checks whether the actors that it offers still run. A guess.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl NodeWiring {
     /// Begins to check whether the actors that the node offers still run.
@@ -95,7 +95,7 @@ pub(super) fn observer(wiring: &Arc<NodeWiring>, service: Text) -> Observer {
 /// Runs until the node ends.
 pub(crate) async fn keep(wiring: Arc<NodeWiring>, mut posted: mpsc::UnboundedReceiver<Posted>) {
     let mut under_way = FuturesUnordered::new();
-    let mut look = Box::pin(wiring.time.clock.sleep(LOOK));
+    let mut look = Box::pin(wiring.time.clock.sleep(POLL_INTERVAL));
     loop {
         tokio::select! {
             biased;
@@ -108,7 +108,7 @@ pub(crate) async fn keep(wiring: Arc<NodeWiring>, mut posted: mpsc::UnboundedRec
                 for stopped in wiring.offers.stopped() {
                     withdraw_stopped(&wiring, stopped).await;
                 }
-                look = Box::pin(wiring.time.clock.sleep(LOOK));
+                look = Box::pin(wiring.time.clock.sleep(POLL_INTERVAL));
             }
         }
     }

@@ -27,7 +27,7 @@ use crate::{
 };
 
 /// How often a node is asked whether it still has an actor, if it would not tell: it is no member, or runs an earlier release. A guess.
-const INQUIRY: Duration = Duration::from_secs(1);
+const INQUIRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// After how many such questions in a row without an answer a node that is no member counts as gone. A guess: each takes up to five
 /// seconds, and a node that is only busy answers one of them.
@@ -226,7 +226,7 @@ impl Watch {
                 biased;
                 changed = facts.changed() => if changed.is_err() { return Down::NodeGone },
                 changed = groups.changed() => if changed.is_err() { return Down::NodeGone },
-                () = wiring.time.clock.sleep(INQUIRY), if !is_told => {}
+                () = wiring.time.clock.sleep(INQUIRY_INTERVAL), if !is_told => {}
             }
         }
     }

@@ -69,7 +69,7 @@ use crate::{
 pub type Term = singleton::Term<Nid>;
 
 /// How often a node looks whether the instance still runs.
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The singletons of a node as a [`Part`] of its lifecycle. Their candidates follow [`is_active`](chinwag_protocol::lifecycle::Lifecycle::is_active).
 pub(crate) struct SingletonsPart {
@@ -362,7 +362,7 @@ impl Candidate {
         while self.is_candidate() || !matches!(self.wiring.stage.phase(), Phase::Draining | Phase::Ended) {
             let pause = self.follow(&mut questions).await.unwrap_or_else(|why| {
                 log::warn!(target: "chinwag::offers", "the singleton {}: {why}", self.key);
-                LOOK
+                POLL_INTERVAL
             });
             tokio::select! {
                 biased;
@@ -425,11 +425,11 @@ impl Candidate {
         self.wiring.reports.note_idle(&service, lack);
         match is_complete {
             Some(true) => {}
-            None => return Ok(LOOK),
+            None => return Ok(POLL_INTERVAL),
             Some(false) => {
                 self.end().await?;
                 self.wiring.set_fact(&self.key, None).await?;
-                return Ok(LOOK);
+                return Ok(POLL_INTERVAL);
             }
         }
         let step = self.machine.step(now, self.wiring.cluster.facts.life(), &others);
@@ -452,7 +452,7 @@ impl Candidate {
                 return Ok(Duration::ZERO);
             }
         }
-        Ok(LOOK)
+        Ok(POLL_INTERVAL)
     }
 
     /// Returns the other members that can run the actor, and the highest term that each has heard of.

@@ -47,7 +47,7 @@ const LINGER: Duration = Duration::from_millis(1);
 
 /// How long a message waits for others to fill its bundle while earlier bundles are under way. A guess: longer than a round trip
 /// within a site, and short beside one between sites.
-const FILLING: Duration = Duration::from_millis(20);
+const FILL_TIME: Duration = Duration::from_millis(20);
 
 /// The most bundles for one actor that no first peer has yet. A guess: 200,000 small messages a second at a round trip of 80 ms.
 const MAX_BUNDLES: usize = 64;
@@ -272,7 +272,7 @@ impl Bundling {
             // nothing is sent, and the channel closes
             let _ = letter.await;
         }
-        let due = *due.get_or_insert_with(|| self.wiring.time.clock.after(FILLING));
+        let due = *due.get_or_insert_with(|| self.wiring.time.clock.after(FILL_TIME));
         drop(timeout_at(due, self.with(|queue| queue.arrival_of(MOST_LETTERS))).await);
     }
 

@@ -24,8 +24,8 @@ use crate::{
 const BYTES_IN_A_SECOND: f64 = 64_000.0;
 
 /// How many third members are tried for one request, and from how many they are chosen. Both are guesses.
-const TRIED: usize = 4;
-const DRAWN: usize = 32;
+const MAX_DETOURS: usize = 4;
+const MAX_CANDIDATES: usize = 32;
 
 /// The ways around the path to a member, for one request.
 pub(crate) struct Detour<'a> {
@@ -77,7 +77,8 @@ impl Detour<'_> {
         // a way through a third member has two paths
         let pause = 2 * wiring.traffic.paths.patience(Some(member)).stall();
         let pause = pause + Duration::from_secs_f64(self.bytes as f64 / BYTES_IN_A_SECOND);
-        let trying = timeout_at(end, first_success(wiring.time.clock, HedgePolicy { pause, at_once: TRIED }, attempts));
+        let trying =
+            timeout_at(end, first_success(wiring.time.clock, HedgePolicy { pause, at_once: MAX_DETOURS }, attempts));
         let (via, answer) = trying.await.ok().and_then(Result::ok).unzip();
         match via {
             Some(via) => wiring.traffic.paths.note_detour(wiring.time.now(), member, via),
@@ -117,7 +118,7 @@ pub(super) async fn has_witness(wiring: &Arc<NodeWiring>, but: Nid) -> bool {
     let call = &Call::new(Gid::local(), "status", "get", vec!["sid".into()]).within(context);
     let ask = |member: Member| async move { caller.send(&member.node, call.clone()).await }.boxed();
     let asking: Vec<_> = third_members(wiring, but).await.into_iter().map(ask).collect();
-    first_success(wiring.time.clock, HedgePolicy { pause: Duration::ZERO, at_once: TRIED }, asking).await.is_ok()
+    first_success(wiring.time.clock, HedgePolicy { pause: Duration::ZERO, at_once: MAX_DETOURS }, asking).await.is_ok()
 }
 
 /// Draws a few members of the cluster that may reach a peer: the one that has, and then those of a third zone whose paths move.
@@ -126,7 +127,7 @@ async fn third_members(wiring: &Arc<NodeWiring>, peer: Nid) -> Vec<Member> {
     let first = wiring.random.draw() as usize % all.len().max(1);
     let me = wiring.me.key();
     let via = wiring.traffic.paths.via(peer);
-    let drawn = (0..all.len().min(DRAWN)).filter_map(|step| all.member((first + step) % all.len()));
+    let drawn = (0..all.len().min(MAX_CANDIDATES)).filter_map(|step| all.member((first + step) % all.len()));
     let mut members = Vec::from_iter(via.and_then(|via| all.by_nid(&via)));
     members.extend(
         drawn.map(|(_, member)| member).filter(|member| ![Some(me), Some(peer), via].contains(&Some(member.nid))),
@@ -142,5 +143,5 @@ async fn third_members(wiring: &Arc<NodeWiring>, peer: Nid) -> Vec<Member> {
         )
     };
     members.sort_by_key(|member| rank(member));
-    members.into_iter().take(TRIED).map(|member| Member { nid: member.nid, node: member.node.bare() }).collect()
+    members.into_iter().take(MAX_DETOURS).map(|member| Member { nid: member.nid, node: member.node.bare() }).collect()
 }

@@ -99,7 +99,7 @@ where
     T: Send,
 {
     /// A guess: few enough that their arguments take little memory.
-    const AT_ONCE: usize = 64;
+    const MAX_CONCURRENT_CALLS: usize = 64;
     let settle = move |(sid, reply): (Sid, Reply)| {
         let settled = match members.get(sid.as_str()).filter(|_| reply.as_ref().is_err_and(lacks)) {
             Some(member) => Either::Left(directly(member.clone())),
@@ -107,7 +107,7 @@ where
         };
         settled.map(move |result| (sid, result))
     };
-    replies.map(settle).buffer_unordered(AT_ONCE)
+    replies.map(settle).buffer_unordered(MAX_CONCURRENT_CALLS)
 }
 
 /// Calls every member, and reduces the answers. A node that is in the group under several SIDs counts once.

@@ -41,7 +41,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
 /// The pauses while its node does not answer.
-const SILENCE: Backoff = Backoff::new(RETRY_PAUSE, Duration::from_secs(1));
+const SILENCE_BACKOFF: Backoff = Backoff::new(RETRY_PAUSE, Duration::from_secs(1));
 
 /// What a message to an actor of this node is charged beside its own size: about the memory of its request and of the task that awaits
 /// it. The message is not serialized, so what it points to is not counted.
@@ -123,9 +123,10 @@ where
     pub(super) async fn send(&self) {
         let clock = self.time.clock;
         let mut heard = Instant::now();
-        let mut backoff = SILENCE;
+        let mut backoff = SILENCE_BACKOFF;
         loop {
-            let Err(Setback { why, follows_taken }) = self.flow(|| (heard, backoff) = (Instant::now(), SILENCE)).await
+            let Err(Setback { why, follows_taken }) =
+                self.flow(|| (heard, backoff) = (Instant::now(), SILENCE_BACKOFF)).await
             else {
                 return;
             };
@@ -136,7 +137,7 @@ where
                 ErrorKind::BadArgument if !follows_taken && self.has_stream(|stream| !stream.window.is_new()) => {
                     return self.end_stream(&why, false);
                 }
-                ErrorKind::Busy => (heard, backoff) = (Instant::now(), SILENCE),
+                ErrorKind::Busy => (heard, backoff) = (Instant::now(), SILENCE_BACKOFF),
                 _ if why.lacks_method() => return self.send_calls(&why).await,
                 // the letters of the next stream could overtake those that wait at the receiver
                 _ if is_refused && follows_taken => {}

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep_until};
 use crate::{outbound::arguments::calls_at_once, wiring::caller::Caller};
 
 /// The fewest parts that a node asks at first. Ten steps then reach a million members.
-const NARROWEST: usize = 4;
+const MIN_WIDTH: usize = 4;
 
 /// A call on members, as the first caller or a relay makes it.
 pub(crate) struct Branches {
@@ -33,8 +33,8 @@ impl Branches {
     pub(crate) fn gather(self, first: usize, is_repeated: bool) -> impl Stream<Item = Gathered> + Send + use<> {
         let (at_once, spent) = calls_at_once(&self.caller, &self.task.arguments, self.members.len());
         // A part with a silent member takes nearly all the time, so none may wait for another. Large arguments make the tree deeper.
-        let width = at_once.max(NARROWEST).min(self.caller.wiring().settings.tree_width);
-        let at_once = at_once.max(width + NARROWEST);
+        let width = at_once.max(MIN_WIDTH).min(self.caller.wiring().settings.tree_width);
+        let at_once = at_once.max(width + MIN_WIDTH);
         let waiting: VecDeque<Part> = cut(first..self.members.len(), width, is_repeated).collect();
         let state = (Arc::new(self), waiting, FuturesUnordered::new(), spent);
         stream::unfold(state, move |(branches, mut waiting, mut asked, spent)| async move {

@@ -44,7 +44,7 @@ use crate::{
 };
 
 /// How often the calls that wait in a queue are checked for their deadlines, and how often whether there are any.
-const CHECK: Duration = Duration::from_millis(10);
+const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 const RARE_CHECK: Duration = Duration::from_millis(50);
 
 /// The transport of the thread that sends a message.
@@ -335,7 +335,7 @@ impl Pump {
                 let why = format!("earlier messages to {} left no room for this one within its deadline", self.target);
                 queued.replier.reply(Err(CallError::new(ErrorKind::Busy, why)));
             }
-            if let Ok(result) = timeout(if has_calls { CHECK } else { RARE_CHECK }, &mut awaited).await {
+            if let Ok(result) = timeout(if has_calls { CHECK_INTERVAL } else { RARE_CHECK }, &mut awaited).await {
                 return result;
             }
             look();

@@ -38,20 +38,20 @@ pub(crate) const WORKING_OFF: Duration =
     Duration::from_millis(chinwag_protocol::lifecycle::STOP_TIME.as_millis() as u64 / 2);
 
 /// How long changes are collected before they are written, unless a message waits. So the file is at most 100 ms behind.
-const CALM: Duration = Duration::from_millis(50);
+const WRITE_DELAY: Duration = Duration::from_millis(50);
 
 /// The least time between two batches that messages wait for. A guess: a hundred messages at a time share a batch.
-const PACE: Duration = Duration::from_millis(5);
+const MIN_BATCH_INTERVAL: Duration = Duration::from_millis(5);
 
 /// After how long a write counts as hanging: by then, the calls that wait for it have failed.
-const HANGING: Duration = DEFAULT_DEADLINE;
+const HANG_THRESHOLD: Duration = DEFAULT_DEADLINE;
 
 /// How long the node waits before it tries again to write. A guess.
 const RETRY: Duration = Duration::from_secs(1);
 
 /// How long a node waits for the messages that it has begun, counted from when it began no more, unless the time of its drain ends first.
 /// It is longer than a shipped function may take.
-const FINISH: Duration = DEFAULT_DEADLINE.saturating_add(Duration::from_secs(1));
+const FINISH_TIMEOUT: Duration = DEFAULT_DEADLINE.saturating_add(Duration::from_secs(1));
 
 /// How often it looks whether they are finished.
 const FINISH_INTERVAL: Duration = Duration::from_millis(5);
@@ -221,10 +221,10 @@ impl Saving {
     /// Writes a batch, and says so if the disk hangs.
     async fn store(&self, batch: Arc<[Change]>) -> io::Result<()> {
         let mut writing = self.storage.write(batch);
-        if let Ok(outcome) = timeout_at(self.clock.after(HANGING), &mut writing).await {
+        if let Ok(outcome) = timeout_at(self.clock.after(HANG_THRESHOLD), &mut writing).await {
             return outcome;
         }
-        log::error!(target: "chinwag::data", "the disk has not taken the state of this node for {HANGING:?}; rumors and writes wait for it");
+        log::error!(target: "chinwag::data", "the disk has not taken the state of this node for {HANG_THRESHOLD:?}; rumors and writes wait for it");
         self.is_hanging.set(true);
         let outcome = writing.await;
         self.is_hanging.set(false);
@@ -276,11 +276,11 @@ impl Saving {
                 tokio::select! {
                     biased;
                     () = self.hurry.notified() => {}
-                    () = self.clock.sleep(CALM) => {}
+                    () = self.clock.sleep(WRITE_DELAY) => {}
                 }
             }
             if self.write().await {
-                self.clock.sleep(PACE).await;
+                self.clock.sleep(MIN_BATCH_INTERVAL).await;
             } else if self.is_failing.get() {
                 self.clock.sleep(RETRY).await;
                 self.touch();
@@ -301,7 +301,7 @@ impl Saving {
         };
         // the process may be killed while it waits
         write().await;
-        let has_time = || self.closed.get().is_some_and(|since| self.clock.since(since) < FINISH);
+        let has_time = || self.closed.get().is_some_and(|since| self.clock.since(since) < FINISH_TIMEOUT);
         while self.performing.get() > 0 && has_time() && Instant::now() < end {
             self.clock.sleep(FINISH_INTERVAL).await;
         }

@@ -28,14 +28,14 @@ pub struct Clock {
 }
 
 /// The lowest rate. A clock that is further off would be replaced.
-const LEAST: f64 = 0.1;
+const MIN_RATE: f64 = 0.1;
 
 /// The highest rate.
-const MOST: f64 = 10.0;
+const MAX_RATE: f64 = 10.0;
 
 /// A number that is not the rate of a clock.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
-#[error("a clock runs at {LEAST} to {MOST} times the true rate, not {0}")]
+#[error("a clock runs at {MIN_RATE} to {MAX_RATE} times the true rate, not {0}")]
 pub struct RateError(f64);
 
 impl Default for Clock {
@@ -50,7 +50,7 @@ impl Clock {
     /// # Errors
     /// [`RateError`] if the rate is out of range.
     pub fn at_rate(rate: f64) -> Result<Clock, RateError> {
-        if (LEAST..=MOST).contains(&rate) { Ok(Clock { rate }) } else { Err(RateError(rate)) }
+        if (MIN_RATE..=MAX_RATE).contains(&rate) { Ok(Clock { rate }) } else { Err(RateError(rate)) }
     }
 
     /// The seconds by which the clock advances in a second of real time.

@@ -12,7 +12,7 @@ use super::task::let_woken_tasks_run;
 pub(crate) const MAX_AT_ONCE: usize = 6;
 
 /// How long actors may work on messages before the thread looks at its sockets and timers. A guess.
-const QUICK: Duration = Duration::from_millis(1);
+const TIME_SLICE: Duration = Duration::from_millis(1);
 
 /// The number doubles from one while the messages are quick together, and shrinks to what fits otherwise.
 pub(crate) struct Pace {
@@ -29,10 +29,10 @@ impl Pace {
     pub(crate) async fn let_actor_run(&mut self, count: usize, began: Instant, worked: &mut Duration) -> Duration {
         let_woken_tasks_run().await;
         let took = began.elapsed();
-        let fitting = count * QUICK.as_micros() as usize / (took.as_micros() as usize).max(1);
+        let fitting = count * TIME_SLICE.as_micros() as usize / (took.as_micros() as usize).max(1);
         self.at_once = fitting.clamp(1, MAX_AT_ONCE.min(2 * self.at_once));
         *worked += took;
-        if *worked >= QUICK {
+        if *worked >= TIME_SLICE {
             *worked = Duration::ZERO;
             yield_now().await;
         }

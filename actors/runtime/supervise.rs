@@ -48,7 +48,7 @@ use super::{
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(1), Duration::from_secs(5));
 
 /// Panics further apart than this count as separate, so the pause starts over.
-const CALM: Duration = Duration::from_secs(60);
+const BACKOFF_RESET_TIME: Duration = Duration::from_secs(60);
 
 /// The result of a message, or why the actor did not return one.
 pub(crate) type Delivery<T> = BoxFuture<'static, Result<T, CallError>>;
@@ -318,7 +318,7 @@ impl Restarts {
     /// Returns the pause, given how many messages were ever sent, and how many the instance has taken. A message that causes a panic is
     /// gone afterwards, so a pause would only delay the next ones.
     fn note_panic(&mut self, sent: u64, taken: u64) -> Option<Duration> {
-        let is_calm = self.last.elapsed() > CALM;
+        let is_calm = self.last.elapsed() > BACKOFF_RESET_TIME;
         let has_advanced = taken > 0 && self.taken < sent;
         self.last = tokio::time::Instant::now();
         self.taken = sent.min(self.taken + taken);

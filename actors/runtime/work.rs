@@ -11,7 +11,7 @@ use std::{
 use tokio::{sync::Notify, time::timeout};
 
 /// How often a wait looks at the count. Two last tokens that are dropped at once both see the other one.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A count of unfinished messages. Any thread can add to it.
 #[derive(Default)]
@@ -55,7 +55,7 @@ impl Work {
         self.0.is_awaited.store(true, Ordering::Relaxed);
         loop {
             let idle = self.0.idle.notified();
-            if self.unfinished() == 0 || timeout(LOOK, idle).await.is_ok() {
+            if self.unfinished() == 0 || timeout(POLL_INTERVAL, idle).await.is_ok() {
                 return;
             }
         }

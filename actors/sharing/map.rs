@@ -27,7 +27,7 @@ use crate::{
 };
 
 /// How long `synced` waits for silent members.
-const SYNCING: Duration = Duration::from_secs(2);
+const SYNC_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A map of a group, of which every member has a copy. Returned by [`Group::map`].
 ///
@@ -95,7 +95,7 @@ impl NameInGroup<Values> {
 
     pub(super) async fn synced(&self) -> Result<(), CallError> {
         let is_over = |values: &Values, now: Duration| {
-            let has_waited = values.member_since.is_none_or(|since| now.saturating_sub(since) >= SYNCING);
+            let has_waited = values.member_since.is_none_or(|since| now.saturating_sub(since) >= SYNC_TIMEOUT);
             values.schedule.has_caught_up()
                 || !values.schedule.has_had_company()
                 || has_waited && !values.schedule.is_pulling()

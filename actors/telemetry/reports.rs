@@ -22,7 +22,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 const MAX_METHODS: usize = 16;
 
 /// How long a handler can block the node's thread without a warning. Members suspect a node that is silent for about this long.
-const BLOCKING: Duration = Duration::from_secs(1);
+const MAX_BLOCKING_TIME: Duration = Duration::from_secs(1);
 
 /// What kind of message nobody waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -154,7 +154,7 @@ impl Reports {
 
     /// Warns if a handler took long, and the node's thread was never idle meanwhile.
     pub(crate) fn ran_without_pause(&self, method: &dyn fmt::Display, took: Duration) {
-        if took >= BLOCKING
+        if took >= MAX_BLOCKING_TIME
             && let Some(method) = self.due("blocks", method)
         {
             log::warn!(

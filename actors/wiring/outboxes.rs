@@ -39,7 +39,7 @@ use crate::{
 };
 
 /// How many outboxes a node keeps although nothing uses them. A guess; a new one costs one-way messages a round trip.
-const UNUSED: usize = 1_024;
+const MAX_UNUSED_OUTBOXES: usize = 1_024;
 
 /// How many bytes may wait in a queue until `tell` and `spread` wait, too. A guess: several batches.
 const MAX_QUEUED_BYTES: usize = 1 << 20;
@@ -525,7 +525,7 @@ impl Outboxes {
     pub(crate) fn new(bounds: CallBounds) -> Outboxes {
         Outboxes {
             bounds,
-            boxes: Mutex::new((BTreeMap::new(), UNUSED)),
+            boxes: Mutex::new((BTreeMap::new(), MAX_UNUSED_OUTBOXES)),
             stuck: Mutex::default(),
             has_stuck: false.into(),
         }
@@ -542,7 +542,7 @@ impl Outboxes {
         }
         if boxes.len() >= *most {
             boxes.retain(|_, outbox| Arc::strong_count(outbox) > 1 || !outbox.is_idle());
-            *most = 2 * boxes.len() + UNUSED;
+            *most = 2 * boxes.len() + MAX_UNUSED_OUTBOXES;
         }
         let outbox = Arc::new(Outbox {
             queues: Mutex::new(vec![Queue::new(self.bounds)]),

@@ -18,7 +18,7 @@ use crate::{platform::transport::Transport, runtime::clock::Clock, settings::See
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// For how long the result of a function is used, because a starting node looks at its seeds many times a second.
-const FRESH: Duration = Duration::from_secs(1);
+const CACHE_TIME: Duration = Duration::from_secs(1);
 
 /// The nodes that a seed has last stood for, with their keys, and why nobody knows whether it still does.
 pub(crate) type Listed = (Rc<[(Nid, Seed)]>, Option<CallError>);
@@ -107,7 +107,7 @@ impl Seeds {
             let found = timeout_at(self.clock.after(TIMEOUT), seed.find(self.own_port)).await;
             let found = found.unwrap_or_else(|_| Err(format!("no answer within {} s", TIMEOUT.as_secs())));
             *failure = found.map(|found| *nodes = keyed(&found).into()).err().map(CallError::other);
-            *until = Some(self.clock.after(FRESH));
+            *until = Some(self.clock.after(CACHE_TIME));
             if nodes.len() <= SAMPLE {
                 self.note_sample(place, nodes.to_vec());
             }

@@ -53,7 +53,7 @@ const HEADS_IN_BODY: usize = 64;
 
 /// How many bytes of further requests are read while a call is under way. Only reading shows that a client has hung up. This is a
 /// guess.
-const AHEAD: usize = 4 << 10;
+const READ_AHEAD_BYTES: usize = 4 << 10;
 
 /// How long a client may take to read more of an answer that is no stream. This is a guess; a body that arrives has the same time.
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
@@ -295,7 +295,7 @@ impl<T> Drop for Accepted<T> {
 impl<T: AsyncRead + Unpin> Accepted<T> {
     /// Reads a little of what follows, to notice that the client has hung up.
     fn read_ahead(&mut self, task: &mut Context<'_>) -> Poll<io::Result<()>> {
-        while self.ahead.len() < AHEAD {
+        while self.ahead.len() < READ_AHEAD_BYTES {
             let mut bytes = [const { MaybeUninit::uninit() }; 1 << 10];
             let mut piece = ReadBuf::uninit(&mut bytes);
             match Pin::new(&mut self.io).poll_read(task, &mut piece) {
@@ -362,7 +362,7 @@ impl<T: AsyncRead + Unpin> AsyncRead for Accepted<T> {
             buffer.set_filled(before + given);
         }
         this.link.head.borrow_mut().note_read(&buffer.filled()[before..], given, phase == Phase::Idle);
-        if this.ahead.is_empty() && this.ahead.capacity() > AHEAD {
+        if this.ahead.is_empty() && this.ahead.capacity() > READ_AHEAD_BYTES {
             this.ahead = Vec::new();
         }
         this.link.has_read_ahead.set(!this.ahead.is_empty());

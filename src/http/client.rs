@@ -47,7 +47,7 @@ const SOON_AGAIN: Duration = Duration::from_secs(20);
 const MAX_MET: usize = MOST_LINKS;
 
 /// How long a push waits for one connection: a little less than TCP takes to try again, by when the peer may be another process.
-const CONNECTING: Duration = Duration::from_millis(900);
+const PUSH_CONNECT_TIMEOUT: Duration = Duration::from_millis(900);
 
 /// Carries calls over links between nodes, or as HTTP requests. It is made on the thread that uses it.
 ///
@@ -348,7 +348,7 @@ impl HttpTransport {
                 return attempt().await;
             }
             loop {
-                if let Some(reply) = if_connected_within(CONNECTING, attempt()).await {
+                if let Some(reply) = if_connected_within(PUSH_CONNECT_TIMEOUT, attempt()).await {
                     return reply;
                 }
             }

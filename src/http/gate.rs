@@ -52,7 +52,7 @@ use crate::{clock::milliseconds, keys::Keys};
 const MAX_SESSIONS: usize = 16_384;
 
 /// The largest whole number that every reader of JSON reads exactly.
-const MOST: u64 = (1 << 53) - 1;
+const MAX_SAFE_INTEGER: u64 = (1 << 53) - 1;
 
 /// Why an unsigned request is refused.
 const UNSIGNED: &str = "this node takes only signed requests, and bearer tokens on loopback or over TLS; --secret-file names the secret of its cluster";
@@ -165,7 +165,7 @@ impl Gate {
     pub(crate) fn fills(&self) -> [(&'static str, Fill); 2] {
         let sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner).len() as u64;
         [
-            ("unauthorizedRequests", Fill { held: self.refused.load(Ordering::Relaxed), most: MOST }),
+            ("unauthorizedRequests", Fill { held: self.refused.load(Ordering::Relaxed), most: MAX_SAFE_INTEGER }),
             ("sessions", Fill { held: sessions, most: MAX_SESSIONS as u64 }),
         ]
     }

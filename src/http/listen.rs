@@ -40,7 +40,7 @@ const BACKLOG: i32 = 4_096;
 
 /// How many connections are accepted in addition to those that the node keeps. They wait for the node's thread or for a TLS handshake.
 /// There are more of them than handshakes, so that clients that stall in a handshake keep nobody out.
-const ARRIVING: usize = 4_096;
+const MAX_ARRIVING_CONNECTIONS: usize = 4_096;
 
 /// Opens the socket on which a node listens.
 pub(crate) fn open_listener(address: SocketAddr) -> io::Result<TcpListener> {
@@ -122,7 +122,7 @@ where
     // keeps leave a quarter of the files. Another thread accepts new ones while the node is busy, and may take half of that quarter.
     let files = crate::files::most_open().unwrap_or(usize::MAX);
     let most = state.connections.1.min(files - files / 4);
-    let accepted = most.saturating_add(ARRIVING).min(files - files / 8);
+    let accepted = most.saturating_add(MAX_ARRIVING_CONNECTIONS).min(files - files / 8);
     let builder = Server::build()
         .workers(1)
         .worker_max_blocking_threads(MAX_BLOCKING_THREADS)

@@ -50,11 +50,11 @@ use super::{
 use crate::tls::Tls;
 
 /// How long an unused connection is kept. Shorter than the server's [`KEEP_ALIVE`](super::state::KEEP_ALIVE).
-const IDLE: Duration = Duration::from_secs(20);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// How long a pool of connections is used, from its first call on. With 30 s, a peer that is called all the time gets a new
 /// connection twice a minute, and an unused connection is closed within a minute.
-const POOL: Duration = Duration::from_secs(30);
+const POOL_LIFETIME: Duration = Duration::from_secs(30);
 
 /// The characters that a path segment has only in percent-encoded form.
 const SEGMENT: &AsciiSet = &CONTROLS
@@ -98,7 +98,14 @@ pub(super) struct Requests {
 impl Requests {
     pub(super) fn new(limits: Limits) -> Requests {
         let bounds = Rc::new(PeerBounds { memory: SlowClients::within(&limits), limits });
-        Requests { pool: Rc::default(), life: POOL, bounds, signer: None, tls: None, resolver: Resolver::default() }
+        Requests {
+            pool: Rc::default(),
+            life: POOL_LIFETIME,
+            bounds,
+            signer: None,
+            tls: None,
+            resolver: Resolver::default(),
+        }
     }
 
     /// Returns a client with connections of its own.
@@ -237,7 +244,7 @@ where
 {
     // with one type for TCP and TLS, awc is compiled once
     let connector = awc::Connector::new().connector(rc_service(Connect(connections))).limit(0);
-    let connector = connector.conn_keep_alive(IDLE).conn_lifetime(POOL);
+    let connector = connector.conn_keep_alive(IDLE_TIMEOUT).conn_lifetime(POOL_LIFETIME);
     let client = awc::Client::builder().connector(connector).disable_timeout().disable_redirects().no_default_headers();
     client.finish()
 }

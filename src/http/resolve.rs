@@ -39,7 +39,7 @@ const HEAD_START: Duration = Duration::from_millis(100);
 const FAILING: Duration = Duration::from_secs(60);
 
 /// The most names that are remembered: the default limit of members. The name that was used least recently gives way.
-const NAMES: usize = 65_536;
+const MAX_NAMES: usize = 65_536;
 
 /// The most addresses that are remembered of one name. A guess: more than one host has.
 const MAX_REMEMBERED: usize = 16;
@@ -114,7 +114,7 @@ impl Resolver {
     /// Begins a lookup unless one is under way. Returns it, when it began, and the address that worked last.
     fn begin(&self, host: &str) -> (Lookup, Instant, Option<IpAddr>) {
         let mut names = self.names();
-        if names.len() >= NAMES && !names.contains(host) {
+        if names.len() >= MAX_NAMES && !names.contains(host) {
             names.pop_lru();
         }
         let name = names.get_or_insert_mut(host.to_owned(), Name::default);

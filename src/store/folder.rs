@@ -28,7 +28,7 @@ use crate::replace::{create_folder, remove_file, replace_file};
 const VALUE: usize = 8 << 20;
 
 /// The longest group and key together, in bytes.
-const NAME: usize = 4 << 10;
+const MAX_NAME_BYTES: usize = 4 << 10;
 
 /// The most values, a guess: reading their names at the start takes about a second.
 const VALUES: usize = 65_536;
@@ -96,8 +96,13 @@ impl Folder {
         let rejected = |why: String| CallError::argument("store.put", 1, "value", why);
         let text = wire::encode_within(value, VALUE).map_err(|why| rejected(why.to_string()))?;
         let name = name(place);
-        if name.len() > NAME {
-            return Err(CallError::argument("store.put", 2, "key", format!("a key has at most {NAME} bytes")));
+        if name.len() > MAX_NAME_BYTES {
+            return Err(CallError::argument(
+                "store.put",
+                2,
+                "key",
+                format!("a key has at most {MAX_NAME_BYTES} bytes"),
+            ));
         }
         let bytes = (name.len() + 1 + text.len()) as u64;
         let contents = self.contents()?;
@@ -222,7 +227,7 @@ fn name(Location { gid, key }: &Location) -> String {
 /// Reads the first line of a file.
 fn read_name(file: &mut impl BufRead) -> io::Result<String> {
     let mut name = String::new();
-    file.take(NAME as u64 + 1).read_line(&mut name)?;
+    file.take(MAX_NAME_BYTES as u64 + 1).read_line(&mut name)?;
     match name.pop() {
         Some('\n') => Ok(name),
         _ => Err(io::ErrorKind::InvalidData.into()),

@@ -28,10 +28,10 @@ const DEADLINE: Duration = Duration::from_secs(3);
 
 /// The number of handshakes under way. A guess: more than there are when all members of a large group connect at once. One takes
 /// a few kilobytes.
-const MOST: usize = 2_048;
+const MAX_HANDSHAKES: usize = 2_048;
 
 /// How often a refused certificate is logged as a warning.
-const WARNING: Duration = Duration::from_secs(10);
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The handshakes of one worker.
 #[derive(Clone)]
@@ -110,7 +110,7 @@ impl Tls {
 
 impl Handshakes {
     pub(crate) fn new(tls: Tls) -> Handshakes {
-        Handshakes(Rc::new(Inner { tls, places: Places::new(MOST), warned: Cell::default() }))
+        Handshakes(Rc::new(Inner { tls, places: Places::new(MAX_HANDSHAKES), warned: Cell::default() }))
     }
 
     /// Performs the handshake with a client, which must present a certificate.
@@ -126,7 +126,7 @@ impl Handshakes {
             let about_certificate =
                 matches!(inner, Some(rustls::Error::InvalidCertificate(_) | rustls::Error::NoCertificatesPresented));
             let why = inner.map_or_else(|| why.to_string(), reason);
-            if about_certificate && self.0.warned.get().is_none_or(|warned| warned.elapsed() >= WARNING) {
+            if about_certificate && self.0.warned.get().is_none_or(|warned| warned.elapsed() >= WARNING_INTERVAL) {
                 self.0.warned.set(Some(Instant::now()));
                 log::warn!(
                     target: "chinwag::tls", peer:% = shown, cause:% = why;

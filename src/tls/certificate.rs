@@ -5,7 +5,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use webpki::EndEntityCert;
 
 /// The most names of a certificate that an error shows.
-const SHOWN: usize = 8;
+const MAX_SHOWN_NAMES: usize = 8;
 
 /// Checks that a certificate is for the node at this host and port. `uri` is the pattern of the URIs of nodes, if they are
 /// identified that way.
@@ -72,9 +72,9 @@ fn names(certificate: &EndEntityCert<'_>) -> String {
         let inner = name.split_once('(').map_or(name.as_str(), |(_, inner)| inner.trim_end_matches(')'));
         inner.trim_matches('"').to_owned()
     });
-    let mut names: Vec<String> = bare.chain(uris).take(SHOWN + 1).collect();
-    if names.len() > SHOWN {
-        names[SHOWN] = "others".to_owned();
+    let mut names: Vec<String> = bare.chain(uris).take(MAX_SHOWN_NAMES + 1).collect();
+    if names.len() > MAX_SHOWN_NAMES {
+        names[MAX_SHOWN_NAMES] = "others".to_owned();
     }
     if names.is_empty() { "no host".to_owned() } else { names.join(", ") }
 }

@@ -32,16 +32,16 @@ use super::{
 };
 
 /// How often the files are checked for changes at most. They are checked for each new connection, and by [`Tls::watch`].
-const LOOK: Duration = Duration::from_secs(1);
+const MIN_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How often a node checks its certificate and its files without a new connection.
-const WATCH: Duration = Duration::from_secs(10);
+const WATCH_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How often the log repeats that the certificate expires.
-const REMINDER: Duration = Duration::from_secs(3_600);
+const REMINDER_INTERVAL: Duration = Duration::from_secs(3_600);
 
 /// How long the hosts of a name may present certificates for the name. Joining takes a few requests.
-const NAMED: Duration = Duration::from_secs(30);
+const NAME_TRUST_TIME: Duration = Duration::from_secs(30);
 
 /// The number of hosts of names that are remembered. A guess: a name has fewer.
 const MAX_NAMED: usize = 256;
@@ -92,7 +92,7 @@ impl Tls {
     pub(crate) fn resolved(&self, name: &str, hosts: impl IntoIterator<Item = String>) {
         let mut named = self.0.named.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
-        named.retain(|(_, _, since)| now.saturating_duration_since(*since) < NAMED);
+        named.retain(|(_, _, since)| now.saturating_duration_since(*since) < NAME_TRUST_TIME);
         for host in hosts {
             named.retain(|(other, _, _)| *other != host);
             if named.len() < MAX_NAMED {
@@ -104,7 +104,7 @@ impl Tls {
     /// Returns the name that a host was resolved from lately.
     pub(super) fn name_of(&self, host: &str) -> Option<String> {
         let named = self.0.named.lock().unwrap_or_else(PoisonError::into_inner);
-        let (_, name, _) = named.iter().find(|(other, _, since)| other == host && since.elapsed() < NAMED)?;
+        let (_, name, _) = named.iter().find(|(other, _, since)| other == host && since.elapsed() < NAME_TRUST_TIME)?;
         Some(name.clone())
     }
 
@@ -116,7 +116,7 @@ impl Tls {
     /// Returns what the files contain. If they have changed and cannot be used, it is what they contained before.
     pub(super) fn credentials(&self) -> Arc<Credentials> {
         let mut loaded = self.0.loaded.lock().unwrap_or_else(PoisonError::into_inner);
-        if loaded.looked.elapsed() >= LOOK {
+        if loaded.looked.elapsed() >= MIN_CHECK_INTERVAL {
             loaded.looked = Instant::now();
             let stamp = self.0.files.stamp();
             // files can become usable without a change: a certificate becomes valid, or their permissions are corrected
@@ -157,7 +157,8 @@ impl Tls {
         let mut said: Option<(bool, Instant)> = None;
         while !node.is_stopping() {
             let left = self.validity().filter(|validity| is_expiring(*validity)).map(|validity| validity.held);
-            let is_said = |left| said.is_some_and(|(expired, at)| expired == (left == 0) && at.elapsed() < REMINDER);
+            let is_said =
+                |left| said.is_some_and(|(expired, at)| expired == (left == 0) && at.elapsed() < REMINDER_INTERVAL);
             if let Some(left) = left.filter(|left| !is_said(*left)) {
                 said = Some((left == 0, Instant::now()));
                 let file = self.0.files.certificate.display();
@@ -170,7 +171,7 @@ impl Tls {
                     }
                 }
             }
-            tokio::time::sleep(WATCH).await;
+            tokio::time::sleep(WATCH_INTERVAL).await;
         }
     }
 

@@ -22,7 +22,7 @@ use super::{
 use crate::http::identity::{Identity, SpeaksAs};
 
 /// For how long a check of a certificate counts while the files stay the same. A check takes about as long as ten calls.
-const CHECKED: Duration = Duration::from_secs(5);
+const CHECK_VALIDITY: Duration = Duration::from_secs(5);
 
 /// Checks the certificate of a client or of a server, with the intermediate ones.
 type Check = fn(&Credentials, &CertificateDer<'_>, &[CertificateDer<'_>]) -> Result<(), rustls::Error>;
@@ -90,7 +90,7 @@ impl SpeaksAs for Peer {
     fn check_valid(&self) -> Result<(), String> {
         let credentials = self.tls.credentials();
         let mut checked = self.checked.borrow_mut();
-        if checked.0.as_ptr() != Arc::as_ptr(&credentials) || checked.1.elapsed() >= CHECKED {
+        if checked.0.as_ptr() != Arc::as_ptr(&credentials) || checked.1.elapsed() >= CHECK_VALIDITY {
             (self.check)(&credentials, &self.certificate, &self.intermediates).map_err(|why| reason(&why))?;
             *checked = (Arc::downgrade(&credentials), Instant::now());
         }

@@ -15,7 +15,7 @@ use tokio_rustls::rustls::{
 };
 
 /// The number of nodes whose last ticket is kept. Each takes about 2 kB. A guess: more nodes than one calls within a minute.
-const KEPT: usize = 256;
+const MAX_TICKETS: usize = 256;
 
 /// The last ticket of each node.
 pub(super) struct Tickets(Mutex<LruCache<(String, u16), Tls13ClientSessionValue>>);
@@ -58,7 +58,7 @@ impl ClientSessionStore for TicketsOf {
     fn insert_tls13_ticket(&self, _: ServerName<'static>, ticket: Tls13ClientSessionValue) {
         let mut tickets = self.tickets.0.lock().unwrap_or_else(PoisonError::into_inner);
         tickets.put((self.host.clone(), self.port), ticket);
-        if tickets.len() > KEPT {
+        if tickets.len() > MAX_TICKETS {
             tickets.pop_lru();
         }
     }

@@ -41,7 +41,7 @@ const MIN_SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_SEARCH_INTERVAL: Duration = Duration::from_secs(16);
 
 /// A search that is this late shows a busy machine, on which no link is opened ahead of time. A guess.
-const LATE: Duration = Duration::from_millis(10);
+const MAX_SEARCH_DELAY: Duration = Duration::from_millis(10);
 
 /// The actor that drives the gossip of all groups.
 #[derive(Clone)]
@@ -193,7 +193,7 @@ impl Gossip {
                 log::debug!(target: "chinwag::gossip", cause:% = why; "gossip does not start in {gid}: {why}");
             }
         }
-        let is_at_rest = !self.keep_links(self.state.now() > self.next_search + LATE) && is_at_rest;
+        let is_at_rest = !self.keep_links(self.state.now() > self.next_search + MAX_SEARCH_DELAY) && is_at_rest;
         self.search_interval =
             if is_at_rest { (2 * self.search_interval).min(MAX_SEARCH_INTERVAL) } else { MIN_SEARCH_INTERVAL };
         self.next_search = self.state.now() + self.search_interval;

@@ -15,7 +15,7 @@ use chinwag_protocol::{
 use crate::telemetry::{meters::TimeCounts, metrics::Traffic};
 
 /// The number of messages that are remembered. A guess: enough to find the one that somebody has just sent on a busy node.
-const MOST: usize = 64;
+const MAX_REMEMBERED: usize = 64;
 
 /// How a message came to this node.
 #[derive(Clone, Debug)]
@@ -107,11 +107,11 @@ impl Heard {
         if matches!(way, Way::Received | Way::Pulled) {
             self.ages.count(hearing.age);
         }
-        let candidates = if matches!(way, Way::Repeated | Way::Pulled) { MOST } else { 0 };
+        let candidates = if matches!(way, Way::Repeated | Way::Pulled) { MAX_REMEMBERED } else { 0 };
         match self.last.iter_mut().take(candidates).find(|known| known.id == hearing.id && known.gid == hearing.gid) {
             Some(known) => known.again = known.again.saturating_add(1),
             None if way != Way::Repeated => {
-                self.last.truncate(MOST - 1);
+                self.last.truncate(MAX_REMEMBERED - 1);
                 // most nodes of a large simulation hear one
                 self.last.reserve_exact(1);
                 self.last.push_front(hearing);

@@ -4,7 +4,7 @@ use super::{actor::Gossip, group::LinkPlan};
 use crate::link::KEPT_LINKS;
 
 /// The most links that a node opens at one look, which is once a second. A guess: a node of a hundred is done in a few seconds.
-const AT_ONCE: usize = 8;
+const MAX_LINKS_PER_LOOK: usize = 8;
 
 /// The members of a large group may share one machine, which is busy with them for long. So many members open one link each time, the
 /// members beyond [`KEPT_LINKS`] make a node wait for one look for so many of them, and it waits for at most so many looks. All are guesses.
@@ -19,7 +19,7 @@ impl Gossip {
     pub(super) fn keep_links(&self, is_busy: bool) -> bool {
         let Some(linked) = self.state.transport.linked() else { return false };
         let groups = self.state.groups.borrow();
-        let mut room = if is_busy { 0 } else { AT_ONCE };
+        let mut room = if is_busy { 0 } else { MAX_LINKS_PER_LOOK };
         let mut has_more = false;
         for (gid, group) in &mut *self.shared.groups.borrow_mut() {
             let Some(members) = groups.get(gid).ok().filter(|members| group.has_arcs(members)) else { continue };

@@ -29,7 +29,7 @@ use crate::{
 };
 
 /// How many members are asked at once, so that a silent one delays nothing. A guess.
-const AT_ONCE: usize = 3;
+const MAX_CONCURRENT_CALLS: usize = 3;
 
 /// The pause before a member is asked again, and before the node looks again at its inbox.
 const PAUSE: Duration = Duration::from_millis(10);
@@ -131,7 +131,7 @@ impl GossipPart {
         for (gid, mark, timeout) in open {
             progress.waits_for(format!("another member of {gid} to take the rumors that this node has sent"));
             let asking = RefCell::default();
-            let askers = (0..AT_ONCE).map(|_| Box::pin(self.ask_members(&gid, mark, timeout, &asking)));
+            let askers = (0..MAX_CONCURRENT_CALLS).map(|_| Box::pin(self.ask_members(&gid, mark, timeout, &asking)));
             if select_all(askers).await.0
                 && let Some(group) = self.gossip.groups.borrow_mut().get_mut(&gid)
             {

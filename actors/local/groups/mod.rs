@@ -58,7 +58,7 @@ pub(crate) const METHODS: [&str; 10] =
     ["add", "del", "describe", "edit", "enroll", "get", "put", "receive", "rem", "take"];
 
 /// Those that do not answer with the set, which as a value takes more memory than the group.
-const BRIEF: [&str; 3] = ["enroll", "receive", "take"];
+const BRIEF_METHODS: [&str; 3] = ["enroll", "receive", "take"];
 
 /// The actor that holds the map of groups.
 pub(crate) struct Groups {
@@ -122,7 +122,7 @@ impl Groups {
         // a comparison may have brought the same edit just before, and the answer has to wait all the same
         let enters = method != "rem" && self.state.groups.borrow().lists(&gid, &self.state.nid);
         let finishing = self.finish(enters.then_some(gid), None);
-        let is_brief = BRIEF.contains(&method);
+        let is_brief = BRIEF_METHODS.contains(&method);
         Ok(Response::Later(Box::pin(async move {
             finishing.await?;
             set.and_then(|set| if is_brief { value(set.len() as u64) } else { value(set.to_value()) })

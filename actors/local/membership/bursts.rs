@@ -6,13 +6,13 @@ use crate::cluster::events::{Event, Peer};
 
 /// How long no further member has to come or go before a line is written. A guess: longer than the pause between two messages of
 /// news.
-const QUIET: Duration = Duration::from_millis(300);
+const QUIET_PERIOD: Duration = Duration::from_millis(300);
 
 /// The longest time that a line waits. A guess.
-const LONGEST: Duration = Duration::from_secs(2);
+const MAX_DELAY: Duration = Duration::from_secs(2);
 
 /// How many members a line names.
-const NAMED: usize = 3;
+const MAX_NAMED_MEMBERS: usize = 3;
 
 /// What happened to members, and has not been logged yet.
 #[derive(Debug, Default)]
@@ -50,7 +50,7 @@ impl Bursts {
         match self.bursts.iter_mut().find(|burst| burst.what == what) {
             Some(burst) => {
                 burst.count += 1;
-                burst.first.extend((burst.count <= NAMED).then(|| peer.clone()));
+                burst.first.extend((burst.count <= MAX_NAMED_MEMBERS).then(|| peer.clone()));
             }
             None => self.bursts.push(Burst { what, first: vec![peer.clone()], count: 1 }),
         }
@@ -59,7 +59,7 @@ impl Bursts {
 
     /// Returns when the next lines are written, unless further members come or go.
     pub(super) fn due(&self) -> Option<Duration> {
-        self.times.map(|(first, last)| (last + QUIET).min(first + LONGEST))
+        self.times.map(|(first, last)| (last + QUIET_PERIOD).min(first + MAX_DELAY))
     }
 
     /// Writes the lines if they are due. Call this soon after [`add`](Self::add).

@@ -36,10 +36,10 @@ const MAX_BUSY_ATTEMPTS: usize = 20;
 
 /// The number of living members from which their news is written as a roster. Fewer are written as entries, which nodes of every
 /// version read. A guess: more than return at once in a rolling restart.
-const ROSTER: usize = 4;
+const MIN_ROSTER_MEMBERS: usize = 4;
 
 /// The number of suspicions and verdicts from which they are written as a roster.
-const ACCUSATIONS: usize = 8;
+const MIN_ROSTER_ACCUSATIONS: usize = 8;
 
 impl Membership {
     /// Queues an update that gossip brings to every node. This node's own farewell is sent at once.
@@ -105,8 +105,9 @@ impl Membership {
                 Vec::new()
             }
         };
-        let alive = extract(ROSTER, |entry| entry.update.claim == Claim::Alive && !entry.has_many_groups());
-        let accused = extract(ACCUSATIONS, |entry| matches!(entry.update.claim, Claim::Suspect | Claim::Dead));
+        let alive = extract(MIN_ROSTER_MEMBERS, |entry| entry.update.claim == Claim::Alive && !entry.has_many_groups());
+        let accused =
+            extract(MIN_ROSTER_ACCUSATIONS, |entry| matches!(entry.update.claim, Claim::Suspect | Claim::Dead));
         let with_facts = |entry| (entry, self.introduction(membership, entry));
         let mut rosters =
             alive.chunks(peer::MAX_ROSTER).map(|members| peer::write_roster(members.iter().map(with_facts)));

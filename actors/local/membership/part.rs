@@ -14,8 +14,8 @@ use crate::{
 };
 
 /// How long a member may take to answer and when it is asked again, and how many more are asked than are needed. Both are guesses.
-const AGAIN: Duration = Duration::from_secs(1);
-const SPARE: usize = 4;
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+const SPARE_MEMBERS: usize = 4;
 
 /// Membership as the first part of the node's lifecycle.
 pub(crate) struct MembershipPart {
@@ -62,11 +62,11 @@ impl MembershipPart {
             let all = state.groups.borrow().get(&Gid::all()).unwrap_or_default();
             answered.retain(|member| all.contains(member) || *member == state.nid);
             let unasked = all.iter().map(|(_, member)| member).filter(|member| !answered.contains(&member.nid));
-            let asked = state.chance(|chance| unasked.sample(chance, least - answered.len() + SPARE));
+            let asked = state.chance(|chance| unasked.sample(chance, least - answered.len() + SPARE_MEMBERS));
             let ask = |member: &Member| {
                 let nid = member.nid;
                 let call = Call::new(Gid::local(), "status", "get", vec!["sid".into()]);
-                state.call(&member.node, call, AGAIN).map(move |reply| (nid, reply))
+                state.call(&member.node, call, RETRY_INTERVAL).map(move |reply| (nid, reply))
             };
             let mut replies = FuturesUnordered::from_iter(asked.into_iter().map(ask));
             let had = answered.len();
@@ -76,7 +76,7 @@ impl MembershipPart {
                 answered.extend(reply.ok().map(|_| member));
             }
             if answered.len() == had {
-                let _ = timeout(state.clock.to_real(AGAIN), changes.changed()).await;
+                let _ = timeout(state.clock.to_real(RETRY_INTERVAL), changes.changed()).await;
             }
         }
     }

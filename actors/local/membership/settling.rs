@@ -27,7 +27,7 @@ use crate::{
 };
 
 /// The most lookups and questions at a time. A guess: well below the files that a process may open.
-const AT_ONCE: usize = 128;
+const MAX_CONCURRENT_REQUESTS: usize = 128;
 
 impl Membership {
     /// Asks other nodes until this one is settled or leaves. `has_joined` says that it has left after it had joined.
@@ -60,11 +60,15 @@ struct Errands {
 
 impl Errands {
     fn add(&mut self, errand: impl Future<Output = Found> + 'static) {
-        if self.open.len() < AT_ONCE { self.open.push(Box::pin(errand)) } else { self.waiting.push(Box::pin(errand)) }
+        if self.open.len() < MAX_CONCURRENT_REQUESTS {
+            self.open.push(Box::pin(errand))
+        } else {
+            self.waiting.push(Box::pin(errand))
+        }
     }
 
     async fn next(&mut self) -> Option<Found> {
-        while self.open.len() < AT_ONCE
+        while self.open.len() < MAX_CONCURRENT_REQUESTS
             && let Some(errand) = self.waiting.pop()
         {
             self.open.push(errand);

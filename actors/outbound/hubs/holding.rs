@@ -34,7 +34,7 @@ use crate::{
 };
 
 /// How many members are asked at a time. A guess.
-const AT_ONCE: usize = 3;
+const MAX_CONCURRENT_CALLS: usize = 3;
 
 /// The pause before a member is asked again. It doubles from the first to the second.
 const PAUSE: [Duration; 2] = [Duration::from_millis(2), Duration::from_millis(100)];
@@ -137,7 +137,7 @@ fn staying_at(wiring: &NodeWiring, distance: Distance, members: &[Nid]) -> Vec<N
 /// Returns after what time a further member is asked, and how many at a time. The first one has to answer, pull, and answer again.
 fn hedge(traffic: &PeerTraffic, members: &[Nid]) -> HedgePolicy {
     let patience = traffic.paths.patience(members.first().copied());
-    HedgePolicy { pause: patience.stall() + 2 * patience.distance, at_once: AT_ONCE }
+    HedgePolicy { pause: patience.stall() + 2 * patience.distance, at_once: MAX_CONCURRENT_CALLS }
 }
 
 /// Iterates over the other members, beginning with the next on the ring, which rumors reach first.

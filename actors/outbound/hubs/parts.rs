@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// In how many groups a node catches up or hands over at a time. A guess.
-const GROUPS: usize = 16;
+const MAX_CONCURRENT_GROUPS: usize = 16;
 
 /// The pause until the node looks again whether it has joined a seed. A guess.
 const SEED_PAUSE: Duration = Duration::from_millis(50);
@@ -44,7 +44,9 @@ impl Part for ValuesPart {
             };
             groups.names().filter(has_past).filter(is_shared).cloned().collect()
         };
-        stream::iter(shared).for_each_concurrent(GROUPS, async |gid| self.catch_up_in(&gid, progress).await).await;
+        stream::iter(shared)
+            .for_each_concurrent(MAX_CONCURRENT_GROUPS, async |gid| self.catch_up_in(&gid, progress).await)
+            .await;
     }
 
     async fn hand_over(&self, progress: &Progress) -> Result<(), CallError> {
@@ -63,7 +65,7 @@ impl Part for ValuesPart {
                 }
                 None
             });
-        let kept: Vec<String> = handing.buffered(GROUPS).filter_map(std::future::ready).collect().await;
+        let kept: Vec<String> = handing.buffered(MAX_CONCURRENT_GROUPS).filter_map(std::future::ready).collect().await;
         if kept.is_empty() || self.is_saved() {
             return Ok(());
         }

@@ -32,7 +32,7 @@ use crate::http::{
 };
 
 /// The longest packed message whose memory is not counted. It takes less than its call does, and admission bounds the calls.
-const UNCOUNTED: usize = 512;
+const MAX_UNCOUNTED_BYTES: usize = 512;
 
 /// The other end of a link, and the node that it calls.
 pub(super) struct Caller {
@@ -78,7 +78,7 @@ impl Caller {
         if !is_packed {
             return self.perform_values(call, body);
         }
-        if body.len() <= UNCOUNTED {
+        if body.len() <= MAX_UNCOUNTED_BYTES {
             return self.perform_packed(call, body.into());
         }
         let held = self.hold(body.len())?;

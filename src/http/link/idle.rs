@@ -8,7 +8,7 @@ use tokio::time::{Instant, Sleep, sleep};
 use crate::http::state::KEEP_ALIVE;
 
 /// How long a link that has carried anything stays open without a batch. A guess.
-const UNUSED: Duration = Duration::from_secs(3_600);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 /// Notices that no batch has arrived for a while.
 pub(super) struct Idle {
@@ -28,7 +28,7 @@ impl Idle {
             if std::mem::replace(&mut self.batches, batches) == batches && !is_busy {
                 return true;
             }
-            self.timer.as_mut().reset(Instant::now() + UNUSED);
+            self.timer.as_mut().reset(Instant::now() + IDLE_TIMEOUT);
         }
         false
     }

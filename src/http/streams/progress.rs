@@ -10,7 +10,7 @@ use tokio::{sync::Notify, time::sleep};
 use crate::http::{socket::SocketOf, vanishing::SocketTask};
 
 /// How often the socket is asked within the stall time. A client that has stopped holds up publishers for that much longer.
-const LOOKS: u32 = 8;
+const POLLS_PER_STALL: u32 = 8;
 
 /// Watches how a client reads, until it is dropped.
 pub(super) struct ReadProgress {
@@ -27,7 +27,7 @@ impl ReadProgress {
         has_read: impl Fn() + 'static,
     ) -> ReadProgress {
         let sent = Rc::new(Notify::new());
-        let pause = (stall_time / LOOKS).max(Duration::from_millis(10));
+        let pause = (stall_time / POLLS_PER_STALL).max(Duration::from_millis(10));
         let more = sent.clone();
         let looking = async move {
             let mut last = None;
