@@ -373,7 +373,10 @@ async fn attend(
     heard = heard || timeout(LAST_WORDS, &mut listening).await.is_ok();
     let mut text: Vec<String> = last.borrow_mut().drain(..).collect();
     if text.is_empty() {
-        text.push(status.as_ref().map_or_else(ToString::to_string, ToString::to_string));
+        text.push(match &status {
+            Ok(status) => status.to_string(),
+            Err(why) => why.to_string(),
+        });
     }
     // an error means that nobody waits for the child's last lines
     let _ = died.send(text.join("\n"));

@@ -31,7 +31,8 @@ impl Attempt {
     }
 
     pub(crate) fn least_of(why: &CallError) -> Option<u64> {
-        why.cause.as_str().filter(|_| why.is_refused_as(&ErrorKind::Stale))?.parse().ok()
+        let least = why.cause.as_str()?;
+        if why.is_refused_as(&ErrorKind::Stale) { least.parse().ok() } else { None }
     }
 
     /// It is text, because the numbers of a value have only 53 bits.

@@ -209,7 +209,10 @@ impl Pipeline {
             Ok(Routed::Unstarted) => {
                 refuse(CallError::new(ErrorKind::Busy, format!("the services of {} are starting", name.0)))
             }
-            Err(why) => (self.explain)(&name.1).map_or_else(|| refuse(why), |why| Response::Now(Err(why))),
+            Err(why) => match (self.explain)(&name.1) {
+                Some(explained) => Response::Now(Err(explained)),
+                None => refuse(why),
+            },
         }));
         let finish = move |name: &Name, mut reply: Result<F::Answer, CallError>, without_pause: bool| {
             let now = Instant::now();

@@ -83,7 +83,10 @@ impl Invoke for Comm {
         }
         let sent = read_send(&request, self.sharing.state.settings.longest_deadline)
             .map(|(to, call)| self.lanes.send(&to, call));
-        sent.map_or_else(|why| Response::Now(Err(why)), Response::Later)
+        match sent {
+            Ok(reply) => Response::Later(reply),
+            Err(why) => Response::Now(Err(why)),
+        }
     }
 
     fn invoke_packed(&self, request: Request, message: Packed) -> Response<Packed> {

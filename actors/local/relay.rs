@@ -40,7 +40,9 @@ pub(super) struct Relay {
 impl Relay {
     pub(super) async fn answer(self, caller: Caller, arguments: Vec<Value>) -> Reply {
         let Request { id, count, mut work } = Request::read(arguments)?;
-        if let Some(Work { task, members, .. }) = work.as_mut().filter(|_| !caller.rights().has(Rights::CALL)) {
+        if let Some(Work { task, members, .. }) = work.as_mut()
+            && !caller.rights().has(Rights::CALL)
+        {
             if matches!(members, Members::Listed(_)) || !task.remote.gid.is_local() || task.remote.service == "comm" {
                 return Err(CallError::new(
                     ErrorKind::Forbidden,

@@ -102,7 +102,10 @@ pub(super) fn keep_saving(
         for hub in wiring.hubs.values.all() {
             hub.with(|values| recorder.values(&hub.gid, &mut values.replica));
         }
-        let Some(state) = weak.upgrade().filter(|_| !is_frozen) else { return };
+        let Some(state) = weak.upgrade() else { return };
+        if is_frozen {
+            return;
+        }
         recorder.life(state.standing.life());
         let membership = membership.as_ref().map(|membership| membership.borrow());
         let swim = membership.as_ref().map(|membership| membership.swim());

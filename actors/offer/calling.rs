@@ -199,7 +199,9 @@ impl LocalWait {
 
     /// Notes that the actor has answered.
     pub(super) fn end(&self) {
-        if let Some(began) = self.began.filter(|_| !self.timer.has_paused()) {
+        if let Some(began) = self.began
+            && !self.timer.has_paused()
+        {
             self.wiring.reports.ran_without_pause(&self.to, began.elapsed());
         }
     }

@@ -310,7 +310,8 @@ impl Pump {
         }
         if self.target.is_of(&self.wiring.me) {
             let reply = to_itself(&self.wiring, typed.call, typed.message);
-            return drop(spawn(reply.map(|reply| replier.reply(reply.and_then(|reply| reply).map(Into::into)))));
+            drop(spawn(reply.map(|reply| replier.reply(reply.and_then(|reply| reply).map(Into::into)))));
+            return;
         }
         // without a transport the node has ended, which the end of the replier says
         if let Some(transport) = self.transport() {

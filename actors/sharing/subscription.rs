@@ -150,7 +150,9 @@ impl<M: Message<Result: Send> + DeserializeOwned + Send + 'static> Forwarder<M> 
             if !self.forward(true).await {
                 return;
             }
-            if let Some(thread) = subscribing.as_ref().filter(|_| !home.is_known()) {
+            if let Some(thread) = subscribing.as_ref()
+                && !home.is_known()
+            {
                 self.wait_while_blocked(thread).await;
             }
         };

@@ -377,7 +377,8 @@ impl Queue {
         let Some(Item::Letter(first)) = self.items.front_mut() else { return };
         let before = first.bytes();
         if !first.letters.advance() {
-            return drop(self.take_letters(|_, _| false));
+            drop(self.take_letters(|_, _| false));
+            return;
         }
         self.bytes -= before - first.bytes();
         self.letters -= 1;

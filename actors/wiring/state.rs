@@ -94,7 +94,8 @@ impl NodeState {
         let standing = given.standing;
         let wall_clock =
             given.time_of_day.map_or(WallClock::Steady(incarnation, Instant::now(), clock), WallClock::Given);
-        let time_of_start = wall_clock.read() / 1_000;
+        let start_micros = wall_clock.read();
+        let time_of_start = start_micros / 1_000;
         let setup = Setup::new(me.clone(), settings.scripts.clone());
         let paths = Arc::new(Paths::default());
         given.facts.zones().inspect(|zones| paths.set_zones(zones));

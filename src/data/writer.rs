@@ -76,18 +76,28 @@ pub(crate) fn open(folder: &Path, me: &NodeAddr) -> Result<(Durable, u64), DataE
     let run = move || {
         let mut lock = match lock_file(&folder) {
             Ok(lock) => lock,
-            Err(why) => return drop(say.send(Err(why))),
+            Err(why) => {
+                let _ = say.send(Err(why));
+                return;
+            }
         };
         let locked = match lock.try_write() {
             Ok(locked) => locked,
             Err(why) if why.kind() == io::ErrorKind::WouldBlock => {
-                return drop(say.send(Err(DataError::InUse(folder))));
+                let _ = say.send(Err(DataError::InUse(folder)));
+                return;
             }
-            Err(why) => return drop(say.send(Err(DataError::Folder { folder, why }))),
+            Err(why) => {
+                let _ = say.send(Err(DataError::Folder { folder, why }));
+                return;
+            }
         };
         let (folder, found) = match begin(&folder, &me, now_in_millis) {
             Ok(begun) => begun,
-            Err(why) => return drop(say.send(Err(why))),
+            Err(why) => {
+                let _ = say.send(Err(why));
+                return;
+            }
         };
         // an error means that the node is not started after all
         let _ = say.send(Ok(found));

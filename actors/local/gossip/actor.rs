@@ -84,7 +84,9 @@ impl Gossip {
         gid: &Gid,
         act: impl FnOnce(&mut GroupGossip, &Entry, &NodeState, &mut Vec<Output<Nid, Shared>>) -> Result<T, CallError>,
     ) -> Result<(T, Vec<PendingOutcome>), CallError> {
-        if let Some(saving) = self.state.saving.as_ref().filter(|_| self.caller.wiring().stage.is_stopping()) {
+        if let Some(saving) = self.state.saving.as_ref()
+            && self.caller.wiring().stage.is_stopping()
+        {
             // what arrives from now on is not performed, and must not be stored as if it were
             saving.freeze();
         }

@@ -13,7 +13,10 @@ use crate::{persistence::backlog::Backlog, wiring::state::NodeState};
 impl Gossip {
     /// Begins the backlog with the rumors of the former process, unless this actor replaces one that has panicked.
     pub(super) fn take_over(&self) {
-        let Some(saving) = self.state.saving.clone().filter(|_| self.shared.backlog.get().is_none()) else { return };
+        let Some(saving) = self.state.saving.clone() else { return };
+        if self.shared.backlog.get().is_some() {
+            return;
+        }
         let left = saving.take_rumors();
         let shared = Rc::downgrade(&self.shared);
         let state = Rc::downgrade(&self.state);

@@ -130,7 +130,10 @@ impl LivenessObserver {
         stated: &Statement,
         gid: &Gid,
     ) -> Result<(), CallError> {
-        let Some(membership) = self.read().filter(|_| !state.groups.borrow().lists(gid, peer)) else { return Ok(()) };
+        let Some(membership) = self.read() else { return Ok(()) };
+        if state.groups.borrow().lists(gid, peer) {
+            return Ok(());
+        }
         let known = membership.swim().incarnation_of(peer);
         let has_left = membership.swim().status(peer) == Some(Status::Left) && known == Some(stated.incarnation);
         if has_left || state.rosters.borrow().withholds(gid, peer, stated.incarnation.life) {

@@ -72,8 +72,9 @@ impl Part for GossipPart {
     }
 
     async fn hand_over(&self, progress: &Progress) -> Result<(), CallError> {
-        if let Some(saving) =
-            self.state.saving.as_ref().filter(|_| progress.is_last() && self.wiring.stage.is_stopping())
+        if let Some(saving) = self.state.saving.as_ref()
+            && progress.is_last()
+            && self.wiring.stage.is_stopping()
         {
             let end = self.state.now() + WORKING_OFF;
             while self.state.budgets.has_messages() && self.state.now() < end {

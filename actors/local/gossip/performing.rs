@@ -45,8 +45,8 @@ impl Gossip {
             group.postpone(&id);
         }
         // A rumor that a stopping node never stores as seen is left to the next process. Earlier ones are still performed.
-        if let Some(why) =
-            self.caller.wiring().stage.check_admits(Source::Server, &call).err().filter(|_| held_back.is_none())
+        if let Err(why) = self.caller.wiring().stage.check_admits(Source::Server, &call)
+            && held_back.is_none()
         {
             return tell(outcome, Err(why));
         }

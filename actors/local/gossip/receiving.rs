@@ -43,7 +43,9 @@ impl Gossip {
             let is_undated = clock.is_some()
                 && !self.shared.transits.borrow().knows((nid, life))
                 && self.liveness.is_outdated(&nid, statement);
-            if let Some(clock) = clock.filter(|_| !is_undated) {
+            if let Some(clock) = clock
+                && !is_undated
+            {
                 let has_ended = self.liveness.has_ended(&nid, life);
                 let delay = self.shared.transits.borrow_mut().note(now, (nid, life), has_ended, clock);
                 if let rumor::Request::Push(rumor) = &mut request {
@@ -123,14 +125,17 @@ impl Gossip {
         Ok(match (own, kept) {
             (Some(PendingOutcome { outcome, .. }), _) => Response::Later(Box::pin(async move {
                 let outcome = timeout_at(deadline, outcome).await;
-                outcome.map_or_else(|_| Err(not_finished()), |outcome| outcome.map_or(answer, finished))
+                match outcome {
+                    Ok(outcome) => outcome.map_or(answer, finished),
+                    Err(_) => Err(not_finished()),
+                }
             })),
             (None, Some(outcome)) => Response::Later(Box::pin(async move {
                 let outcome = timeout_at(deadline, outcome).await;
-                outcome.map_or_else(
-                    |_| Err(not_finished()),
-                    |outcome| outcome.map_or(answer, |outcome| finished(outcome.reply())),
-                )
+                match outcome {
+                    Ok(outcome) => outcome.map_or(answer, |outcome| finished(outcome.reply())),
+                    Err(_) => Err(not_finished()),
+                }
             })),
             (None, None) => Response::Now(answer),
         })

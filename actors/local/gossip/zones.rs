@@ -20,7 +20,9 @@ impl GroupZones {
         let ring = zoning.ring(now, &zones, members.ring());
         let obstacle = zoning.obstacle(now).and_then(|member| members.by_nid(&member));
         let was_logged = std::mem::replace(is_logged, obstacle.is_some());
-        if let Some(member) = obstacle.filter(|_| !was_logged) {
+        if let Some(member) = obstacle
+            && !was_logged
+        {
             log::warn!(
                 target: "chinwag::gossip", peer:% = member.node;
                 "rumors ignore zones in a group with {}, which is of an earlier release or takes no part in membership", member.node

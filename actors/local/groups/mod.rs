@@ -180,7 +180,8 @@ impl Handler<StampEdit> for Groups {
         let clock = self.state.time_of_day();
         let mut order = self.map.change(|rosters, views| rosters.order(&edit, among.as_ref(), clock, views));
         let own = self.membership.as_ref().and_then(|membership| membership.borrow().swim().cluster());
-        let drawn = || ClusterId::drawn(clock / 1_000, self.state.chance(|chance| chance.random()));
+        let clock_millis = clock / 1_000;
+        let drawn = || ClusterId::drawn(clock_millis, self.state.chance(|chance| chance.random()));
         order.cluster = own.unwrap_or_else(drawn).number();
         MessageResult(StampedEdit {
             order,

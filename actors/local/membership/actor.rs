@@ -351,7 +351,9 @@ impl Membership {
         let shared = self.membership.clone();
         let mut membership = shared.borrow_mut();
         let has_declared = membership.note(addresses);
-        if let Some(Update { peer, incarnation, .. }) = own.filter(|_| has_declared) {
+        if let Some(Update { peer, incarnation, .. }) = own
+            && has_declared
+        {
             self.tell_groups(&mut membership, peer, incarnation.life);
         }
         drop(membership);
@@ -361,7 +363,8 @@ impl Membership {
 
 /// Returns the time of day in the unit of lives.
 pub(super) fn time_of_day(state: &NodeState) -> u64 {
-    state.time_of_day() / 1_000
+    let micros = state.time_of_day();
+    micros / 1_000
 }
 
 impl Actor for Membership {

@@ -109,7 +109,10 @@ impl RouteMethods {
     /// the remedy for a service that keeps the engines busy.
     async fn check_syntax(&self, call: &Call, named: Option<(Gid, String)>) -> Result<(), CallError> {
         let (methods, texts): (Vec<_>, Vec<_>) = self.texts(call).map(|(name, text)| (name, text.to_owned())).unzip();
-        let Some((gid, name)) = named.filter(|_| !texts.is_empty()) else { return Ok(()) };
+        let Some((gid, name)) = named else { return Ok(()) };
+        if texts.is_empty() {
+            return Ok(());
+        }
         let mut context = call.context.clone();
         context.time_left /= 2;
         let errors = match self
@@ -178,7 +181,8 @@ impl RouteMethods {
                 }
                 // this is how a monitor asks for an actor that has only an address
                 let wiring = self.caller.wiring();
-                if let Some(offered) = wiring.offers.find(&name).filter(|_| is_unlisted(&name))
+                if let Some(offered) = wiring.offers.find(&name)
+                    && is_unlisted(&name)
                     && !offered.is_monitored.swap(true, Ordering::Relaxed)
                 {
                     wiring.tell_monitors(|_| {});
@@ -290,7 +294,10 @@ impl RouteMethods {
 
     /// Returns an actor that members of a group offer, as other nodes see it.
     fn describe_offered(&self, gid: &Gid, name: &str) -> Option<Answer> {
-        let members = self.state.groups.borrow().get(gid).ok().filter(|_| !gid.is_local())?;
+        let members = self.state.groups.borrow().get(gid).ok()?;
+        if gid.is_local() {
+            return None;
+        }
         let mut offered = offered_in(&self.caller.wiring().cluster.facts.known(), &members, gid);
         let methods = offered.remove(name)?;
         let stub = |method: &String| Value::Function(stub::function_of(&self.state.me, gid, name, method));

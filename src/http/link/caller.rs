@@ -122,7 +122,9 @@ impl Caller {
         let Some(watcher) = watcher else { return response };
         let caller = self.clone();
         response.map(move |reply| {
-            if let Some(keeper) = caller.keeper.as_ref().filter(|_| reply.is_ok()) {
+            if let Some(keeper) = caller.keeper.as_ref()
+                && reply.is_ok()
+            {
                 keeper.keep_for(&caller.node, watcher);
             }
             reply

@@ -31,7 +31,9 @@ pub(super) async fn open(group: &Group, call: &Call, request: Head<'_>) -> Resul
     // The next version of the program may take the request. A browser would not ask again after a status.
     let is_of_request =
         |why: &&CallError| matches!(why.kind, ErrorKind::BadArgument | ErrorKind::UnknownMethod | ErrorKind::Forbidden);
-    if let Some(why) = first.error.as_deref().filter(is_of_request).filter(|_| !is_event_source(request)) {
+    if let Some(why) = first.error.as_deref().filter(is_of_request)
+        && !is_event_source(request)
+    {
         return Err(why.clone());
     }
     let later = answers.map(|answer| answer.unwrap_or_else(|why| SharedAnswer::new(Err(why))));

@@ -102,7 +102,10 @@ impl Resumable {
         let all = lock(&self.0);
         let shared = all.get(name)?;
         let mut subscription = lock(shared);
-        let behind = subscription.count.checked_sub(number.parse().ok()?).filter(|_| subscription.topic == *topic)?;
+        let behind = subscription.count.checked_sub(number.parse().ok()?)?;
+        if subscription.topic != *topic {
+            return None;
+        }
         subscription.connection += 1;
         subscription.messages.set_away(false);
         let kept = subscription.sent.len();

@@ -28,7 +28,10 @@ impl Event {
 
     /// Writes `event`, an object whose last field is `null`, with `json` in place of that `null`. `None` stands for too long a value.
     pub(super) fn with_json(event: &Value, json: Option<Bytes>, id: Option<&str>) -> Event {
-        json.map_or_else(|| Event::too_long(id), |json| Event::write(event, json, id))
+        match json {
+            Some(json) => Event::write(event, json, id),
+            None => Event::too_long(id),
+        }
     }
 
     fn write(event: &Value, shared: Bytes, id: Option<&str>) -> Event {
