@@ -6,10 +6,11 @@ use crate::link::KEPT_LINKS;
 /// The most links that a node opens at one look, which is once a second. A guess: a node of a hundred is done in a few seconds.
 const MAX_LINKS_PER_LOOK: usize = 8;
 
-/// The members of a large group may share one machine, which is busy with them for long. So many members open one link each time, the
-/// members beyond [`KEPT_LINKS`] make a node wait for one look for so many of them, and it waits for at most so many looks. All are guesses.
+/// The group size at which a node opens only one link per look, because the members of a large group may share a machine. A guess.
 const ONE_AT_ONCE: usize = 800;
+/// The number of members beyond [`KEPT_LINKS`] that delay the opening of links by one look. A guess.
 const MEMBERS_PER_LOOK: usize = 16;
+/// The most looks by which the size of a group delays the opening of links. A guess.
 const MAX_LOOKS: usize = 120;
 
 impl Gossip {

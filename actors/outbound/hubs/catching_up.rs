@@ -34,7 +34,7 @@ pub(crate) async fn values(caller: &Caller, hub: &Hub<Values>) -> Result<(), Cal
 /// Waits until this node knows the members of a group, and has the subscriptions and entries of each that answers. `what` is read.
 ///
 /// # Errors
-/// The same.
+/// [`ErrorKind::Busy`] at the caller's deadline, and those of [`require_member`].
 pub(crate) async fn topics(
     caller: &Caller,
     hub: &Hub<Topics>,
