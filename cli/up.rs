@@ -185,7 +185,7 @@ fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// Returns the interval of probes, if so many nodes of this build need a longer one than the default. They would answer too late while
+/// Returns the interval of probes, if `nodes` nodes of this build need a longer one than the default. They would answer too late while
 /// they meet, and the suspicions and their news would keep the machine overloaded.
 fn probe_interval(nodes: u16, cores: usize) -> Option<Duration> {
     let crowding = f64::from(nodes) / cores as f64 / NODES_PER_CORE;

@@ -70,7 +70,7 @@ impl<E: Entity> EntityRef<E> {
         self.call(Envelope::new(&self.key, M::NAME, &message))
     }
 
-    /// Does what [`send`](EntityRef::send) does. A later call on this key with the same id gets the first answer, also if that is an `Err`,
+    /// Calls the entity once for `id`. A later call on this key with the same id gets the first answer, even if that is an `Err`,
     /// and does not run. A key keeps its last 1,024 ids for 24 hours, and every id until the deadline of its call.
     ///
     /// # Errors

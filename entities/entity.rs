@@ -185,7 +185,7 @@ impl<E: Entity> Other<E> {
         self.post(&message, None, None);
     }
 
-    /// Does what [`tell`](Other::tell) does once the delay is over, by the clock of the store. Until then it holds up no other message. Only
+    /// Sends a [one-way message](Other::tell) once `delay` is over, by the clock of the store. Until then it holds up no other message. Only
     /// one with a [name](Other::tell_after_named) can be cancelled.
     ///
     /// A call from outside fails with `LimitExceeded` if its entity would have more than 1,024 delayed messages or 4 MiB of them, and
@@ -197,7 +197,7 @@ impl<E: Entity> Other<E> {
         self.post(&message, Some(delay), None);
     }
 
-    /// Does what [`tell_after`](Other::tell_after) does, and gives the message a name of 1 to 128 bytes. By that name, its sender can
+    /// Sends a [delayed message](Other::tell_after), and gives it a name of 1 to 128 bytes. By that name, its sender can
     /// [cancel](Context::cancel_named) it until it falls due.
     ///
     /// It replaces the sender's message with the same name, whichever receiver that has. Returns whether there was one that had not fallen due.

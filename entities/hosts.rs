@@ -87,7 +87,7 @@ impl Hosts {
         self.choose_among(key, |_| true)
     }
 
-    /// Does the same for a query, which a host of an earlier release does not know.
+    /// Returns the host for a query on `key`. It prefers hosts that support queries, which those of an earlier release do not.
     pub(crate) fn choose_for_query(&self, key: &str) -> Option<&Arc<Peer>> {
         self.choose_among(key, |host| stated(&host.methods, QUERIES).is_some()).or_else(|| self.choose(key))
     }

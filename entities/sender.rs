@@ -45,7 +45,7 @@ fn numbers(node: &NodeHandle) -> Numbers {
     Numbers::new(node.random(), node.addr(), micros(node))
 }
 
-/// Returns a number that no other node and no other life of this node draws, also if their seeds are the same.
+/// Returns a number that no other node and no other life of this node draws, even if their seeds are the same.
 pub(crate) fn unique(node: &NodeHandle) -> u64 {
     numbers(node).sender()
 }
@@ -130,7 +130,7 @@ impl Sender {
         }
     }
 
-    /// Does what [`finish`](Sender::finish) does, and returns a [`Reply::Answer`] or a [`Reply::Posted`].
+    /// Completes `call` within `time`, and returns a [`Reply::Answer`] or a [`Reply::Posted`].
     pub(crate) async fn exchange(
         &self,
         call: Envelope,

@@ -48,10 +48,10 @@ pub(crate) fn host_name(kind: &str) -> String {
 /// A host offers a method of this name and the id of its store. The id thereby arrives together with the offer.
 pub(crate) const STORE: &str = "store-";
 
-/// The same for the [place](crate::store::Backend::place) of its store, if that has one.
+/// A host offers a method of this name and the [place](crate::store::Backend::place) of its store, if that has one.
 pub(crate) const PLACE: &str = "place-";
 
-/// The same for the version of its kind's state. A host of 4677255b has none.
+/// A host offers a method of this name and the version of its kind's state. A host of 4677255b has none.
 pub(crate) const VERSION: &str = "version-";
 
 /// A call on an entity.

@@ -21,7 +21,7 @@ pub const LONGEST: u32 = 600_000;
 #[serde(try_from = "String", into = "String")]
 #[non_exhaustive]
 pub enum Latency {
-    /// The same for every message. Text form: `constant:MS`.
+    /// Every message has this latency. Text form: `constant:MS`.
     Constant(u32),
     /// Uniformly distributed between the two, both included. Text form: `uniform:MS..MS`.
     Uniform(u32, u32),

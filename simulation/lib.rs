@@ -245,7 +245,7 @@ impl Simulation {
         self
     }
 
-    /// Puts the seeds of each node into one list, as in a file, behind so many addresses at which nobody listens.
+    /// Puts the seeds of each node into one list, as in a file, behind `count` addresses at which nobody listens.
     #[must_use]
     pub fn absent_seeds(mut self, count: u16) -> Simulation {
         self.absent_seeds = count;
@@ -477,7 +477,7 @@ impl Simulation {
         self.on_node_start(move |net, node| start(net.node(node)))
     }
 
-    /// Does what [`on_start`](Simulation::on_start) does, with the number of the node and the network. That has the node's
+    /// Sets what runs [when a node starts](Simulation::on_start). `start` gets the node's number and the network, which has the node's
     /// [handle](Net::node), and the [state](Net::state) of the run.
     #[must_use]
     pub fn on_node_start<F: Future<Output = ()> + 'static>(

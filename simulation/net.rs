@@ -334,7 +334,7 @@ impl Net {
         self.spread(from, message.to_owned(), Remote::new("record", "hear"));
     }
 
-    /// The same, for any method.
+    /// Makes the node `from` gossip a message to the method `remote` of all nodes, without waiting for their answers.
     pub(super) fn spread(&self, from: usize, message: String, remote: Remote) {
         let node = self.node(from);
         let gid = self.group().to_owned();

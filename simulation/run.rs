@@ -132,7 +132,7 @@ impl Scenario {
         self.run_with(&Application::default(), traced.into())
     }
 
-    /// The same, with an application.
+    /// Runs the scenario with `application` on its nodes.
     pub(super) fn run_with(&self, application: &Application, tracing: Tracing) -> Result<Outcome, SimulationError> {
         let mut progress = Progress::default();
         let trial =
@@ -152,7 +152,7 @@ impl Scenario {
         })
     }
 
-    /// The same, for a test.
+    /// Runs the scenario for a test of `application`.
     pub(super) fn trial(&self, application: &Application, verbosity: Verbosity) -> Result<Trial, SimulationError> {
         self.run_from(&mut Progress::default(), application, verbosity)
     }
@@ -403,7 +403,7 @@ impl Scenario {
     }
 }
 
-/// Does what the operator of a cluster with seeds does in the end: all clocks are right, and the first nodes run and take part.
+/// Restores a cluster with seeds in the end, as its operator would: all clocks are right, and the first nodes run and take part.
 async fn restore(net: &Net) {
     for node in (0..net.len()).filter(|node| net.skew(*node).offset != 0) {
         // 0 is a valid offset

@@ -126,7 +126,7 @@ impl Testbed {
         self.start_prepared(at, incarnation, membership, |_| {})
     }
 
-    /// Does what [`start_life`](Testbed::start_life) does, after `prepare` has changed what the node is given.
+    /// [Starts a node](Testbed::start_life) that states `incarnation`, after `prepare` has changed what the node is given.
     pub fn start_prepared(
         &self,
         at: &NodeAddr,

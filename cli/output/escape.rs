@@ -48,7 +48,7 @@ pub(crate) fn plain(text: &str) -> String {
     text.replace(is_active, " ")
 }
 
-/// The same JSON, with escapes for the control characters that JSON allows in strings.
+/// Returns `json` with escapes for the control characters that JSON allows in strings.
 pub(crate) fn json(json: &str) -> String {
     let mut escaped = String::with_capacity(json.len());
     for character in json.chars() {

@@ -69,7 +69,7 @@ impl LogArgs {
         LogArgs { log_level: self.log_level.or(Some(LevelFilter::Warn)), ..self }
     }
 
-    /// The same options for a node that this program starts.
+    /// Returns these options as arguments for a node that this program starts.
     pub(crate) fn arguments(self) -> Vec<String> {
         let format = (self.log_format == LogFormat::Json).then(|| "--log-format=json".to_owned());
         let level = self.log_level.map(|level| format!("--log-level={level}"));

@@ -32,7 +32,7 @@ pub(super) async fn until_known(asking: &NodeHandle, nodes: &[NodeAddr]) -> Resu
     Ok(())
 }
 
-/// Describes each step of the only rumor from one zone into another. The nodes were dealt to so many zones in turn.
+/// Describes each step of the only rumor from one zone into another. The nodes were dealt to `zones` zones in turn.
 pub(super) async fn crossings(asking: &NodeHandle, nodes: &[NodeAddr], zones: usize) -> Result<Vec<String>, CallError> {
     let heard =
         try_join_all(nodes.iter().map(|node| ask(asking, node, ["status", "get"], vec!["rumors".into()]))).await?;

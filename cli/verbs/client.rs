@@ -166,7 +166,7 @@ impl Client {
         Ok(Client { transport, ring, rights, node, timeout, says_that_it_waits: true })
     }
 
-    /// The same program as a client of another node.
+    /// Returns a client of `node` that shares this client's transport.
     pub(crate) fn of(&self, node: NodeAddr) -> Client {
         let transport = self.transport.clone();
         let ring = self.ring.clone();

@@ -152,7 +152,7 @@ pub(crate) fn ask_each<'a>(
     asking.buffer_unordered(CALLS)
 }
 
-/// Does what [`ask_each`] does. If the node cannot reach a member, it tries up to `most` of these relays, one after another.
+/// Calls `remote` on each target. If the node cannot reach a member, it tries up to `most` of these relays, one after another.
 pub(crate) fn ask_each_through<'a>(
     client: &'a Client,
     targets: Vec<Target>,

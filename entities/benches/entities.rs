@@ -112,7 +112,7 @@ struct Calls {
     sum: Cell<u64>,
 }
 
-/// Adds to the keys that `next` names, with so many calls in flight.
+/// Adds to the keys that `next` names, with `in_flight` calls at a time.
 async fn load(group: &Group, in_flight: usize, add: u64, next: impl Fn() -> Option<u64>) -> Calls {
     let calls = Calls::default();
     let client = async |_| {

@@ -75,7 +75,7 @@ impl Activation {
         self.is_loaded.then(|| self.apply(call, run, is_wake, numbered))
     }
 
-    /// Drops a one-way message for an operator, and answers whether it was there. This works also if the state cannot be read.
+    /// Drops a one-way message for an operator, and answers whether it was there. This works even if the state cannot be read.
     fn drop_message(&mut self, call: &Envelope, now: i64) -> Result<Reply, CallError> {
         let id: String = call.message()?;
         let was_there = self.record.outbox.remove(&id);

@@ -3,7 +3,7 @@
 //! A lane has only committed messages. It goes on without its sender's task, so a slow handler of the sender holds up nothing that was
 //! told before. It ends once the sender's row has what became of them.
 //!
-//! Only so many lanes send to one receiver at a time. The others wait for their turn, which costs nothing but their memory.
+//! At most `FOR_ONE_RECEIVER` lanes send to one receiver at a time. The others wait for their turn, which costs nothing but their memory.
 
 use std::{
     cell::{Cell, RefCell},
@@ -64,7 +64,7 @@ fn bytes_of(letter: &Letter) -> usize {
     size_of::<Letter>() + letter.key.len() + letter.body.len()
 }
 
-/// Returns the first messages, until they have so many bytes.
+/// Returns the first messages, until they have `most` bytes or more.
 fn first<'a>(letters: impl Iterator<Item = &'a Rc<Letter>>, most: usize) -> Vec<Rc<Letter>> {
     let mut total = 0;
     let fits = |letter: &&Rc<Letter>| {

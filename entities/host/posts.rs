@@ -1,6 +1,6 @@
 //! Takes the one-way messages that one sender has for one entity.
 //!
-//! A node has only so many calls under way to another one, so messages for a busy entity must not keep theirs. They stay in its queue, and
+//! A node has a limited number of calls under way to another one, so messages for a busy entity must not keep theirs. They stay in its queue, and
 //! their sender is told to ask again later. It then gets the answer that it has missed.
 
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};

@@ -95,7 +95,7 @@ impl Status {
         Some(Room(self.clone(), bytes))
     }
 
-    /// Whether less than so many quarters of the room are taken.
+    /// Whether less than `quarters` quarters of the room are taken.
     pub(super) fn is_below(&self, quarters: usize) -> bool {
         self.calls.load(Relaxed) < MAX_CALLS / 4 * quarters
             && self.call_bytes.load(Relaxed) < MAX_CALL_BYTES / 4 * quarters

@@ -31,7 +31,7 @@ pub(crate) fn one_for_each<T>(results: Vec<T>, rows: usize) -> Result<Vec<T>, St
         .ok_or_else(|| StoreError::new("it has not returned one result for each row"))
 }
 
-/// Does what [`Backend::commit`] does, for a backend that implements [`Backend::commit_with_entries`].
+/// Commits rows without entries. It provides [`Backend::commit`] for a backend that implements [`Backend::commit_with_entries`].
 pub(super) fn commit_alone<'a>(
     store: &'a impl Backend,
     kind: &'a str,
@@ -48,7 +48,7 @@ pub(super) fn commit_alone<'a>(
     })
 }
 
-/// Reads one key after the other, until the results have more than so many bytes.
+/// Reads one key after the other, until the size of the results exceeds `bytes`.
 pub(super) fn read_within<T, E>(
     keys: &[Arc<str>],
     bytes: usize,
@@ -221,13 +221,13 @@ pub trait Backend: Send + Sync + 'static {
         1
     }
 
-    /// Does what [`Store::upgrade`](super::Store::upgrade) says.
+    /// Upgrades the tables for [`Store::upgrade`](super::Store::upgrade).
     fn upgrade_tables(&self) -> Pending<'_, ()> {
         let is_done = self.tables_version() > 1;
         Box::pin(async move { is_done.then_some(()).ok_or_else(only_version_1) })
     }
 
-    /// Reads the rows of the first keys, and of at least one. It stops once they have more than so many bytes.
+    /// Reads the rows of the first keys, and of at least one. It stops once their size exceeds `bytes`.
     fn load_within<'a>(&'a self, kind: &'a str, keys: &'a [Arc<str>], bytes: usize) -> Pending<'a, Vec<Option<Row>>> {
         let _ = bytes;
         Box::pin(async move { one_for_each(self.load(kind, keys).await?, keys.len()) })
@@ -239,7 +239,7 @@ pub trait Backend: Send + Sync + 'static {
         Box::pin(async { Err(only_version_1()) })
     }
 
-    /// Does what [`commit`](Backend::commit) does, with the entries of each row. A row that the store refuses leaves the others alone.
+    /// [Commits](Backend::commit) each row together with its entries. A row that the store refuses leaves the others alone.
     fn commit_with_entries<'a>(&'a self, kind: &'a str, writes: &'a [Write]) -> Pending<'a, Vec<Written>> {
         Box::pin(async move {
             let alone =

@@ -10,7 +10,7 @@ use std::{
 
 use chinwag::actors::Uptime;
 
-/// The two clocks may drift apart by one in so many, which is the most by which NTP changes the rate of a clock.
+/// The two clocks may drift apart by one part in this number, which is the most by which NTP changes the rate of a clock.
 const DRIFT: i64 = 2_000;
 
 /// The earliest and the latest time that the store can have had at an instant, in microseconds.

@@ -16,7 +16,7 @@ pub(crate) type Item = Arc<Observation>;
 pub(crate) struct Observation {
     /// The answer as JSON, or the reason why there is none.
     pub answer: Result<String, CallError>,
-    /// The same for the watchers over HTTP, once there is one.
+    /// The answer as an event for the watchers over HTTP, once there is one.
     pub event: OnceLock<SharedAnswer>,
 }
 

@@ -45,7 +45,7 @@ pub(super) struct Feeds {
     memory: Arc<Semaphore>,
 }
 
-/// Closes a feed when its task ends, also if that is dropped with the node.
+/// Closes a feed when its task ends, even if that is dropped with the node.
 struct Closing(Arc<Feed>);
 
 impl Drop for Closing {

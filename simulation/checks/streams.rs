@@ -16,7 +16,7 @@ use crate::{
     },
 };
 
-/// The time within which members have a flood that has to go around a cut: that of some timeouts, and so many latencies.
+/// The time within which members have a flood that has to go around a cut: that of some timeouts, and `FLOOD_LATENCIES` latencies.
 const KEEPING_UP: Duration = Duration::from_secs(10);
 const FLOOD_LATENCIES: u32 = 100;
 

@@ -36,7 +36,7 @@ impl Recipe {
         }
     }
 
-    /// Makes an addition to one in so many scenarios.
+    /// Makes an addition to one in `scenarios` scenarios.
     pub(super) fn one_in(self, scenarios: u32, addition: Addition) -> Recipe {
         Recipe { one_in: scenarios, addition, ..self }
     }

@@ -22,7 +22,7 @@ use tokio::{
 /// wait in a node, and twice of it is within the default time limit.
 pub(crate) const IDLE_TIME: Duration = Duration::from_secs(120);
 
-/// The same for a test, which often sleeps for minutes.
+/// How long a test is idle before it is taken to wait for a killed process. A test often sleeps for minutes.
 pub(crate) const IDLE_TIME_OF_TEST: Duration = Duration::from_secs(1_800);
 
 /// The tasks, actors and values of killed processes.

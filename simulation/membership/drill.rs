@@ -95,7 +95,7 @@ pub struct Recovery {
     pub incomplete_rumors: usize,
     /// The median time in which the others have reached all such nodes, in milliseconds.
     pub rumor_ms: Option<f64>,
-    /// The same before the incident.
+    /// The median time in which rumors have reached all nodes before the incident, in milliseconds.
     pub rumor_at_rest_ms: Option<f64>,
     /// The requests of a living node, from the incident until the end of the recovery.
     pub requests_per_node: f64,

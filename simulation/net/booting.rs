@@ -229,7 +229,7 @@ impl Net {
         Booted { node, server, clock, incarnation, entered, past }
     }
 
-    /// Does what a program does with a node that has started: it waits for the groups, offers the actors, and runs its own code.
+    /// Starts the application on a running node: it waits for the groups, offers the actors, and runs its own code.
     #[allow(clippy::panic, reason = "a real node would not start")]
     fn start_application(&self, index: usize, node: &NodeHandle, groups: Vec<Gid>, offers: FirstOffers) {
         let is_built = self.0.setup.build.is_some();

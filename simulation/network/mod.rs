@@ -245,7 +245,7 @@ impl Network {
         self.slots.borrow().get(index).map_or(NodeState::Crashed, |slot| slot.state)
     }
 
-    /// Makes a node spend the time of so many messages, if it is slow.
+    /// Makes a node spend the time of `messages` messages, if it is slow.
     pub(super) fn work(&self, index: usize, messages: u32) {
         if let Some(slot) = self.slots.borrow().get(index) {
             slot.process.work(messages);

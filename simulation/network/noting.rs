@@ -81,7 +81,7 @@ impl NodeTransport {
         self.note(to, &parcel.call, &parcel.body, || outbound.name(), || contents::of(outbound))
     }
 
-    /// Does the same for a typed message, whose answer the replier then shows.
+    /// Writes down a typed message, if the run is traced. `replier` then shows its answer.
     pub(crate) fn note_typed(&self, to: &NodeAddr, typed: &Typed, replier: &mut Replier) {
         if let Some(noted) =
             self.note(to, &typed.call, typed.message.bytes(), || typed.call.to_string(), || contents::of_typed(typed))

@@ -38,7 +38,7 @@ impl Outbound {
         }
     }
 
-    /// The same message after it has waited this long for a link.
+    /// Returns the message with `waited`, its wait for a link, deducted from the time that it has left.
     pub(crate) fn after(mut self, waited: Duration) -> Outbound {
         match &mut self {
             Outbound::Call(call) => call.context.time_left = call.context.time_left.saturating_sub(waited),

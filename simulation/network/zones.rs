@@ -68,7 +68,7 @@ impl Zones {
         self.stated.is_none_or(|stated| zone < stated).then(|| format!("z{zone}").parse().ok())?
     }
 
-    /// Returns what so many nodes would tell each other.
+    /// Returns the zones that the first `nodes` nodes would tell each other.
     pub(crate) fn table(&self, nodes: usize) -> zone::Zones {
         (0..nodes).map(|node| (address(node).key(), self.name(self.of(node)))).collect()
     }

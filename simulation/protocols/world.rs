@@ -121,7 +121,7 @@ impl Peer<'_> {
         self.world.spread.fanout.count(self.degree() + 1)
     }
 
-    /// Returns so many different random neighbours, or all if there are fewer.
+    /// Returns `count` different random neighbours, or all if there are fewer.
     pub fn sample(&mut self, count: usize) -> Vec<u32> {
         let degree = self.degree();
         let me = self.number;

@@ -105,7 +105,7 @@ impl Recording {
         self.requests.len() - 1
     }
 
-    /// Does the same for a request that takes a link as these bytes.
+    /// Records a request that is sent on a link as `body`, and returns its number.
     pub(crate) fn sent_on_link(
         &mut self,
         at: Duration,

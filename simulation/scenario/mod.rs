@@ -454,7 +454,7 @@ pub enum Action {
         /// For how many milliseconds.
         lasts: u64,
     },
-    /// The same as [`Act`](Action::Act), on the node that has sent most of the last requests.
+    /// An [action of the application](Action::Act) runs on the node that has sent most of the last requests.
     Aim {
         /// The name of the action.
         name: String,

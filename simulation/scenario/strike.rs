@@ -26,7 +26,7 @@ pub enum Target {
 pub enum Damage {
     /// The node crashes, and restarts afterwards.
     Crash,
-    /// The same, and its host answers nothing meanwhile.
+    /// The node crashes, and restarts afterwards. Its host answers nothing meanwhile.
     Vanish,
     /// The node drains, and restarts afterwards.
     Drain,

@@ -221,7 +221,7 @@ impl Swarm {
         self.on_node_start(move |net, node| start(net.node(node)))
     }
 
-    /// Does what [`on_start`](Swarm::on_start) does, with the number of the node and the network. That has the node's
+    /// Sets what runs [when a node starts](Swarm::on_start). `start` gets the node's number and the network, which has the node's
     /// [handle](Net::node), and the [state](Net::state) of the run.
     pub fn on_node_start<F: Future<Output = ()> + 'static>(
         mut self,

@@ -62,7 +62,7 @@ impl Scenario {
         Scenario::drawn_among(seed, kinds, 1..=MAX_OF_DAY)
     }
 
-    /// The same, for days with so many nodes.
+    /// Draws the scenario of `seed` with `kinds`. The number of nodes of a day is within `sizes`.
     fn drawn_among(seed: u64, kinds: &BTreeSet<Kind>, sizes: RangeInclusive<usize>) -> Scenario {
         let mut rng = generator(seed, SCENARIO, 3);
         // the seed has the same day with and without other kinds
@@ -317,7 +317,7 @@ impl Failure {
         Failure::shrunk_by(scenario, violations, replay, |scenario| Ok(scenario.run(false)?.violations))
     }
 
-    /// The same, with another way to run a scenario.
+    /// Shrinks a failing scenario, and runs each candidate with the given function.
     fn shrunk_by(
         scenario: Scenario,
         violations: Vec<Violation>,

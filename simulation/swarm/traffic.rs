@@ -146,7 +146,7 @@ impl Traffic<'_> {
         self.scenario.events.extend(events);
     }
 
-    /// Adds so many actions from a time on, with random pauses of this mean length.
+    /// Adds `count` actions that begin at `from`, with random pauses whose mean length is `pause`.
     fn add(&mut self, from: u64, count: u64, pause: u64) {
         for _ in 0..count {
             let Some(&(name, node)) = self.mix.choose(&mut self.rng) else { return };

@@ -26,7 +26,7 @@ pub(super) struct Line {
 }
 
 impl Line {
-    /// Shows the line without so many characters at the beginning of its text.
+    /// Shows the line without the first `skipped` characters of its text.
     fn show(&self, skipped: usize) -> String {
         let node = self.node.map(|node| format!("node {node}")).unwrap_or_default();
         let mut rest = self.text.chars().skip(skipped);

@@ -37,9 +37,9 @@ pub enum Operation {
     Gossip,
     /// It starts a typed rumor for an actor.
     Stream,
-    /// The same, for an actor that takes three seconds for each.
+    /// It starts a typed rumor for an actor that takes three seconds for each.
     Backlog,
-    /// The same, for an actor that each node offers up to twenty seconds after its start.
+    /// It starts a typed rumor for an actor that each node offers up to twenty seconds after its start.
     Late,
     /// It calls an actor by a new key.
     Call,
@@ -57,9 +57,9 @@ pub enum Operation {
     Subscribe,
     /// It spreads 1,500 typed messages of 1 kB, as fast as its node takes them.
     Spread,
-    /// The same, by `tell` to the next node.
+    /// It sends 1,500 typed messages of 1 kB by `tell` to the next node, as fast as its own node takes them.
     Tell,
-    /// It spreads 20,000 short typed messages in the same way.
+    /// It spreads 20,000 short typed messages, as fast as its node takes them.
     Flood,
     /// It sends 40 messages through actors that forward them and sometimes panic. The replies go to an actor that stops.
     Chain,

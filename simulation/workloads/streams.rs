@@ -18,7 +18,7 @@ use crate::{checks::timeline::Process, machine::moment::Moment, net::Net};
 /// How many messages a stream has, and how long each is. Together they exceed the queue of a sender, which then has to wait for room.
 pub(crate) const STREAM: (u32, usize) = (1_500, 1_000);
 
-/// The same for a flood, which also exceeds the inbox of a slow member.
+/// How many messages a flood has, and how long each is. They exceed both the queue of a sender and the inbox of a slow member.
 pub(crate) const FLOOD: (u32, usize) = (20_000, 0);
 
 const ACTOR: &str = "sink";

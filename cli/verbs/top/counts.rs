@@ -192,7 +192,7 @@ impl Method<'_> {
         Some(self.bounds.get(class).copied().unwrap_or(f64::INFINITY))
     }
 
-    /// The same for people.
+    /// Formats the time that `share` of the calls took at most.
     pub(super) fn at_most(&self, share: f64) -> String {
         match self.longest(share) {
             None => "-".to_owned(),

@@ -141,7 +141,7 @@ enum Wish {
     SortMembers,
     SortMethods,
     Pause,
-    /// Choose the member that is so many rows below.
+    /// Move the selection down by this number of rows, or up if it is negative.
     Choose(isize),
 }
 

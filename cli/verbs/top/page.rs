@@ -145,7 +145,7 @@ impl View {
         self.lost = result.err().map(|why| plain(why.text()));
     }
 
-    /// Chooses the member that is so many rows below the present one. Above the first member is the connected node.
+    /// Chooses the member that is `step` rows below the present one. Above the first member is the connected node.
     pub(super) fn choose(&mut self, interval: &Interval, step: isize) {
         let members = sorted(interval, self.members_by);
         let row = self.chosen_row(&members).map_or(0, |row| row + 1).saturating_add_signed(step).min(members.len());

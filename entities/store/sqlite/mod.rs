@@ -238,7 +238,7 @@ impl Sqlite {
         })
     }
 
-    /// Runs a query for each of the first keys, until the results have more than so many bytes.
+    /// Runs a query for each of the first keys, until the size of the results exceeds `bytes`.
     fn read_each<T: Send + 'static>(
         &self,
         query: &'static str,
