@@ -46,10 +46,10 @@ use crate::{
 pub(crate) const NUMBER: &str = "number";
 
 /// The timeout for the rumor to reach all nodes.
-const RUMOR: Duration = Duration::from_secs(30);
+const RUMOR_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long the program waits for the next of its nodes to end once it has told them to stop.
-const STOP: Duration = Duration::from_secs(3);
+const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The least time between two comparisons of gossip, in milliseconds. It is the default of every group.
 const TICK: u32 = 200;
@@ -58,7 +58,7 @@ const TICK: u32 = 200;
 const NODES_PER_CORE: f64 = 32.0;
 
 /// The most nodes that are listed.
-const LISTED: usize = 10;
+const MAX_LISTED_NODES: usize = 10;
 
 /// The number of nodes, and what happens after the rumor.
 #[derive(Debug, Args)]
@@ -252,12 +252,12 @@ async fn run_group(
     let began = Instant::now();
     let counter = Remote::new("counter", "count").on(asking.addr().clone());
     // This process has one share of the processors among all its nodes, and can take long to answer while they meet each other.
-    let patience = Value::Object(Object::from_iter([("deadline", RUMOR.as_secs_f64() * 1e3)]));
+    let patience = Value::Object(Object::from_iter([("deadline", RUMOR_TIMEOUT.as_secs_f64() * 1e3)]));
     let message = vec![Value::from(Vec::<Value>::new()), counter.to_value(), patience];
     let everyone = u64::from(nodes);
     let counting = async {
         // the count below says how far the rumor got
-        let _ = timeout(RUMOR, counted.wait_for(|heard| *heard >= everyone)).await;
+        let _ = timeout(RUMOR_TIMEOUT, counted.wait_for(|heard| *heard >= everyone)).await;
         Ok(began.elapsed().as_millis())
     };
     let group = patient.group(gid);
@@ -287,7 +287,7 @@ async fn run_group(
     if let Some(count) = args.zones {
         let borders = zones::crossings(&patient, &spawned, count.into()).await?;
         say(&format_args!("crossings between the {} zones: {}", count.min(nodes), borders.len()));
-        for border in borders.iter().take(LISTED) {
+        for border in borders.iter().take(MAX_LISTED_NODES) {
             say(&format_args!("  {border}"));
         }
         crossings = Some(borders.len());
@@ -339,8 +339,8 @@ async fn views(asking: &Node, gid: &str, nodes: &[NodeAddr]) -> String {
             Err(why) => format!("\n  {}  {node}  {}", node.sid(), OneLine(why)),
         }
     };
-    let lines = join_all(nodes.iter().take(LISTED).map(view)).await.concat();
-    match nodes.len().saturating_sub(LISTED) {
+    let lines = join_all(nodes.iter().take(MAX_LISTED_NODES).map(view)).await.concat();
+    match nodes.len().saturating_sub(MAX_LISTED_NODES) {
         0 => format!("\nwhat each node sees:{lines}"),
         more => format!("\nwhat the first nodes see:{lines}\n  and {more} more nodes"),
     }
@@ -357,7 +357,9 @@ async fn stop_all(asking: &Node, mut ends: watch::Receiver<usize>) {
     for call in [forget, Call::new(Gid::local(), "status", "stop", Vec::new())] {
         join_all(others.iter().map(|other| asking.call_on(other, call.clone()))).await;
     }
-    while *ends.borrow_and_update() < others.len() && matches!(timeout(STOP, ends.changed()).await, Ok(Ok(()))) {}
+    while *ends.borrow_and_update() < others.len() && matches!(timeout(STOP_TIMEOUT, ends.changed()).await, Ok(Ok(())))
+    {
+    }
     asking.stop().await;
 }
 

@@ -60,16 +60,16 @@ const LATENCIES_PER_NODE: f64 = 8.0;
 const WRITES: f64 = 20.0;
 
 /// The further time for topics and values, whose pauses do not depend on the period: several of the longest between comparisons.
-const SHARING: Duration = Duration::from_secs(120);
+const SHARING_TIME: Duration = Duration::from_secs(120);
 
 /// The time within which a cluster with seeds is whole again, twice over.
-const REJOINING: Duration = Duration::from_secs(60);
+const REJOIN_TIME: Duration = Duration::from_secs(60);
 
 /// How long the test of an application waits after healing for chinwag to come to rest. An application with work of its own never lets it.
-const RESTING: Duration = Duration::from_secs(30);
+const REST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The number of nodes above which the checks run only at every tenth tick, because they cost the square of the number.
-const LARGE: usize = 64;
+const LARGE_CLUSTER: usize = 64;
 
 /// The result of a scenario.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -310,11 +310,12 @@ impl Scenario {
         let is_own = |check: &&dyn Property| own.iter().any(|own| own.name() == check.name());
         let mut checks: Vec<&dyn Property> = self.checks(application);
         checks.extend(own.iter().map(|check| -> &dyn Property { check }));
-        let step = Duration::from_millis(if net.len() > LARGE || !self.seeds.is_empty() { 10 * TICK } else { TICK });
+        let step =
+            Duration::from_millis(if net.len() > LARGE_CLUSTER || !self.seeds.is_empty() { 10 * TICK } else { TICK });
         // messages under way arrive, and the last rumors are sent
         net.advance(Duration::from_millis(2 * TICK)).await;
         while results.violations.is_empty() && !results.holds(&checks, net, history).await {
-            if application.is_tested && net.now() - idle >= RESTING {
+            if application.is_tested && net.now() - idle >= REST_TIMEOUT {
                 checks.retain(|check| is_own(check) || check.name() == READY);
             }
             let late = net.now() - idle >= self.time_limit(history) + self.waiting_time(net, history);
@@ -362,12 +363,12 @@ impl Scenario {
     fn time_limit(&self, history: &History) -> Duration {
         let mut watched = self.watch.map_or(0, |period| period * PERIODS);
         if !self.seeds.is_empty() {
-            watched = REJOINING.as_millis() as u64;
+            watched = REJOIN_TIME.as_millis() as u64;
         }
         let slow = self.slowest() * (LATENCIES + LATENCIES_PER_NODE * self.nodes as f64) + self.slowest_disk() * WRITES;
         Duration::from_millis(TICK * (TICKS + TICKS_PER_NODE * self.total() as u64) + watched + slow as u64)
             + self.handling_time(history)
-            + if self.has_shares() { SHARING } else { Duration::ZERO }
+            + if self.has_shares() { SHARING_TIME } else { Duration::ZERO }
     }
 
     /// The time for which rumors may wait for one that was lost with its origin. On an overlay, most nodes lack the address of the origin.
@@ -413,7 +414,7 @@ async fn restore(net: &Net) {
         let is_ending =
             net.timeline().lives.get(&(node, net.life(node))).is_some_and(|life| life.stopping <= net.now());
         if node < net.0.seeded && (is_ending || !net.lives(node)) {
-            net.until_ended(node, REJOINING).await;
+            net.until_ended(node, REJOIN_TIME).await;
             net.restart(node);
         }
         if net.timeline().has(Fault::Left(node)) {

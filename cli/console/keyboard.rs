@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// The number of lines in the history.
-const HISTORY: usize = 1_000;
+const MAX_HISTORY_LINES: usize = 1_000;
 
 /// What Ctrl-C on an empty line shows.
 const HOW_TO_LEAVE: &str = "(To exit, press Ctrl+C again or Ctrl+D or type .exit)";
@@ -39,7 +39,7 @@ pub(super) struct Keyboard {
 impl Keyboard {
     /// Prepares the editor.
     pub(super) fn open(prompt: String, outputs: Outputs, asking: Questions) -> rustyline::Result<Keyboard> {
-        let config = Config::builder().max_history_size(HISTORY)?.auto_add_history(true);
+        let config = Config::builder().max_history_size(MAX_HISTORY_LINES)?.auto_add_history(true);
         // the editor tells only a highlighter about every change of the line, and only if it uses colors
         let config = config.completion_type(CompletionType::List).color_mode(ColorMode::Forced).build();
         // the editor's handler of Ctrl-C would replace that of this program, although the editor sees Ctrl-C as a key

@@ -43,10 +43,10 @@ use crate::{
 };
 
 /// How long a script waits until its node has joined. A guess: a seed that runs answers within a second.
-const JOINING: Duration = Duration::from_secs(10);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long another node may take to end what a script has started there. A guess.
-const ENDING: Duration = Duration::from_secs(2);
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The processor time for code that the user types or runs on their own machine.
 const PROCESSOR_TIME: Duration = Duration::from_secs(60);
@@ -106,7 +106,7 @@ async fn start(
         offers.into_iter().fold(node::builder(config, outputs).children_outlive_it(), chinwag::Builder::offer);
     let node = builder.start().await.map_err(|why| mistakes::of_start(&why, settings))?;
     tokio::task::spawn_local(memory::give_back());
-    if joins && tokio::time::timeout(JOINING, node.joined()).await.is_err() {
+    if joins && tokio::time::timeout(JOIN_TIMEOUT, node.joined()).await.is_err() {
         log::warn!(target: "chinwag::node", "the node has not joined yet, and the code begins");
     }
     let reached = match connect {
@@ -129,7 +129,7 @@ async fn start(
 /// Ends the subscriptions, watches, entries and timers that the code has started on another node. Returns how many other functions of
 /// this program that node still has.
 async fn end_elsewhere(node: &Node) -> u64 {
-    let ended = tokio::time::timeout(ENDING, node.evaluate(names::END)).await;
+    let ended = tokio::time::timeout(CLEANUP_TIMEOUT, node.evaluate(names::END)).await;
     let of_ended = ended.ok().and_then(|ended| ended.ok()?.parse().ok()).unwrap_or(0);
     let load = node.status().load().await.ok();
     load.and_then(|load| load.get("callbacks").map(|callbacks| callbacks.held))

@@ -7,7 +7,7 @@ use chinwag::{NodeAddr, Script};
 pub(super) fn bound(connect: Option<&NodeAddr>, stays: bool, arguments: &[String]) -> Script {
     let program = std::env::args_os().next().unwrap_or_default().to_string_lossy().into_owned();
     let argv = serde_json::json!([&[program], arguments].concat());
-    let names = connect.map_or_else(|| BARE.to_owned(), |other| through(other, stays));
+    let names = connect.map_or_else(|| LOCAL_NAMES.to_owned(), |other| through(other, stays));
     // errors leave out places in a file of this name, which are not in the user's code
     Script::named("chinwag:prelude", format!("process.argv = {argv}; {names}"))
 }
@@ -16,7 +16,7 @@ pub(super) fn bound(connect: Option<&NodeAddr>, stays: bool, arguments: &[String
 pub(super) const END: &str = "await globalThis[Symbol.for('chinwag.end')]()";
 
 /// The names on a node of this program.
-const BARE: &str = "
+const LOCAL_NAMES: &str = "
     globalThis.local = distribution.local;
     globalThis.gossip = distribution.all.gossip;
     globalThis.id = distribution.util.id;
@@ -95,6 +95,6 @@ fn through(other: &NodeAddr, stays: bool) -> String {
             globalThis.nodeConfig = node;
             globalThis.require = globalThis.require.providing(globalThis.distribution, node);
         }}
-        {BARE}"
+        {LOCAL_NAMES}"
     )
 }

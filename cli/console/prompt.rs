@@ -29,7 +29,7 @@ use super::{
 use crate::output::{escape::Lines, outputs::Outputs};
 
 /// How long the code of getters may run for a completion.
-const COMPLETION: Duration = Duration::from_secs(2);
+const COMPLETION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The prompt.
 pub(super) struct Prompt {
@@ -189,7 +189,7 @@ async fn names(node: &NodeHandle, path: &str) -> Vec<String> {
          for (const __name of Object.getOwnPropertyNames(__of)) __names.add(__name); \
          }} catch {{}} return [...__names].join(' '); }})()"
     );
-    let shown = match tokio::time::timeout(COMPLETION, node.evaluate(source)).await {
+    let shown = match tokio::time::timeout(COMPLETION_TIMEOUT, node.evaluate(source)).await {
         Ok(shown) => shown.unwrap_or_default(),
         Err(_) => {
             // a node that is gone runs nothing

@@ -50,7 +50,8 @@ const IN_CONFIG: [(&str, &str); 9] = [
 ];
 
 /// The options that are neither in the environment nor in a file.
-const TYPED: [&str; 6] = ["help", "version", "config-file", "beneath-config", "kept-links", "end-with-stdin"];
+const COMMAND_LINE_ONLY: [&str; 6] =
+    ["help", "version", "config-file", "beneath-config", "kept-links", "end-with-stdin"];
 
 /// An option, its value in effect, and where that comes from.
 #[derive(Clone, Debug, PartialEq)]
@@ -134,7 +135,7 @@ impl Given {
             added.push([OsStr::new("--config-file"), file].join(OsStr::new("=")));
         }
         for option in command.get_arguments() {
-            let Some(name) = option.get_long().filter(|name| !TYPED.contains(name)) else { continue };
+            let Some(name) = option.get_long().filter(|name| !COMMAND_LINE_ONLY.contains(name)) else { continue };
             // the prompt's --connect replaces its own node
             let is_setting =
                 if is_node { name != "connect" } else { CONNECTION.contains(&name) || option.is_global_set() };
@@ -282,7 +283,7 @@ fn read(file: &Path, command: &Command) -> Result<File, String> {
     let known: Vec<&str> = command
         .get_arguments()
         .filter_map(Arg::get_long)
-        .filter(|name| !TYPED.contains(name) && *name != "connect")
+        .filter(|name| !COMMAND_LINE_ONLY.contains(name) && *name != "connect")
         .collect();
     let mut said = File::new();
     for (key, value) in parsed.as_table().into_iter().flatten() {

@@ -34,13 +34,13 @@ pub(crate) const SERVICE: &str = "log";
 const MOST: usize = 384 << 10;
 
 /// The longest time that a call waits for a line.
-const LONGEST: Duration = Duration::from_secs(30);
+const MAX_WAIT: Duration = Duration::from_secs(30);
 
 /// How often a waiting call looks whether the node stops, which waits for the calls under way.
-const LOOK: Duration = Duration::from_millis(100);
+const STOP_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long after its last call a reader is expected to call again.
-const AGAIN: Duration = Duration::from_secs(5);
+const NEXT_CALL_WITHIN: Duration = Duration::from_secs(5);
 
 /// What a line is about, by name: the address of a `peer`, its `sid`, the `cause` of a failure, and the id of a `request`.
 pub(crate) type Fields = BTreeMap<String, String>;
@@ -278,9 +278,9 @@ async fn read(lines: Lines, scope: Scope, asked: Asked) -> Result<Page, CallErro
     let level = level.map_err(|_| {
         CallError::new(ErrorKind::BadArgument, "the level of a line is error, warn, info, debug or trace")
     })?;
-    let end = Instant::now() + Duration::from_millis(asked.wait).min(LONGEST);
+    let end = Instant::now() + Duration::from_millis(asked.wait).min(MAX_WAIT);
     if let Some(level) = level {
-        lines.expect(level, end + AGAIN);
+        lines.expect(level, end + NEXT_CALL_WITHIN);
     }
     loop {
         let added = lines.0.added.notified();
@@ -290,7 +290,7 @@ async fn read(lines: Lines, scope: Scope, asked: Asked) -> Result<Page, CallErro
             return Ok(answer);
         }
         // an error means that it is time to look
-        let _ = timeout_at(end.min(now + LOOK), added).await;
+        let _ = timeout_at(end.min(now + STOP_POLL_INTERVAL), added).await;
     }
 }
 

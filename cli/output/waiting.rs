@@ -12,10 +12,10 @@ use tokio::time::timeout;
 use crate::system::ending::note;
 
 /// How long a person waits without wondering.
-const SHORT: Duration = Duration::from_secs(1);
+const SHORT_WAIT: Duration = Duration::from_secs(1);
 
 /// The time between two notes on the progress, where there is no terminal.
-const NOTES: Duration = Duration::from_secs(2);
+const NOTE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How often what is shown moves.
 const TICK: Duration = Duration::from_millis(100);
@@ -36,7 +36,7 @@ impl Drop for Spinner {
 /// Waits for something, and says so if it takes longer than a second.
 pub(crate) async fn patiently<T>(what: impl FnOnce() -> String, work: impl Future<Output = T>) -> T {
     let mut work = pin!(work);
-    match timeout(SHORT, &mut work).await {
+    match timeout(SHORT_WAIT, &mut work).await {
         Ok(done) => done,
         Err(_) => {
             let _shown = waiting(what());
@@ -63,7 +63,7 @@ impl Steps {
 
     pub(crate) fn advance(&mut self, steps: u64) {
         self.bar.inc(steps);
-        if self.bar.is_hidden() && self.noted.elapsed() >= NOTES {
+        if self.bar.is_hidden() && self.noted.elapsed() >= NOTE_INTERVAL {
             self.noted = Instant::now();
             let done = self.bar.position();
             let count = self.bar.length().unwrap_or_default();

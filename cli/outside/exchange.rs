@@ -6,7 +6,7 @@ use crate::options::typed::strict_json;
 
 /// The longest result, and how much of the end of standard error an error quotes.
 pub(super) const MAX_OUTPUT: usize = 4 << 20;
-const QUOTED: usize = 1 << 10;
+const MAX_QUOTED_BYTES: usize = 1 << 10;
 
 /// What a program learns of a call beside its message: the names of headers, and their values.
 pub(super) type Stated = Vec<(&'static str, String)>;
@@ -39,7 +39,7 @@ pub(super) fn result(output: &[u8]) -> Result<Value, String> {
 }
 
 pub(super) fn quote(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(&bytes[bytes.len().saturating_sub(QUOTED)..]).trim().to_owned()
+    String::from_utf8_lossy(&bytes[bytes.len().saturating_sub(MAX_QUOTED_BYTES)..]).trim().to_owned()
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ use tokio::{
 const ARGUMENT: &str = "--guard-offered-commands";
 
 /// How often it forgets the groups that have ended, whose numbers the system gives to other processes in time. A guess.
-const FORGETTING: Duration = Duration::from_millis(200);
+const PRUNE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The guardian of a node. It starts before the first command, and again if it has ended.
 #[derive(Default)]
@@ -68,7 +68,7 @@ pub(crate) fn serve() -> Option<ExitCode> {
     let shared = groups.clone();
     std::thread::spawn(move || {
         loop {
-            std::thread::sleep(FORGETTING);
+            std::thread::sleep(PRUNE_INTERVAL);
             shared.lock().unwrap_or_else(PoisonError::into_inner).retain(|group| signal(*group, false));
         }
     });

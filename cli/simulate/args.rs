@@ -17,11 +17,11 @@ use super::{
 use crate::options::values;
 
 /// The arguments of the experiment with a rumor. They conflict with other kinds of simulation.
-const MEASURED: [&str; 11] =
+const RUMOR_ARGUMENTS: [&str; 11] =
     ["protocol", "sweep", "csv", "nodes", "fanout", "payload_bytes", "loss", "latency", "overlay", "runs", "plot"];
 
 /// The arguments that conflict with a comparison of rumors.
-const SINGLE: [&str; 3] = ["membership", "trace", "html"];
+const COMPARISON_CONFLICTS: [&str; 3] = ["membership", "trace", "html"];
 
 /// Extensions from which other programs conclude how to open a file.
 const FORMATS: [&str; 13] =
@@ -70,13 +70,13 @@ pub(crate) struct SimulateArgs {
     pub(super) seed: u64,
     /// Protocols to compare on the same seeds: a comma-separated list of chinwag, epidemic, no-zones, push, push-rounds, push-pull,
     /// mongering, plumtree, flood
-    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = protocol, conflicts_with_all = SINGLE)]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = protocol, conflicts_with_all = COMPARISON_CONFLICTS)]
     pub(super) protocol: Vec<Protocol>,
     /// Vary fanout, loss, silent (the share of nodes that have vanished), nodes or payload-bytes: NAME=FIRST..LAST, with :STEP, or NAME=A,B,C
-    #[arg(long, value_name = "NAME=VALUES", value_parser = sweep::parse, conflicts_with_all = SINGLE)]
+    #[arg(long, value_name = "NAME=VALUES", value_parser = sweep::parse, conflicts_with_all = COMPARISON_CONFLICTS)]
     pub(super) sweep: Option<Sweep>,
     /// Write a row for every run
-    #[arg(long, value_name = "FILE", value_parser = values::path(), conflicts_with_all = SINGLE)]
+    #[arg(long, value_name = "FILE", value_parser = values::path(), conflicts_with_all = COMPARISON_CONFLICTS)]
     pub(super) csv: Option<PathBuf>,
     /// Print figures as JSON
     #[arg(long)]
@@ -94,7 +94,7 @@ pub(crate) struct SimulateArgs {
     pub(super) membership: MembershipArgs,
     /// Measure how realistic nodes recover, instead of spreading a rumor: start (all at once), half or stretch (half vanish,
     /// at random or as neighbours), partition (a third is cut off), loss (1% lose most messages) or churn (1% restart)
-    #[arg(long, value_name = "KIND", value_parser = values::word::<Incident>, conflicts_with_all = SINGLE)]
+    #[arg(long, value_name = "KIND", value_parser = values::word::<Incident>, conflicts_with_all = COMPARISON_CONFLICTS)]
     #[arg(conflicts_with_all = ["fanout", "payload_bytes", "loss", "overlay", "runs", "protocol", "sweep", "csv", "swarm", "scenario"])]
     #[arg(conflicts_with_all = ["kinds", "kills", "death", "periods", "seconds", "protocol_period", "pause", "pause_every", "paused"])]
     pub(super) incident: Option<Incident>,
@@ -102,7 +102,7 @@ pub(crate) struct SimulateArgs {
     #[arg(long, requires = "incident")]
     pub(super) formed: bool,
     /// Draw this many networks with failures from seeds, and check each after it has healed, instead of spreading a rumor
-    #[arg(long, value_name = "SEEDS", allow_negative_numbers = true, conflicts_with_all = MEASURED)]
+    #[arg(long, value_name = "SEEDS", allow_negative_numbers = true, conflicts_with_all = RUMOR_ARGUMENTS)]
     #[arg(conflicts_with = "scenario")]
     pub(crate) swarm: Option<u64>,
     /// Kinds of failures that a swarm draws besides losses, partitions and crashes: usual, all, none, or a
@@ -112,7 +112,7 @@ pub(crate) struct SimulateArgs {
     #[arg(long, value_name = "KINDS", requires = "swarm", value_parser = kinds, default_value = "usual")]
     pub(super) kinds: Kinds,
     /// Run the scenario in this JSON file, instead of spreading a rumor
-    #[arg(long, value_name = "FILE", conflicts_with_all = MEASURED, conflicts_with = "seed", value_parser = values::path())]
+    #[arg(long, value_name = "FILE", conflicts_with_all = RUMOR_ARGUMENTS, conflicts_with = "seed", value_parser = values::path())]
     pub(super) scenario: Option<PathBuf>,
 }
 

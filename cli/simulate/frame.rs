@@ -16,7 +16,7 @@ use plotters::{
 use super::picture::{DrawingError, Picture};
 
 /// The height of the key below the plot.
-const KEY: u32 = 44;
+const KEY_HEIGHT: u32 = 44;
 
 /// The points of a line: times, and shares from 0 to 1.
 pub(super) type Line = Vec<(f64, f64)>;
@@ -74,7 +74,7 @@ impl Plot {
             .margin(8, 0, 0, 0)
             .titled(&self.title, ("sans-serif", 20))?
             .titled(&self.details, ("sans-serif", 14))?
-            .split_vertically(SIZE.1 - KEY - 56);
+            .split_vertically(SIZE.1 - KEY_HEIGHT - 56);
         let mut chart = ChartBuilder::on(&above)
             .margin(16)
             .margin_right(32)

@@ -18,10 +18,10 @@ use super::{
 const MAX_RUNS: usize = 50;
 
 /// The longest time in latencies for which the time axis is linear. Up to this length, single waves are visible.
-const LINEAR: f64 = 60.0;
+const MAX_LINEAR_TIME: f64 = 60.0;
 
 /// Where a logarithmic axis begins, in latencies: before the first delivery.
-const SOONEST: f64 = 0.5;
+const LOG_AXIS_START: f64 = 0.5;
 
 pub(super) fn of_runs(spread: &Spread, runs: &[Run], report: &Report) -> Plot {
     let fanout = spread.fanout.count(spread.nodes);
@@ -50,14 +50,15 @@ pub(super) fn of_runs(spread: &Spread, runs: &[Run], report: &Report) -> Plot {
         spread.seed
     );
     let limit = theory::limit(fanout as f64, spread.loss);
-    let logarithmic = longest > LINEAR;
+    let logarithmic = longest > MAX_LINEAR_TIME;
     if logarithmic {
         // a logarithmic axis does not show the start
         for (at, _) in lines.iter_mut().chain([&mut theory]).flatten() {
-            *at = at.max(SOONEST);
+            *at = at.max(LOG_AXIS_START);
         }
     }
-    let (soonest, axis) = if logarithmic { (SOONEST, ", logarithmic; the send is at its left end") } else { (0.0, "") };
+    let (soonest, axis) =
+        if logarithmic { (LOG_AXIS_START, ", logarithmic; the send is at its left end") } else { (0.0, "") };
     let faint = Stroke::Solid(BLACK.mix((6.0 / lines.len().max(1) as f64).clamp(0.12, 0.8)).stroke_width(1));
     let thick = BLACK.stroke_width(2);
     let dashed = Stroke::Dashed(8, 5, thick);

@@ -34,14 +34,14 @@ pub(crate) async fn give_back() {
                 glibc::trim();
                 glibc::resident()
             });
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
 
 /// The time between two looks. Memory is given back within twice this time, because a look during a peak does not count.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
-const LOOK: std::time::Duration = std::time::Duration::from_secs(4);
+const POLL_INTERVAL: std::time::Duration = std::time::Duration::from_secs(4);
 
 /// The amount of free memory in bytes that is not worth giving back, however little the program has.
 #[cfg(any(test, all(target_os = "linux", target_env = "gnu")))]

@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// The keys of `status.get` whose values a group adds up.
-const SUMMED: [&str; 3] = ["counts", "heapTotal", "heapUsed"];
+const SUMMED_KEYS: [&str; 3] = ["counts", "heapTotal", "heapUsed"];
 
 /// The call, and the node that it is made on.
 #[derive(Debug, Args)]
@@ -152,7 +152,7 @@ fn for_each_member(call: &Call, is_filtered: bool) -> Option<(Remote, Vec<Value>
             let message = arguments.first()?.as_array()?;
             Some((remote, message.clone().into_values()))
         }
-        ("status", "get") if is_filtered || !SUMMED.contains(&first) => {
+        ("status", "get") if is_filtered || !SUMMED_KEYS.contains(&first) => {
             Some((Remote::new("status", "get"), arguments.clone()))
         }
         ("groups", "get" | "put" | "add" | "rem" | "del") | ("routes", "get" | "put" | "rem") => {

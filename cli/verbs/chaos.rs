@@ -40,7 +40,7 @@ use crate::{
 };
 
 /// How long a node may take to say that it takes part. One that is paused does not answer.
-const ASKING: Duration = Duration::from_secs(1);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long a node is paused that no event resumes.
 const PAUSE: Duration = Duration::from_secs(10);
@@ -529,7 +529,7 @@ struct Report {
 /// Asks a node whether it takes part, and whom it knows.
 async fn participant(client: Client) -> Option<Report> {
     let mut quick = client.of(client.node.clone());
-    quick.timeout = quick.timeout.min(ASKING);
+    quick.timeout = quick.timeout.min(ANSWER_TIMEOUT);
     let call = Call::new(Gid::local(), "chaos", "get", Vec::new());
     let faults = quick.try_call(call, quick.timeout).await.ok()?.into_value();
     let members = cluster::members(&quick).await.ok()?;

@@ -39,7 +39,7 @@ use crate::{
 pub(crate) const MAX_PRINTED: usize = 64 << 20;
 
 /// How long a node may take to show that it was reached, after a call has failed.
-const PROBE: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The options of every command that asks a running node.
 #[derive(Debug, Args)]
@@ -255,7 +255,7 @@ impl Client {
     pub(crate) async fn failure(&self, why: &CallError) -> Failure {
         if is_silent(why) {
             let probe = Call::new(Gid::local(), "status", "get", vec!["sid".into()]);
-            if self.try_call(probe, self.timeout.min(PROBE)).await.is_err_and(|why| is_silent(&why)) {
+            if self.try_call(probe, self.timeout.min(PROBE_TIMEOUT)).await.is_err_and(|why| is_silent(&why)) {
                 return Failure::NotReached(format!(
                     "{}: {why}; --connect HOST:PORT names another node",
                     why.kind.name()

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// How often the node is asked whether it knows the other one.
-const POLL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -73,7 +73,7 @@ pub(super) async fn run(args: JoinArgs) -> Result<(), Failure> {
             );
             return Err(Failure::Refused(why));
         }
-        sleep(POLL).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -36,7 +36,7 @@ use crate::{
 };
 
 /// The most members that a message names.
-const LISTED: usize = 10;
+const MAX_LISTED_MEMBERS: usize = 10;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -178,8 +178,8 @@ impl Cluster {
 /// Names the first few members.
 fn listed(members: &[Member]) -> String {
     let named: Vec<String> =
-        members.iter().take(LISTED).map(|member| format!("{} at {}", member.sid, member.node)).collect();
-    match members.len().saturating_sub(LISTED) {
+        members.iter().take(MAX_LISTED_MEMBERS).map(|member| format!("{} at {}", member.sid, member.node)).collect();
+    match members.len().saturating_sub(MAX_LISTED_MEMBERS) {
         0 => named.join(", "),
         more => format!("{} and {more} more", named.join(", ")),
     }

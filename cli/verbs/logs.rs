@@ -22,13 +22,13 @@ use crate::{
 };
 
 /// How long a call of this program waits for a line, as a share of the timeout.
-const WAIT: f64 = 0.5;
+const WAIT_SHARE: f64 = 0.5;
 
 /// How long the program waits before it asks again, so that many lines come with one answer.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// How long it waits before it asks a node again that did not answer.
-const RETRY: Duration = Duration::from_secs(1);
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -56,7 +56,7 @@ pub(super) async fn run(args: LogsArgs) -> Result<(), Failure> {
     let LogsArgs { follow, level, tail, connect } = args;
     let json = connect.json;
     let client = Client::new(connect)?;
-    let wait = client.timeout.mul_f64(WAIT).as_millis() as f64;
+    let wait = client.timeout.mul_f64(WAIT_SHARE).as_millis() as f64;
     let call = |after: f64, wait: f64| {
         let mut asked = Object::from_iter([("after", after), ("wait", wait)]);
         if let Some(level) = level {
@@ -94,7 +94,7 @@ pub(super) async fn run(args: LogsArgs) -> Result<(), Failure> {
 /// Asks until the node answers.
 async fn again(client: &Client, call: Call) -> Result<Value, Failure> {
     loop {
-        sleep(RETRY).await;
+        sleep(RETRY_PAUSE).await;
         match client.try_call(call.clone(), client.timeout).await {
             Ok(answer) => {
                 note(&format!("{} answers again", client.node));

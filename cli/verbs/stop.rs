@@ -12,10 +12,10 @@ use crate::{
 };
 
 /// How often the node is asked whether it still answers.
-const POLL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How long a node may take beyond the timeout of the call: it drains within 8.5 s, and says farewell.
-const WORK: Duration = Duration::from_secs(10);
+const SHUTDOWN_TIME: Duration = Duration::from_secs(10);
 
 /// The examples of `chinwag drain`.
 pub(super) const DRAIN: &str = "Examples:
@@ -62,8 +62,8 @@ pub(super) async fn run(args: StopArgs, end: End) -> Result<(), Failure> {
         End::Stop => ("stop", "stops"),
     };
     let _shown = waiting(format!("{} {doing}", client.node));
-    let work = if let End::Drain { .. } = end { WORK + delay(&client).await } else { Duration::ZERO };
-    let until = Instant::now() + client.timeout + WORK.max(work);
+    let work = if let End::Drain { .. } = end { SHUTDOWN_TIME + delay(&client).await } else { Duration::ZERO };
+    let until = Instant::now() + client.timeout + SHUTDOWN_TIME.max(work);
     let options = Value::Object(Object::from_iter([("wait", true)]));
     let call = Call::new(Gid::local(), "status", method, vec![options]);
     let answer = match client.try_call(call, client.timeout + work).await {
@@ -78,7 +78,7 @@ pub(super) async fn run(args: StopArgs, end: End) -> Result<(), Failure> {
         if Instant::now() >= until {
             return Err(Failure::Refused(format!("{} {doing}, and has not ended yet", client.node)));
         }
-        sleep(POLL).await;
+        sleep(POLL_INTERVAL).await;
     }
     if json {
         if kept.is_empty() {

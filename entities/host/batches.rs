@@ -10,7 +10,7 @@ use tokio::sync::{Notify, oneshot};
 use crate::store::StoreError;
 
 /// The most requests in a batch, and the bytes from which on it takes no more.
-const MOST: usize = 512;
+const MAX_REQUESTS: usize = 512;
 const MAX_BYTES: usize = 4 << 20;
 
 /// The bytes from which on a store adds no more rows to the answer of a load.
@@ -91,7 +91,7 @@ impl<R, T> Batches<R, T> {
             total += bytes;
             has_room
         };
-        let count = queue.iter().take(MOST).take_while(fits).count();
+        let count = queue.iter().take(MAX_REQUESTS).take_while(fits).count();
         queue.drain(..count).map(|(request, _, waiting)| (request, waiting)).unzip()
     }
 }

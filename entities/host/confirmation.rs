@@ -26,15 +26,16 @@ use crate::{
 const PAUSES: [u64; 5] = [200, 400, 1_600, 6_400, 25_600];
 
 /// How many senders are asked at a time, and how long each has.
-const AT_ONCE: usize = 64;
-const TIME: Duration = Duration::from_secs(3);
+const MAX_CONCURRENT_CALLS: usize = 64;
+const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Returns the watermarks whose messages have left the rows of their senders.
 pub(super) async fn confirmed(setup: &Setup, key: &str, marks: Vec<(String, Number)>) -> Vec<(String, Number)> {
     for pause in PAUSES {
         sleep(Duration::from_millis(pause)).await;
         let asking = stream::iter(&marks).map(async |mark| is_confirmed(setup, key, mark).await.map(|()| mark.clone()));
-        let confirmed: Vec<_> = asking.buffer_unordered(AT_ONCE).filter_map(std::future::ready).collect().await;
+        let confirmed: Vec<_> =
+            asking.buffer_unordered(MAX_CONCURRENT_CALLS).filter_map(std::future::ready).collect().await;
         if !confirmed.is_empty() {
             return confirmed;
         }
@@ -49,7 +50,7 @@ async fn is_confirmed(setup: &Setup, key: &str, (from, [epoch, count]): &(String
     let kind = names.next()?;
     let sender = names.next()?;
     let call = Envelope::new(sender, WAITING, &(&own.kind, key)).ok()?;
-    let answer = Sender::of(&own.node, &gid, kind).call(call, TIME).await.ok()?;
+    let answer = Sender::of(&own.node, &gid, kind).call(call, CALL_TIMEOUT).await.ok()?;
     let lowest: BTreeMap<u64, u64> = answer::read(&answer).ok()?;
     lowest.get(epoch).is_none_or(|lowest| lowest > count).then_some(())
 }

@@ -28,7 +28,7 @@ const BATCH: usize = 128;
 const BATCH_BYTES: usize = 256 << 10;
 
 /// How many lanes begin to send at a time: half of the calls that a node has under way to a peer by default.
-const AT_ONCE: usize = 128;
+const MAX_STARTING_LANES: usize = 128;
 
 /// How many lanes send to one receiver at a time. A guess: enough to fill its commits.
 const FOR_ONE_RECEIVER: usize = 256;
@@ -81,7 +81,7 @@ impl Lanes {
             open: RefCell::default(),
             receivers: RefCell::default(),
             bytes: Cell::new(0),
-            turns: Semaphore::new(AT_ONCE),
+            turns: Semaphore::new(MAX_STARTING_LANES),
         })
     }
 

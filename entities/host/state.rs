@@ -37,7 +37,7 @@ use crate::{
 const MAX_HINDERED: usize = 16_384;
 
 /// How many listings and renewals use the store at a time, so that they leave its connections to calls.
-const SCANS: usize = 2;
+const MAX_CONCURRENT_SCANS: usize = 2;
 
 pub(super) struct Host {
     pub setup: Arc<Setup>,
@@ -88,7 +88,7 @@ impl Host {
             commits: Batches::new(),
             entries: Batches::new(),
             snapshots: Batches::new(),
-            scans: Semaphore::new(SCANS),
+            scans: Semaphore::new(MAX_CONCURRENT_SCANS),
             watchers: Watchers::new(tasks.clone()),
             answers: Answers::default(),
             publishing: Publishing::new(tasks.clone(), setup.status.clone()),

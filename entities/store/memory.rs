@@ -19,7 +19,7 @@ use super::backend::{
 const BEGINNING: i64 = 1_893_456_000_000;
 
 /// How late a commit can still take effect after it has failed.
-const LATEST: Duration = Duration::from_secs(2);
+const MAX_COMMIT_DELAY: Duration = Duration::from_secs(2);
 
 /// A store in memory that can be slow and can fail. It takes its time from tokio, and its chance from a seed. Clones share the rows.
 #[derive(Clone, Debug)]
@@ -191,7 +191,7 @@ impl Backend for MemoryStore {
             }
             if memory.draw() < 0.5 {
                 // most are there at once
-                let time = Instant::now() + LATEST.mul_f64(memory.draw().powi(4));
+                let time = Instant::now() + MAX_COMMIT_DELAY.mul_f64(memory.draw().powi(4));
                 memory.late.push((time, kind.to_owned(), writes.to_vec()));
             }
             Err(StoreError::new("the connection broke during a commit"))

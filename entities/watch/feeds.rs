@@ -29,7 +29,7 @@ const MAX_MESSAGE_BYTES: usize = 4 << 10;
 const MAX_ANSWER_BYTES: usize = 128 << 20;
 
 /// How many observations begin at a time: a quarter of the calls that a node has under way to a peer by default.
-const AT_ONCE: usize = 64;
+const MAX_STARTING_OBSERVATIONS: usize = 64;
 
 /// The pause between two observations of a feed, which bounds what a hot key costs. It is about one frame of a screen.
 const PAUSE: Duration = Duration::from_millis(15);
@@ -60,7 +60,7 @@ impl Feeds {
         let all = sender.node.extension(|_| Mutex::<BTreeMap<(Gid, String), Arc<Feeds>>>::default());
         let start = || {
             let bytes = sender.node.memory().map_or(MAX_ANSWER_BYTES, |bytes| MAX_ANSWER_BYTES.min(bytes / 32));
-            let turns = Semaphore::new(AT_ONCE);
+            let turns = Semaphore::new(MAX_STARTING_OBSERVATIONS);
             let memory = Arc::new(Semaphore::new(bytes));
             let feeds = Arc::new(Feeds { sender: sender.clone(), open: Mutex::default(), turns, memory });
             // an error means that the node has ended, which each watch then finds

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// The longest pause of a caller that must cost no call. Members remove a node that pauses for longer.
-const BUSY: Duration = Duration::from_secs(2);
+const MAX_HARMLESS_PAUSE: Duration = Duration::from_secs(2);
 
 /// No call fails because other nodes drain and restart, even if its caller is busy for a moment.
 pub(super) fn failed_calls<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
@@ -29,7 +29,7 @@ pub(super) fn failed_calls<'a>(net: &'a Net, history: &'a History) -> CheckFutur
                 let caller = entry.process.0;
                 let is_harmless = |span: &Span| match span.fault {
                     Fault::Drain(node) => node != caller,
-                    Fault::Pause(node) => node == caller && span.to - span.from < BUSY,
+                    Fault::Pause(node) => node == caller && span.to - span.from < MAX_HARMLESS_PAUSE,
                     _ => false,
                 };
                 let has_fault = !timeline.faults(entry.start, entry.end).all(is_harmless);

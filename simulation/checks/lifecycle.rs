@@ -13,10 +13,10 @@ use crate::{
 };
 
 /// The time within which a node is ready: the timeouts for a hanging seed and for a hanging member, with a margin.
-const READY: Duration = Duration::from_secs(10);
+const READY_WITHIN: Duration = Duration::from_secs(10);
 
 /// The time within which a node that drains has ended.
-const DRAIN: Duration = Duration::from_secs(10);
+const DRAINED_WITHIN: Duration = Duration::from_secs(10);
 
 pub(super) fn unready_nodes<'a>(net: &'a Net, _: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
@@ -40,7 +40,7 @@ pub(super) fn slow_starts_and_drains<'a>(net: &'a Net, history: &'a History) -> 
     // no seed is ready while the cluster forms
     let formed = timeline.seeds.iter().filter_map(|seed| timeline.lives.get(&(*seed, 0))).map(|life| life.ready).min();
     Box::pin(ready(timeline.lives.iter().find_map(|(&(node, number), life)| {
-        let due = life.started.max(formed.unwrap_or_default()).saturating_add(READY + history.trips());
+        let due = life.started.max(formed.unwrap_or_default()).saturating_add(READY_WITHIN + history.trips());
         if life.ready.min(life.stopping).min(life.ended).min(net.now()) > due {
             let is_own = |fault| fault == Fault::Down(node) || fault == Fault::Drain(node);
             let faults = timeline.faults(life.started, due).map(|span| span.fault).filter(|fault| !is_own(*fault));
@@ -51,12 +51,16 @@ pub(super) fn slow_starts_and_drains<'a>(net: &'a Net, history: &'a History) -> 
                 _ => false,
             };
             if !history.exempts(Exemption::SlowStartDuringFault, !is_due) {
-                return Some(format!("node {node} was not ready {READY:?} after its start at {:?}", life.started));
+                return Some(format!(
+                    "node {node} was not ready {READY_WITHIN:?} after its start at {:?}",
+                    life.started
+                ));
             }
         }
-        let due = life.stopping.saturating_add(net.skew(node).clock().to_real(DRAIN) + MOMENT);
+        let due = life.stopping.saturating_add(net.skew(node).clock().to_real(DRAINED_WITHIN) + MOMENT);
         let has_paused = || timeline.faults(life.stopping, due).any(|span| span.fault == Fault::Pause(node));
-        (life.ended.min(net.now()) > due && !history.exempts(Exemption::NodeWasPaused, has_paused()))
-            .then(|| format!("life {number} of node {node} still ran {DRAIN:?} after its stop at {:?}", life.stopping))
+        (life.ended.min(net.now()) > due && !history.exempts(Exemption::NodeWasPaused, has_paused())).then(|| {
+            format!("life {number} of node {node} still ran {DRAINED_WITHIN:?} after its stop at {:?}", life.stopping)
+        })
     })))
 }

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// The time that `gossip.send` takes at most while no member fails.
-const SEND: Duration = Duration::from_secs(1);
+const MAX_SEND_TIME: Duration = Duration::from_secs(1);
 
 pub(super) fn old_rumors<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     let journal = history.journal.borrow();
@@ -61,7 +61,7 @@ pub(super) fn slow_sends<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
     let retains_few = net.0.settings.retained_rumors < 2 * rumors;
     let may_wait = has_backlog && net.0.settings.retained_rumors < rumors;
     let sends = journal.entries.iter().filter(|entry| entry.what == Operation::Gossip && entry.result.is_some());
-    let slow: Vec<_> = sends.filter(|entry| entry.end - entry.start > SEND + history.trips()).collect();
+    let slow: Vec<_> = sends.filter(|entry| entry.end - entry.start > MAX_SEND_TIME + history.trips()).collect();
     Box::pin(ready(slow.iter().find_map(|entry| {
         let is_due = match timeline.faults(entry.start, entry.end).collect::<Vec<_>>()[..] {
             [] => true,

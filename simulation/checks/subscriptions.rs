@@ -17,10 +17,10 @@ use crate::{
 };
 
 /// The time after the stall time within which a subscriber has its gap.
-const GAP: Duration = Duration::from_secs(3);
+const GAP_WITHIN: Duration = Duration::from_secs(3);
 
 /// The time within which members are removed, even if many fall silent at once.
-const VERDICT: Duration = Duration::from_secs(20);
+const REMOVED_WITHIN: Duration = Duration::from_secs(20);
 
 /// Within the stall time, a subscriber has a message, a gap in its place, or the end of its subscription.
 pub(super) fn silent_subscriptions<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
@@ -40,7 +40,7 @@ pub(super) fn silent_subscriptions<'a>(net: &'a Net, history: &'a History) -> Ch
                 let (last, has_gap) = progress(net, subscriber, entry.process, due);
                 due > end || has_gap || last >= Some(count - 1)
             };
-            let due = entry.end + net.0.settings.stall_time + GAP;
+            let due = entry.end + net.0.settings.stall_time + GAP_WITHIN;
             if is_informed_by(due) {
                 return None;
             }
@@ -52,7 +52,8 @@ pub(super) fn silent_subscriptions<'a>(net: &'a Net, history: &'a History) -> Ch
             let is_exempt = history
                 .exempts(Exemption::NodeWasPaused, faults().any(|fault| fault == Fault::Pause(node)))
                 || history.exempts(Exemption::PublisherWasCutOff, last.is_none() && (!have_met || is_silent))
-                || history.exempts(Exemption::GapCameWithVerdict, is_silent && is_informed_by(entry.end + VERDICT));
+                || history
+                    .exempts(Exemption::GapCameWithVerdict, is_silent && is_informed_by(entry.end + REMOVED_WITHIN));
             (!is_exempt).then(|| {
                 format!("at {due:?}, a subscriber on node {node} had neither the messages of {entry} nor a gap")
             })

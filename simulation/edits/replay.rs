@@ -12,7 +12,7 @@ use super::{
 use crate::{GROUP, checks::timeline::Fault};
 
 /// The time after which a disk has what its node knows. It is a guess.
-const SAVING: Duration = Duration::from_secs(3);
+const SAVED_WITHIN: Duration = Duration::from_secs(3);
 
 /// The nodes of a run at its beginning.
 pub(crate) struct Founders {
@@ -131,7 +131,7 @@ impl<'a> Replay<'a> {
             };
             if order.holders.keys().any(|holder| givers.contains(holder)) {
                 for member in members.iter().filter(|member| order.binds[**member] == Binds::Yes) {
-                    order.holders.entry(*member).or_insert(now - SAVING);
+                    order.holders.entry(*member).or_insert(now - SAVED_WITHIN);
                 }
             }
         }
@@ -156,7 +156,7 @@ impl<'a> Replay<'a> {
     fn restart(&mut self, at: Duration, node: usize, has_state: bool) {
         let ended = self.cluster.hosts[node].ended;
         for order in &mut self.intent.orders {
-            if has_state && order.holders.get(&node).is_none_or(|since| *since + SAVING <= ended) {
+            if has_state && order.holders.get(&node).is_none_or(|since| *since + SAVED_WITHIN <= ended) {
                 continue;
             }
             order.holders.remove(&node);
@@ -172,7 +172,7 @@ impl<'a> Replay<'a> {
         let has_dropped_itself = self.intent.is_local(node, node) && self.intent.listing(node, node) != Listing::In;
         match &mut self.intent.declarations[node] {
             Some(declaration) if has_state => {
-                declaration.may_be_unsaved |= has_dropped_itself || ended < declaration.at + SAVING
+                declaration.may_be_unsaved |= has_dropped_itself || ended < declaration.at + SAVED_WITHIN
             }
             declaration => *declaration = None,
         }

@@ -29,7 +29,7 @@ use crate::{
 };
 
 /// The time between two looks at all views.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How long an incident lasts that takes time, and the longest recovery.
 const MINUTE: Duration = Duration::from_secs(60);
@@ -42,14 +42,14 @@ const RUMORS_AT_REST: usize = 5;
 const RUMOR_PAUSE: Duration = Duration::from_secs(4);
 
 /// How long a node is down that restarts: long enough to be removed.
-const DOWN: Duration = Duration::from_secs(3);
+const DOWNTIME: Duration = Duration::from_secs(3);
 
 /// The least length of a subscriber's queue: the events of a full message of verdicts. A collector's can be about every node.
 /// Each node reserves this memory.
 const EVENTS: usize = 4 * chinwag_protocol::swim::MOST_NEWS;
 
 /// The purpose of the random generator that draws the victims.
-const VICTIMS: u32 = 4;
+const VICTIMS_PURPOSE: u32 = 4;
 
 /// The settings of a drill.
 ///
@@ -190,7 +190,7 @@ impl Cluster {
         let incident = drill.incident;
         let keys: Vec<Nid> = (0..nodes).map(|node| net.addr(node).key()).collect();
         let mut drawn: Vec<usize> = (0..nodes).collect();
-        drawn.shuffle(&mut generator(drill.seed, SCENARIO, VICTIMS));
+        drawn.shuffle(&mut generator(drill.seed, SCENARIO, VICTIMS_PURPOSE));
         if incident == Incident::Stretch {
             let first = drawn[0];
             drawn.sort_by_key(|node| (keys[*node] < keys[first], keys[*node]));
@@ -230,7 +230,7 @@ impl Cluster {
             net.advance(REST).await;
             for _ in 0..RUMORS_AT_REST {
                 self.tell();
-                net.advance(LOOK).await;
+                net.advance(POLL_INTERVAL).await;
             }
             rumor_at_rest_ms = median(self.rumor_times().await.into_iter().flatten());
             self.told.take();
@@ -244,7 +244,7 @@ impl Cluster {
         let looking = async {
             loop {
                 curve.push(self.look(start).await);
-                net.advance(LOOK).await;
+                net.advance(POLL_INTERVAL).await;
             }
         };
         tokio::select! {
@@ -303,7 +303,7 @@ impl Cluster {
                 self.set_loss(0.0);
             }
             Incident::Churn => {
-                let pause = (MINUTE - DOWN) / self.affected().count() as u32;
+                let pause = (MINUTE - DOWNTIME) / self.affected().count() as u32;
                 for (turn, node) in (0..).zip(self.affected()) {
                     runtime::spawn(self.clone().restart(node, pause * turn));
                 }
@@ -336,7 +336,7 @@ impl Cluster {
     async fn restart(self: Rc<Self>, node: usize, after: Duration) {
         self.net.advance(after).await;
         self.net.crash(node);
-        self.net.advance(DOWN).await;
+        self.net.advance(DOWNTIME).await;
         self.net.restart(node);
         self.subscribe(node).await;
     }
@@ -363,7 +363,7 @@ impl Cluster {
             if !times.is_empty() && times.iter().all(Option::is_some) || net.now() >= last {
                 return times;
             }
-            net.advance(LOOK).await;
+            net.advance(POLL_INTERVAL).await;
         }
     }
 
@@ -376,7 +376,7 @@ impl Cluster {
             if views.right == 1.0 || self.net.now() >= last {
                 return views.right == 1.0;
             }
-            self.net.advance(LOOK).await;
+            self.net.advance(POLL_INTERVAL).await;
         }
     }
 

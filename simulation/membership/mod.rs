@@ -65,8 +65,8 @@ const MAX_ASKED: usize = 100;
 const EVENTS: usize = chinwag_protocol::swim::MOST_NEWS;
 
 /// Purposes of random generators in this experiment.
-const KILLS: u32 = 2;
-const PAUSES: u32 = 3;
+const KILLS_PURPOSE: u32 = 2;
+const PAUSES_PURPOSE: u32 = 3;
 
 /// The settings of the experiment.
 #[derive(Clone, Debug)]
@@ -243,7 +243,7 @@ impl Experiment {
             // the share was checked
             let _ = net.set_loss(self.loss);
             if let Some(pauses) = self.pauses {
-                let rng = generator(self.seed, SCENARIO, PAUSES);
+                let rng = generator(self.seed, SCENARIO, PAUSES_PURPOSE);
                 runtime::spawn(pauses.keep_up(net.clone(), rng));
             }
             progress(Progress::Started);
@@ -268,7 +268,7 @@ impl Experiment {
                     requests_per_node_period,
                 }
             });
-            let mut rng = generator(self.seed, SCENARIO, KILLS);
+            let mut rng = generator(self.seed, SCENARIO, KILLS_PURPOSE);
             let mut removals = Vec::new();
             let mut dead = Duration::ZERO;
             for _ in 0..self.kills {

@@ -42,7 +42,7 @@ const NO_NODE: usize = 0xff_0000;
 pub(crate) const SHIPPED: u64 = 1_000;
 
 /// How long a write takes on a node whose builder has a data directory.
-const WRITE: Latency = Latency::Uniform(1, 20);
+const WRITE_LATENCY: Latency = Latency::Uniform(1, 20);
 
 /// A life that has begun, without its process.
 struct Booted {
@@ -119,7 +119,7 @@ impl Net {
         // the simulation says through which nodes this one joins
         blueprint.settings.membership.seeds.clear();
         if blueprint.keeps_state {
-            self.0.disks.borrow_mut().entry(index).or_insert_with(|| Contents::new(self.0.seed, index, WRITE));
+            self.0.disks.borrow_mut().entry(index).or_insert_with(|| Contents::new(self.0.seed, index, WRITE_LATENCY));
         }
         blueprint
     }

@@ -8,8 +8,8 @@ use super::Net;
 use crate::{checks::timeline::Fault, edits::chronicle::Occurrence, error::SimulationError};
 
 /// How long an operator waits for a node to end before killing it, and for a node to be ready before going on with the next.
-const ENDING: Duration = Duration::from_secs(15);
-const STARTING: Duration = Duration::from_secs(30);
+const STOP_TIMEOUT: Duration = Duration::from_secs(15);
+const READY_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Net {
     /// Drains a node as SIGTERM does: the node hands over its work, stops, and ends. This returns at once.
@@ -51,13 +51,13 @@ impl Net {
         for node in nodes {
             let life = self.life(node);
             self.drain(node);
-            self.until_ended(node, ENDING).await;
+            self.until_ended(node, STOP_TIMEOUT).await;
             self.advance(down).await;
             // somebody else may have restarted it
             if self.life(node) == life {
                 self.restart(node);
             }
-            were_ready &= self.until_ready(node, STARTING).await;
+            were_ready &= self.until_ready(node, READY_TIMEOUT).await;
             self.advance(rest).await;
         }
         were_ready

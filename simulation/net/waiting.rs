@@ -19,7 +19,7 @@ const WAITING: [(&str, &str); 4] = [
 ];
 
 /// The most nodes that a report describes.
-const SHOWN: usize = 8;
+const MAX_SHOWN_NODES: usize = 8;
 
 impl Net {
     /// Waits until the application has started on a node, has had its time for that, or has ended with the node.
@@ -65,7 +65,7 @@ impl Net {
         for index in 0..self.len() {
             of_nodes.extend(self.waiting_on(index).await.map(|what| format!("node {index} {what}")));
         }
-        lines.extend(of_nodes.into_iter().take(SHOWN));
+        lines.extend(of_nodes.into_iter().take(MAX_SHOWN_NODES));
         format!(
             "the limit of {} of virtual time has passed; `time_limit` sets it. What still waits:\n- {}",
             Seconds(limit),

@@ -40,10 +40,10 @@ use crate::machine::{
 const RETRANSMISSION: Duration = Duration::from_millis(200);
 
 /// A sender's buffer holds what the network carries in this time.
-const BUFFER: Duration = Duration::from_millis(2);
+const BUFFER_TIME: Duration = Duration::from_millis(2);
 
 /// How often a receiver notices the bytes of a batch that takes long.
-const PART: Duration = Duration::from_millis(50);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Returns the time of TCP's next retransmission, given that of its first attempt. Those in between would fail, and are not simulated.
 fn next_attempt(first: Instant) -> Instant {
@@ -79,7 +79,7 @@ impl End {
 
     /// Waits until the buffer takes more.
     fn poll_room(&mut self, task: &mut Context<'_>) -> Poll<()> {
-        let free_at = self.sending.borrow().free_at.and_then(|free_at| free_at.checked_sub(BUFFER));
+        let free_at = self.sending.borrow().free_at.and_then(|free_at| free_at.checked_sub(BUFFER_TIME));
         free_at.map_or(Poll::Ready(()), |free_at| self.wait(1, free_at, task))
     }
 
@@ -98,7 +98,7 @@ impl End {
             counts.bytes += bytes;
             counts.crossing_bytes += self.network.places.across(self.me, self.peer).map_or(0, |_| bytes);
         });
-        for part in (1..).map(|count| first + PART * count).take_while(|part| *part < free_at) {
+        for part in (1..).map(|count| first + PROGRESS_INTERVAL * count).take_while(|part| *part < free_at) {
             pipe.push(part + transit, Some(Bytes::new()));
         }
         pipe.push(free_at + transit, batch);

@@ -13,7 +13,7 @@ use chinwag_protocol::{
 };
 
 /// The most rumors that are remembered. A guess: more than spread at the same time.
-const REMEMBERED: usize = 16_384;
+const MAX_REMEMBERED_RUMORS: usize = 16_384;
 
 /// The messages that nodes retain. Each node decodes its own copy, and a thousand copies of the news of an incident would take gigabytes.
 #[derive(Default)]
@@ -27,7 +27,7 @@ impl Payloads {
             rumor.message = same;
             return;
         }
-        if known.len() >= REMEMBERED {
+        if known.len() >= MAX_REMEMBERED_RUMORS {
             known.clear();
         }
         known.insert(rumor.id.clone(), Arc::downgrade(&rumor.message));

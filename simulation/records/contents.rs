@@ -20,7 +20,7 @@ use chinwag_protocol::{
 use crate::network::{address::address, outbound::Outbound};
 
 /// The longest content that is kept, in bytes. A guess: what people read.
-const LONGEST: usize = 1_000;
+const MAX_CONTENT_BYTES: usize = 1_000;
 
 /// What one request carries.
 pub(crate) struct Contents {
@@ -122,10 +122,10 @@ fn written(value: &Value) -> String {
 }
 
 fn shortened(text: String) -> String {
-    if text.len() <= LONGEST {
+    if text.len() <= MAX_CONTENT_BYTES {
         return text;
     }
-    let shown: String = text.chars().take(LONGEST).collect();
+    let shown: String = text.chars().take(MAX_CONTENT_BYTES).collect();
     // two runs that differ only in the rest must not look the same
     format!("{shown}… ({} bytes, hash {:x})", text.len(), hash_key(&text).unwrap_or_default())
 }

@@ -23,10 +23,10 @@ pub(crate) const MORNING: u64 = 5_000;
 pub(crate) const MEGABIT: u64 = 125_000;
 
 /// The latencies between regions, in milliseconds.
-const FAR: RangeInclusive<u32> = 40..=300;
+const REGION_LATENCIES: RangeInclusive<u32> = 40..=300;
 
 /// The sizes of the clusters of most days. They show most faults, and take a fraction of the time.
-const SMALL: RangeInclusive<usize> = 3..=5;
+const SMALL_CLUSTER_SIZES: RangeInclusive<usize> = 3..=5;
 
 /// The most nodes that a rolling restart replaces.
 const MAX_ROLLED: usize = 6;
@@ -48,9 +48,9 @@ pub(crate) struct Day {
 
 /// Draws the size of a cluster, from 3. A third of the days have a large one if they may: the largest, or one of any order of magnitude.
 fn size(sizes: RangeInclusive<usize>, rng: &mut ChaCha8Rng) -> usize {
-    let least = *sizes.start().max(SMALL.start());
+    let least = *sizes.start().max(SMALL_CLUSTER_SIZES.start());
     let most = *sizes.end().max(&least);
-    let small = least..=most.min(least.max(*SMALL.end()));
+    let small = least..=most.min(least.max(*SMALL_CLUSTER_SIZES.end()));
     match rng.random_range(0..12) {
         0 => most,
         1..4 if most > *small.end() => {
@@ -88,7 +88,7 @@ pub(crate) fn draw(seed: u64, episodes: &[Episode], sizes: RangeInclusive<usize>
     scenario.events.sort_by_key(|event| event.at);
     scenario.bandwidth = rng.random_ratio(1, 4).then_some(MEGABIT);
     if rng.random_ratio(1, 5) {
-        scenario.latency = Latency::Constant(rng.random_range(FAR));
+        scenario.latency = Latency::Constant(rng.random_range(REGION_LATENCIES));
     }
     if rng.random() {
         add_chains(&mut scenario, &mut rng);

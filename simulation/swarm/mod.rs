@@ -46,7 +46,7 @@ const MAX_OF_DAY: usize = 30;
 const MAX_EVENTS: usize = 24;
 
 /// The longest message in bytes: several times the size up to which messages are pushed to nodes that may have them.
-const LONGEST: usize = 8_192;
+const MAX_MESSAGE_BYTES: usize = 8_192;
 
 /// The largest number of failures that are shrunk, because each takes many runs.
 const MAX_SHOWN: usize = 3;
@@ -154,7 +154,9 @@ impl Action {
         let kind = rng.random_range(0..23);
         let node = rng.random_range(0..nodes);
         match kind {
-            0..8 => Action::Tell { node, bytes: if rng.random() { 0 } else { rng.random_range(0..=LONGEST) } },
+            0..8 => {
+                Action::Tell { node, bytes: if rng.random() { 0 } else { rng.random_range(0..=MAX_MESSAGE_BYTES) } }
+            }
             8..10 => Action::Crash { node },
             10..12 => Action::Restart { node },
             12..14 => Action::Pause { node },

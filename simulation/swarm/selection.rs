@@ -13,17 +13,17 @@ use crate::{
 };
 
 /// The kinds of other scenarios that such a day can have, too.
-const BORROWED: [Kind; 6] = [Kind::Silent, Kind::Restarts, Kind::Clocks, Kind::Disks, Kind::Secrets, Kind::Slow];
+const BORROWED_KINDS: [Kind; 6] = [Kind::Silent, Kind::Restarts, Kind::Clocks, Kind::Disks, Kind::Secrets, Kind::Slow];
 
 /// Returns whether the day of an application can have a kind. The others test chinwag itself.
 pub(super) fn suits_application(kind: Kind) -> bool {
-    kind.fits_day() && !kind.has_streams() || BORROWED.contains(&kind) || kind == Kind::Joins
+    kind.fits_day() && !kind.has_streams() || BORROWED_KINDS.contains(&kind) || kind == Kind::Joins
 }
 
 /// Adds the kinds that no day has by itself, each at some time of the day.
 pub(super) fn add(day: &mut Scenario, kinds: &BTreeSet<Kind>, mut rng: ChaCha8Rng) {
     let last = day.events.last().map_or(0, |event| event.at).max(MORNING);
-    for kind in BORROWED.into_iter().filter(|kind| kinds.contains(kind)) {
+    for kind in BORROWED_KINDS.into_iter().filter(|kind| kinds.contains(kind)) {
         let mut drawn = Scenario::new(day.seed, day.nodes);
         kind.draw(&mut drawn);
         let begin = rng.random_range(0..last);

@@ -10,10 +10,10 @@ use super::witness::Witness;
 use crate::{machine::moment::Moment, records::trace::Tracing};
 
 /// The least important lines that a recorded run keeps without `RUST_LOG`.
-const KEPT: Level = Level::Info;
+const DEFAULT_LEVEL: Level = Level::Info;
 
 /// The target of the span of each call, which becomes a line if any crate has turned on the feature `log` of `tracing`.
-const SPANS: &str = "chinwag::call";
+const SPAN_TARGET: &str = "chinwag::call";
 
 struct Logger {
     /// The lines that `RUST_LOG` asks for.
@@ -32,14 +32,14 @@ pub(crate) fn install() -> bool {
         };
         let logger = LOGGER.get_or_init(|| Logger { printed: printed.build() });
         log::set_logger(logger)
-            .map(|()| log::set_max_level(logger.printed.filter().max(KEPT.to_level_filter())))
+            .map(|()| log::set_max_level(logger.printed.filter().max(DEFAULT_LEVEL.to_level_filter())))
             .is_ok()
     })
 }
 
 impl Log for Logger {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        metadata.level() <= KEPT || self.printed.enabled(metadata)
+        metadata.level() <= DEFAULT_LEVEL || self.printed.enabled(metadata)
     }
 
     fn log(&self, record: &Record<'_>) {
@@ -59,7 +59,7 @@ impl Log for Logger {
             _ => {}
         }
         if let Some(witness) = witness.filter(|witness| witness.verbosity.tracing == Tracing::Recording)
-            && (is_asked_for || record.level() <= KEPT && record.target() != SPANS)
+            && (is_asked_for || record.level() <= DEFAULT_LEVEL && record.target() != SPAN_TARGET)
         {
             // formatting can log, too
             let line = line();

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// How many of the last lines of a run a report shows at least.
-const SHOWN: usize = 30;
+const MIN_SHOWN_LINES: usize = 30;
 
 /// The most lines of each of its lists.
 const MAX_LINES: usize = 200;
@@ -97,7 +97,7 @@ impl Reporter {
             let lines = Vec::from_iter(story::lines(recording).into_iter().filter(|line| line.is_notable));
             // an invariant can have broken at any time since its last run
             let since = lines.last().map_or(0, |line| line.at).saturating_sub(LOOK.as_millis() as u64);
-            let count = lines.iter().filter(|line| line.at >= since).count().clamp(SHOWN, MAX_LINES);
+            let count = lines.iter().filter(|line| line.at >= since).count().clamp(MIN_SHOWN_LINES, MAX_LINES);
             let shown = Vec::from_iter(lines[lines.len().saturating_sub(count)..].iter().map(ToString::to_string));
             parts.push(format!("The run ends like this:\n{}", shown.join("\n")));
             let title = format!("{}, seed {seed}", self.test.as_deref().unwrap_or("test"));

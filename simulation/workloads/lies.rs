@@ -33,7 +33,7 @@ const LIES: usize = 12;
 const PAUSE: u64 = 200;
 
 /// The most members that one lie makes up.
-const CROWD: usize = 200;
+const MAX_INVENTED_MEMBERS: usize = 200;
 
 const HOUR: u64 = 3_600_000;
 
@@ -130,7 +130,7 @@ fn body(net: &Net, liar: usize, about: usize, rng: &mut ChaCha8Rng) -> Body {
             // nobody listens at these addresses
             let first = net.len() + rng.random_range(0..10_000);
             // the checks look at every member of every node again and again, so crowds are rare
-            let most = if rng.random_ratio(1, 16) { CROWD } else { 8 };
+            let most = if rng.random_ratio(1, 16) { MAX_INVENTED_MEMBERS } else { 8 };
             let strangers = (first..first + rng.random_range(1..=most)).map(address);
             let incarnation = Incarnation::of_life(incarnation.life);
             let news = strangers.map(|node| entry(node, &net.addr(liar), incarnation, Claim::Alive)).collect();

@@ -6,7 +6,7 @@ use super::findings::Findings;
 use crate::output::listing::is_limit;
 
 /// The share of a limit from which on it is reported.
-const FULL: f64 = 0.9;
+const REPORTED_SHARE: f64 = 0.9;
 
 /// Examines the load of each member.
 pub(super) fn examine(members: &[(String, Value)], findings: &mut Findings) {
@@ -17,7 +17,7 @@ pub(super) fn examine(members: &[(String, Value)], findings: &mut Findings) {
             if name == "data.failing" && held > 0 {
                 let what = format!("the disk does not take the state of {sid}");
                 findings.wrong(what, "Look at its log, and at the disk of --data-dir.");
-            } else if most > 1 && held as f64 >= FULL * most as f64 && is_limit(fill) {
+            } else if most > 1 && held as f64 >= REPORTED_SHARE * most as f64 && is_limit(fill) {
                 findings.wrong(format!("{name} is at {held} of {most} on {sid}"), remedy(name));
             }
         }

@@ -33,10 +33,10 @@ use crate::{
 };
 
 /// How far clocks may differ, in milliseconds. A guess: logs can still be compared.
-const CLOCK: f64 = 2_000.0;
+const MAX_CLOCK_SKEW_MS: f64 = 2_000.0;
 
 /// The fewest files that a node should be able to open, as the operating guide says.
-const FILES: f64 = 8_192.0;
+const MIN_OPEN_FILES: f64 = 8_192.0;
 
 /// The spaces before what is said of a finding, below its mark.
 const INDENT: usize = 4;
@@ -53,10 +53,10 @@ const GONE: Duration = Duration::from_secs(1);
 const MAX_PAIRED: usize = 12;
 
 /// How long such a call may take, including the way to its caller. A guess: more than a probe has.
-const LINK: Duration = Duration::from_secs(2);
+const CALL_BACK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What to do about a member that does not answer.
-const HANGS: &str = "Look whether it is overloaded or hangs (`chinwag call local status get load --connect ADDRESS`), and whether a firewall \
+const SILENT_MEMBER_ADVICE: &str = "Look whether it is overloaded or hangs (`chinwag call local status get load --connect ADDRESS`), and whether a firewall \
                      is between them.";
 
 #[derive(Debug, Args)]
@@ -151,7 +151,7 @@ async fn about(client: &Client, members: &[Member], findings: &mut Findings) -> 
         versions.extend(version.map(|version| format!("{version} (protocol {})", protocol.unwrap_or("unknown"))));
         let off =
             number("time").map_or(0.0, |time| if time < asked { time - asked } else { (time - answered).max(0.0) });
-        if off.abs() > CLOCK {
+        if off.abs() > MAX_CLOCK_SKEW_MS {
             let way = if off < 0.0 { "behind" } else { "ahead of" };
             findings.wrong(
                 format!("the clock of {sid} is {:.0} s {way} the clock of this machine", off.abs() / 1_000.0),
@@ -159,10 +159,10 @@ async fn about(client: &Client, members: &[Member], findings: &mut Findings) -> 
                  logs and the ages in its lists mislead.",
             );
         }
-        if let Some(files) = number("files").filter(|files| *files < FILES) {
+        if let Some(files) = number("files").filter(|files| *files < MIN_OPEN_FILES) {
             findings.wrong(
                 format!("{sid} may open {files} files"),
-                format!("Allow {FILES} files or more: LimitNOFILE= in a systemd unit, or `ulimit -Hn`. The node keeps a connection to each peer."),
+                format!("Allow {MIN_OPEN_FILES} files or more: LimitNOFILE= in a systemd unit, or `ulimit -Hn`. The node keeps a connection to each peer."),
             );
         }
     }
@@ -179,7 +179,7 @@ async fn about(client: &Client, members: &[Member], findings: &mut Findings) -> 
         } else {
             findings.wrong(
                 format!("{} cannot call {sid} at {}: {}", client.node, target.node, named(why)),
-                remedy_for_access(why).unwrap_or(HANGS),
+                remedy_for_access(why).unwrap_or(SILENT_MEMBER_ADVICE),
             )
         }
     }
@@ -227,7 +227,7 @@ async fn links(client: &Client, me: &NodeAddr, members: &[Member], findings: &mu
     let alive: Vec<&Member> =
         members.iter().filter(|member| ["alive", SILENT].contains(&member.status.as_str())).collect();
     let mut quick = client.of(client.node.clone());
-    quick.timeout = quick.timeout.min(LINK);
+    quick.timeout = quick.timeout.min(CALL_BACK_TIMEOUT);
     let is_small = alive.len() <= MAX_PAIRED;
     let pairs: Vec<(&Member, &Member)> = match alive.len() {
         // without a third member, a cut link looks like a member that hangs
@@ -304,7 +304,7 @@ async fn indirect_pairs<'a>(client: &Client, alive: &[&'a Member]) -> Vec<(&'a M
 /// are about to end.
 async fn lifecycles(client: &Client, mut members: Vec<Member>, findings: &mut Findings) -> Vec<Member> {
     let mut quick = client.of(client.node.clone());
-    quick.timeout = quick.timeout.min(LINK);
+    quick.timeout = quick.timeout.min(CALL_BACK_TIMEOUT);
     let targets = members.iter().filter(|member| member.status == "alive").map(Member::target).collect();
     let remote = Remote::new("status", "get");
     let arguments = ["lifecycle".into()];
@@ -317,7 +317,7 @@ async fn lifecycles(client: &Client, mut members: Vec<Member>, findings: &mut Fi
     for (target, why) in failed.iter().filter(|(_, why)| why.kind == ErrorKind::DeadlineExceeded) {
         findings.wrong(
             format!("{} cannot call {} at {}: {}", client.node, target.sids.join(", "), target.node, named(why)),
-            HANGS,
+            SILENT_MEMBER_ADVICE,
         );
         for member in members.iter_mut().filter(|member| target.sids.contains(&member.sid)) {
             member.status = SILENT.into();

@@ -30,10 +30,10 @@ const CURVE: (u16, u16) = (3, 24);
 const INTERVALS: usize = 1_000;
 
 /// The lines of a table before its first row.
-const HEAD: usize = 2;
+const HEADER_LINES: usize = 2;
 
 /// The fewest columns of a screen that shows methods and limits beside each other.
-const WIDE: u16 = 120;
+const WIDE_SCREEN_COLUMNS: u16 = 120;
 
 /// The column by which members are sorted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -189,7 +189,7 @@ impl View {
         let listed = sorted(interval, self.members_by);
         let chosen = self.chosen_row(&listed);
         let of = interval.now.of.clone().unwrap_or_else(|| self.node.to_string());
-        let is_wide = area.width >= WIDE;
+        let is_wide = area.width >= WIDE_SCREEN_COLUMNS;
         let half = if is_wide { area.width / 2 } else { area.width };
         // each table comes after an empty line or one that says whose figures it shows
         let lines = |heading: String, table: &Listing, width: u16| {
@@ -214,9 +214,9 @@ impl View {
             Layout::vertical(shares(area.height.into(), wanted).map(Constraint::Length)).areas(area)
         };
         // the first rows are left out if the chosen one is too far below
-        let chosen = chosen.map(|row| HEAD + row);
+        let chosen = chosen.map(|row| HEADER_LINES + row);
         let rows = usize::from(above.height);
-        let left_out = HEAD..HEAD + chosen.map_or(0, |row| (row + 1).saturating_sub(rows));
+        let left_out = HEADER_LINES..HEADER_LINES + chosen.map_or(0, |row| (row + 1).saturating_sub(rows));
         let members = members.into_iter().enumerate().filter(|(row, _)| !left_out.contains(row));
         let members = members.map(|(row, line)| if Some(row) == chosen { line.reversed() } else { line }).collect();
         for (lines, area) in [(members, above), (methods, left), (limits, right)] {

@@ -68,7 +68,7 @@ const CLOSE_TIME: Duration = Duration::from_millis(500);
 
 /// How often a connection looks whether another process still writes, once in each millisecond. SQLite's own handler pauses for up to
 /// 100 ms, and a busy process would starve the others.
-const LOOKS: i32 = 2_500;
+const MAX_LOCK_POLLS: i32 = 2_500;
 
 pub(super) struct Sqlite {
     id: u64,
@@ -163,7 +163,7 @@ fn connect(file: &Path) -> rusqlite::Result<Connection> {
     while let Err(why) =
         connection.execute_batch("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA cache_size = -16384")
     {
-        if why.sqlite_error_code() != Some(ErrorCode::DatabaseBusy) || !pause(looks.next().unwrap_or(LOOKS)) {
+        if why.sqlite_error_code() != Some(ErrorCode::DatabaseBusy) || !pause(looks.next().unwrap_or(MAX_LOCK_POLLS)) {
             return Err(why);
         }
     }
@@ -180,7 +180,7 @@ fn empty_log(connection: &Connection, time: Duration) -> rusqlite::Result<()> {
 
 fn pause(looks: i32) -> bool {
     std::thread::sleep(Duration::from_millis(1));
-    looks < LOOKS
+    looks < MAX_LOCK_POLLS
 }
 
 fn create_tables(connection: &mut Connection) -> rusqlite::Result<(i32, i64)> {
