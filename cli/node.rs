@@ -220,7 +220,10 @@ pub(super) fn builder(config: Config, outputs: &Outputs) -> chinwag::Builder {
 /// The configuration with the flags, which take precedence.
 pub(super) fn configuration(mut args: NodeArgs) -> Result<Config, StartError> {
     args.yield_to_config();
-    let mut config = args.config.as_deref().map_or_else(|| Ok(Config::default()), typed::configuration)?;
+    let mut config = match args.config.as_deref() {
+        Some(text) => typed::configuration(text)?,
+        None => Config::default(),
+    };
     config.ip = args.ip.or(config.ip);
     config.port = args.port.or(config.port);
     if let Some(choice) = config.ip.as_deref().and_then(Choice::read) {

@@ -240,8 +240,10 @@ async fn run_group(
     }
     let launch = began.elapsed().as_millis();
     say(&format_args!("{nodes} nodes are up as the group {gid:?} ({launch} ms)"));
-    for node in spawned.iter().filter(|_| args.json) {
-        out.line(json!({"sid": node.sid().as_str(), "address": node.to_string()}));
+    if args.json {
+        for node in &spawned {
+            out.line(json!({"sid": node.sid().as_str(), "address": node.to_string()}));
+        }
     }
 
     if args.zones.is_some() {

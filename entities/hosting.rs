@@ -255,7 +255,9 @@ impl HostPart {
         let Sender { node, gid, kind, .. } = &*sender;
         // A node in an application's server joins only once that server runs.
         let has_joined = node.health().await.joined;
-        while let Some(mismatch) = self.find_mismatch(self.setup.store.identity()).await.filter(|_| has_joined) {
+        while let Some(mismatch) = self.find_mismatch(self.setup.store.identity()).await
+            && has_joined
+        {
             // a host that has ended stays listed for a few seconds
             let other = sender.group().actor_for::<Ping>(host_name(kind)).on(&mismatch.other);
             if !mismatch.is_of_places || other.send(Ping).await.is_ok() {

@@ -221,7 +221,9 @@ impl Ledger {
         self.ids.retain(|known| {
             later -= 1;
             let stays = known.deadline > now || later < LASTING_IDS && known.at + ID_TIME >= now;
-            self.stale.extend(known.kept.place.filter(|_| !stays));
+            if !stays {
+                self.stale.extend(known.kept.place);
+            }
             stays
         });
     }
@@ -235,7 +237,7 @@ impl Ledger {
         let mut place = |kept: &mut Kept, leaves_row: bool| {
             let is_changed = std::mem::take(&mut kept.is_changed);
             if kept.place.is_some() || !leaves_row {
-                return kept.place.filter(|_| is_changed);
+                return if is_changed { kept.place } else { None };
             }
             kept.place = Some(next);
             next = next.saturating_add(1);

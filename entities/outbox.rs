@@ -286,7 +286,9 @@ impl Outbox {
                 };
                 let has_changed = self.queued.len() < before;
                 // the time that the next message has waited behind these does not count
-                if let Some(next) = self.queued.iter_mut().find(is_next).filter(|_| has_changed) {
+                if let Some(next) = self.queued.iter_mut().find(is_next)
+                    && has_changed
+                {
                     Rc::make_mut(next).due = now + LEASES[0];
                 }
                 has_changed
@@ -303,12 +305,14 @@ impl Outbox {
                 true
             }
             LaneProgress::TooOld { letter: first, horizon, epoch } => {
-                let Some([old, _]) = first.number.filter(|_| self.queued.iter().any(|letter| letter.is(first))) else {
+                let Some([old, _]) = first.number else { return false };
+                if !self.queued.iter().any(|letter| letter.is(first)) {
                     return false;
-                };
+                }
                 // The horizon of a popular receiver moves on meanwhile, so each further attempt leaves more room.
-                let ahead = 1_000 * (pause_after(first.renewals) - PAUSES[0]) as u64;
-                let least = (now as u64).saturating_mul(1_000).max(*horizon).saturating_add(ahead);
+                let ahead_micros = 1_000 * (pause_after(first.renewals) - PAUSES[0]) as u64;
+                let now_micros = (now as u64).saturating_mul(1_000);
+                let least = now_micros.max(*horizon).saturating_add(ahead_micros);
                 let is_refused = |letter: &&mut Rc<Letter>| {
                     letter.receiver() == first.receiver()
                         && letter.number.is_some_and(|[epoch, count]| epoch == old && count <= *horizon)

@@ -74,7 +74,8 @@ impl Watermarks {
 
     /// Returns from when on the row may be purged, after which [`find`](Watermarks::find) has the horizon from the time alone.
     pub(crate) fn expires(&self, now: i64) -> i64 {
-        now.max((self.horizon / 1_000) as i64 + 1) + ID_TIME
+        let horizon_ms = (self.horizon / 1_000) as i64;
+        now.max(horizon_ms + 1) + ID_TIME
     }
 
     fn count_of(&self, from: &str, epoch: u64) -> Option<u64> {
@@ -125,7 +126,10 @@ impl Watermarks {
     /// Forgets a watermark that its sender has confirmed, unless it has risen since. Returns whether it has.
     pub(crate) fn forget(&mut self, from: &str, [epoch, count]: Number) -> bool {
         let is_last = self.count_of(from, epoch) == Some(count);
-        let Some(groups) = self.senders.get_mut(without_group(from)).filter(|_| is_last) else { return false };
+        if !is_last {
+            return false;
+        }
+        let Some(groups) = self.senders.get_mut(without_group(from)) else { return false };
         // a lower one of another group would let the messages above it run again
         for (_, counts) in groups.iter_mut() {
             counts.remove(&epoch);

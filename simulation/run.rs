@@ -259,7 +259,9 @@ impl Scenario {
         self.set_links(net, true);
         let mut begun = net.now();
         // the page of a test has the times of its report
-        if let Some(recording) = net.0.network.recording.as_ref().filter(|_| !application.is_tested) {
+        if let Some(recording) = net.0.network.recording.as_ref()
+            && !application.is_tested
+        {
             recording.borrow_mut().begin(begun);
         }
         let mut events = Vec::from_iter(&self.events);

@@ -30,10 +30,10 @@ fn shown(why: &CallError) -> String {
     match &why.cause {
         Value::Undefined | Value::Null => format!("{}: {why}", why.kind.name()),
         cause => {
-            let cause = wire::encode_plain_within(cause, Limits::default().written).map_or_else(
-                |why| format!(" (the cause cannot be shown: {why})"),
-                |cause| format!(" (cause: {cause})"),
-            );
+            let cause = match wire::encode_plain_within(cause, Limits::default().written) {
+                Ok(cause) => format!(" (cause: {cause})"),
+                Err(why) => format!(" (the cause cannot be shown: {why})"),
+            };
             format!("{}: {why}{cause}", why.kind.name())
         }
     }

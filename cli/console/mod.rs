@@ -189,7 +189,10 @@ pub(super) async fn run(mut args: RunArgs, settings: &[Setting], outputs: &Outpu
         () = node.stopped() => (Ok(None), None),
         cause = ending.wanted() => (Ok(None), Some(cause)),
     };
-    let error = outcome.as_ref().map_or_else(Some, Option::as_ref);
+    let error = match &outcome {
+        Ok(error) => error.as_ref(),
+        Err(why) => Some(why),
+    };
     let has_ended_with_it = error.is_some_and(|why| ended_with_its_node(why, node.handle()));
     if let Some(other) = &args.connect
         && let lent @ 1.. = end_elsewhere(&node).await

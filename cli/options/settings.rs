@@ -130,7 +130,9 @@ impl Given {
         let config = config.map(|text| configuration(&text.to_string_lossy()));
         let mut added = Vec::new();
         let mut settings = Vec::new();
-        if let Some(file) = variables.get("CONFIG_FILE").filter(|_| is_node && typed.values(&["config-file"]).is_none())
+        if let Some(file) = variables.get("CONFIG_FILE")
+            && is_node
+            && typed.values(&["config-file"]).is_none()
         {
             added.push([OsStr::new("--config-file"), file].join(OsStr::new("=")));
         }

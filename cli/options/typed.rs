@@ -137,7 +137,7 @@ const GROUP_OPTIONS: [&str; 10] = [
 /// Refuses a call of `groups.put` whose group has nearly an option of gossip. Any other key is taken, because it can belong to a service
 /// of the application.
 pub(crate) fn check_group_options(service: &str, method: &str, arguments: &[Value]) -> Result<(), String> {
-    let group = arguments.first().filter(|_| (service, method) == ("groups", "put"));
+    let group = if (service, method) == ("groups", "put") { arguments.first() } else { None };
     for key in group.and_then(Value::as_object).into_iter().flat_map(Object::keys) {
         let is_near = |option: &&&str| {
             strsim::osa_distance(&key.to_ascii_lowercase(), &option.to_ascii_lowercase()) <= (option.len() / 3).min(2)

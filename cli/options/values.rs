@@ -96,7 +96,10 @@ pub(crate) fn size(text: &str) -> Result<usize, String> {
 pub(crate) fn share(text: &str) -> Result<f64, String> {
     let text = text.trim();
     // moving the point gives the same number as `0.07`, which dividing 7 by 100 need not
-    let share = text.strip_suffix('%').map_or_else(|| text.parse(), |percent| format!("{}e-2", percent.trim()).parse());
+    let share = match text.strip_suffix('%') {
+        Some(percent) => format!("{}e-2", percent.trim()).parse(),
+        None => text.parse(),
+    };
     match share {
         Ok(share) if share > 1.0 && !text.ends_with('%') => Err(format!("a share is at most 1; did you mean {text}%?")),
         Ok(share) => Ok(share),

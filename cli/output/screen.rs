@@ -73,9 +73,9 @@ impl<W: Write> Write for ScreenWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         // the lock is held so that the outputs of this program do not mix
         let typing = self.screen.lock();
-        match typing.as_ref().filter(|_| self.is_terminal) {
-            Some(typing) => self.inner.write_all(&typing.below(bytes, columns()))?,
-            None => self.inner.write_all(bytes)?,
+        match typing.as_ref() {
+            Some(typing) if self.is_terminal => self.inner.write_all(&typing.below(bytes, columns()))?,
+            _ => self.inner.write_all(bytes)?,
         }
         self.inner.flush()?;
         Ok(bytes.len())

@@ -234,7 +234,8 @@ fn by_time(cases: &[Case]) -> Panel {
     };
     let band = |Case { protocol, spread, runs, .. }: &Case| {
         let share = |time: f64, run: &Run| {
-            let until = Duration::from_secs_f64(time * spread.mean_latency() / 1_000.0) + Duration::from_micros(1);
+            let time_ms = time * spread.mean_latency();
+            let until = Duration::from_secs_f64(time_ms / 1_000.0) + Duration::from_micros(1);
             let reached = run.curve.iter().take_while(|(at, _)| *at <= until).last().map_or(0, |(_, reached)| *reached);
             100.0 * f64::from(reached) / spread.nodes as f64
         };

@@ -92,7 +92,8 @@ pub(super) fn of_runs(spread: &Spread, runs: &[Run], report: &Report) -> Plot {
 fn steps(run: &Run, spread: &Spread) -> Line {
     let mut line: Line = Vec::new();
     for (at, count) in &run.curve {
-        let at = at.as_secs_f64() * 1_000.0 / spread.mean_latency();
+        let at_ms = at.as_secs_f64() * 1_000.0;
+        let at = at_ms / spread.mean_latency();
         let share = f64::from(*count) / spread.nodes as f64;
         if let Some((_, before)) = line.last().copied() {
             line.push((at, before));

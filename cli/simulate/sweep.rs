@@ -130,7 +130,9 @@ pub(super) fn parse(text: &str) -> Result<Sweep, String> {
     let mut all = Vec::new();
     for item in list.split(',') {
         let (range, step) = item.split_once(':').map_or((item, None), |(range, step)| (range, Some(step)));
-        if let Some(last) = step.filter(|_| !range.contains("..")) {
+        if let Some(last) = step
+            && !range.contains("..")
+        {
             return Err(format!(
                 "a range has two dots, as in {}..{}; a colon begins its step",
                 range.trim(),
@@ -149,8 +151,12 @@ pub(super) fn parse(text: &str) -> Result<Sweep, String> {
             if all.len() > MAX_VALUES {
                 return Err(format!("a sweep has at most {MAX_VALUES} values; give a larger step, as in 10..100:10"));
             }
+            let next = match step {
+                Some(step) => value + step,
+                None => setting.after(value),
+            };
             // sums of decimal fractions are not exact
-            value = (step.map_or_else(|| setting.after(value), |step| value + step) * 1e9).round() / 1e9;
+            value = (next * 1e9).round() / 1e9;
         }
         all.push(last);
     }

@@ -111,8 +111,10 @@ pub(crate) fn named(why: &CallError) -> String {
         Value::Undefined | Value::Null => String::new(),
         Value::String(text) if text.is_empty() => String::new(),
         Value::String(text) => format!("\n{text}"),
-        cause => wire::encode_plain_within(cause, MAX_PRINTED)
-            .map_or_else(|why| format!(" (the cause cannot be shown: {why})"), |cause| format!(" ({cause})")),
+        cause => match wire::encode_plain_within(cause, MAX_PRINTED) {
+            Ok(cause) => format!(" ({cause})"),
+            Err(why) => format!(" (the cause cannot be shown: {why})"),
+        },
     };
     format!("{}: {}{cause}", OneLine(why.kind.name()), OneLine(why))
 }

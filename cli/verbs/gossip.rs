@@ -101,8 +101,8 @@ pub(super) async fn run(args: GossipArgs) -> Result<(), Failure> {
             send(gid, &Remote::new(service, method), arguments(&args)?, options, connect).await
         }
         GossipVerb::At { gid, interval, function, connect } => {
-            let interval = interval.as_secs_f64() * 1_000.0;
-            timer(gid, "at", vec![interval.into(), Function::new(function).into()], connect).await
+            let interval_ms = interval.as_secs_f64() * 1_000.0;
+            timer(gid, "at", vec![interval_ms.into(), Function::new(function).into()], connect).await
         }
         GossipVerb::Del { gid, name, connect } => timer(gid, "del", vec![name.into()], connect).await,
         GossipVerb::Ls { gid, connect } => list(gid, connect).await,

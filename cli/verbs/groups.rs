@@ -341,7 +341,8 @@ type Held = [(&'static str, u64); 5];
 async fn held(client: &Client, gid: &Gid) -> Result<Held, Failure> {
     let me = client.stated_address().await?;
     let members = cluster::targets(client, gid).await?;
-    let other = members.first().filter(|_| !members.iter().any(|member| member.node.is_same_node(&me)));
+    let is_member = members.iter().any(|member| member.node.is_same_node(&me));
+    let other = if is_member { None } else { members.first() };
     let client = client.of(other.map_or(&client.node, |member| &member.node).clone());
     let (maps, counters) = names::values(&client, gid).await?;
     let topics = names::of(&client, gid, "topics").await?;

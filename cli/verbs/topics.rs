@@ -142,10 +142,11 @@ pub(super) async fn subscribe(
         "message" => Some(json(event.get("message"))),
         "gap" => {
             let missed = event.get("missed").and_then(Value::as_f64);
-            note(&missed.map_or_else(
-                || "messages may be missing here".to_owned(),
-                |missed| format!("{missed} messages are missing here"),
-            ));
+            let text = match missed {
+                Some(missed) => format!("{missed} messages are missing here"),
+                None => "messages may be missing here".to_owned(),
+            };
+            note(&text);
             None
         }
         "reset" => None,

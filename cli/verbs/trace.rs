@@ -74,8 +74,8 @@ async fn trace(client: &Client, mid: &str, json: bool) -> Result<(), Failure> {
         let sid = target.sids.first().cloned().unwrap_or_default();
         if let Some(rumor) = rumors.as_array().and_then(|rumors| rumors.get(0)) {
             let hop = number(rumor, "hop");
-            let after = number(rumor, "age");
-            heard.insert((hop as u64, (after * 1_000.0) as u64, sid), rumor.clone());
+            let age_micros = number(rumor, "age") * 1_000.0;
+            heard.insert((hop as u64, age_micros as u64, sid), rumor.clone());
         }
     }
     for (target, why) in &outcome.failed {

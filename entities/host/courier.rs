@@ -40,7 +40,10 @@ async fn deliver(host: &Host, lane: &Lane) -> Option<LaneProgress> {
     let mut pauses = Backoff::new(PAUSES[0], PAUSES[1]);
     loop {
         let mut batch = lane.next_batch();
-        let first = batch.first().cloned().filter(|_| !own.node.is_stopping())?;
+        let first = batch.first().cloned()?;
+        if own.node.is_stopping() {
+            return None;
+        }
         let what = || format!("the message {} from the {} {from:?} to the {kind} {key:?}", first.method, own.kind);
         let count = match in_turn(&host.lanes.turns, send(host, lane, &batch)).await {
             Ok(Reply::Posted(Posted::Arrived(count))) => count,

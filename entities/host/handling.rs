@@ -131,7 +131,10 @@ impl Activation {
                 count(&self.host.setup.status.counts.repeats);
                 let lost =
                     || CallError::new(ErrorKind::BadAnswer, "the call has run, and its answer is no longer kept");
-                answer.map_or_else(|| Reply::Failed(lost().of_handler()), |answer| Reply::Answer(answer.to_owned()))
+                match answer {
+                    Some(answer) => Reply::Answer(answer.to_owned()),
+                    None => Reply::Failed(lost().of_handler()),
+                }
             }
             Known::Forgotten(_) if call.may_have_run => {
                 failed(ErrorKind::Interrupted, "the entity may have forgotten the call")
@@ -214,7 +217,9 @@ impl Activation {
             record.ledger.add(&call.envelope, &handled.answer, now);
             self.is_changed = true;
         }
-        if let Some(json) = handled.state.or(handled.migrated).filter(|_| !call.envelope.is_cached) {
+        if let Some(json) = handled.state.or(handled.migrated)
+            && !call.envelope.is_cached
+        {
             record.state = Some(State { json, version: host.setup.version });
             self.is_changed = true;
             self.has_new_state = true;

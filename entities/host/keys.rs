@@ -130,7 +130,8 @@ impl Keys {
     /// Notes that the task of a key has ended.
     pub(super) fn rest(&mut self, key: Arc<str>, ledger: Option<Ledger>) {
         let Some(slot) = self.slots.get_mut(&key).filter(|slot| slot.stored.is_some()) else {
-            return drop(self.slots.remove(&key));
+            self.slots.remove(&key);
+            return;
         };
         self.last_turn += 1;
         slot.activity = Activity::Idle(self.last_turn);

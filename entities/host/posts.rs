@@ -102,7 +102,10 @@ impl Posts {
         first.post = Some(post);
         let mut replies = vec![enqueue(first)?];
         for mut next in more.into_iter().take_while(|_| host.setup.status.is_below(2)) {
-            let Some(post) = next.post.as_mut().filter(|_| after.is_some() && next.key == key) else { break };
+            let Some(post) = next.post.as_mut() else { break };
+            if after.is_none() || next.key != key {
+                break;
+            }
             post.after = after;
             after = post.number;
             let Ok(reply) = enqueue(next) else { break };

@@ -52,7 +52,10 @@ pub(super) async fn answer(host: Rc<Host>, call: Envelope) -> Reply {
         RENEW => write(renew(&host, &call).await),
         _ => write(waiting(&host, &call).await),
     };
-    answer.map_or_else(|Fault(reply)| reply, Reply::Answer)
+    match answer {
+        Ok(answer) => Reply::Answer(answer),
+        Err(Fault(reply)) => reply,
+    }
 }
 
 fn write(answer: Result<impl Serialize, Fault>) -> Result<String, Fault> {
@@ -93,7 +96,7 @@ async fn list_keys(host: &Host, call: &Envelope) -> Result<Page, Fault> {
         return Err(CallError::new(ErrorKind::Unsupported, why).into());
     };
     rows.retain(|row| row.key.starts_with(&prefix));
-    let next = rows.last().filter(|_| rows.len() >= most).map(|last| last.key.clone());
+    let next = if rows.len() >= most { rows.last().map(|last| last.key.clone()) } else { None };
     Ok(Page { keys: rows.into_iter().filter(|row| row.has_state).map(|row| row.key).collect(), next })
 }
 

@@ -36,7 +36,7 @@ impl Clock {
 
     /// Returns a time that the store has reached, in milliseconds since 1970.
     pub(crate) fn now(&self) -> i64 {
-        self.range().map_or(0, |[earliest, _]| earliest / 1_000)
+        self.range().map_or(0, |[earliest_micros, _]| earliest_micros / 1_000)
     }
 
     /// Returns a time that the store does not reach before this delay is over.
@@ -46,7 +46,7 @@ impl Clock {
 
     /// Returns a time that the store has not passed.
     fn latest(&self) -> i64 {
-        self.range().map_or(0, |[_, latest]| latest.saturating_add(999) / 1_000)
+        self.range().map_or(0, |[_, latest_micros]| latest_micros.saturating_add(999) / 1_000)
     }
 }
 

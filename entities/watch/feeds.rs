@@ -117,7 +117,8 @@ impl Feeds {
                 // watchers join under this lock
                 let mut open = self.open();
                 if feed.latest.is_closed() || node.is_stopping() {
-                    return drop(open.remove(&name));
+                    open.remove(&name);
+                    return;
                 }
             }
             // the box keeps the task of an idle feed small

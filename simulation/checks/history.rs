@@ -270,7 +270,9 @@ impl History {
         let is_left = |node: &usize| self.clusters.get(*node) == Some(&0) && !self.ended_at_once.contains(node);
         let mut apart: BTreeSet<usize> = (0..self.clusters.len()).filter(is_left).collect();
         let mut reached = Vec::from_iter(apart.pop_first());
-        while let Some(node) = reached.pop().filter(|_| !self.ended_at_once.is_empty()) {
+        while let Some(node) = reached.pop()
+            && !self.ended_at_once.is_empty()
+        {
             reached.extend(
                 net.neighbours().of(node as u32).map(|other| other as usize).filter(|other| apart.remove(other)),
             );

@@ -422,7 +422,10 @@ impl<'a> Replay<'a> {
         if !order.heard.contains(&member) && !is_held(&call.node) {
             order.doubt(Allowance::Unheard);
         }
-        let Some(index) = call.receipt.index.filter(|_| call.on != Audience::Local) else { return };
+        let Some(index) = call.receipt.index else { return };
+        if call.on == Audience::Local {
+            return;
+        }
         if is_held(&call.node)
             && self.intent.deciding(call.node, member).is_some()
             && self.intent.local_puts().next().is_none()

@@ -162,8 +162,12 @@ impl Net {
             let has_stopped;
             (past, entered, has_stopped) = self.slot(index, |slot| (slot.past, slot.entered.get(), slot.has_stopped));
             past.skipped += found.skipped;
-            past.skipped_in_crashes += if has_stopped { 0 } else { found.skipped };
-            entered = entered.filter(|_| found.has_entered);
+            if !has_stopped {
+                past.skipped_in_crashes += found.skipped;
+            }
+            if !found.has_entered {
+                entered = None;
+            }
         }
         let knows_group = found.as_ref().is_some_and(|found| found.knows_group);
         // a single node beside a cluster with seeds is a newcomer, which begins without a group
@@ -173,9 +177,11 @@ impl Net {
             // The former process ended before it had saved its group. The node is started in the group again, as by its configuration.
             settings.membership.groups = vec![self.0.group.gid.clone()];
         }
-        for gid in own_groups.iter().filter(|_| self.0.setup.build.is_some()) {
-            if !settings.membership.groups.contains(gid) {
-                settings.membership.groups.push(gid.clone());
+        if self.0.setup.build.is_some() {
+            for gid in &own_groups {
+                if !settings.membership.groups.contains(gid) {
+                    settings.membership.groups.push(gid.clone());
+                }
             }
         }
         // nearly all nodes have one life, and share one definition

@@ -64,7 +64,10 @@ impl RealisticTransport {
                 Outbound::Call(call) => write_call(call, limits),
                 Outbound::Request(request, _) => {
                     let request = request.after(began.elapsed());
-                    request.parcel(version).map_or_else(|| write_call(&request.call(), limits), Ok)
+                    match request.parcel(version) {
+                        Some(parcel) => Ok(parcel),
+                        None => write_call(&request.call(), limits),
+                    }
                 }
             };
             parcel.inspect(|parcel: &Parcel| {

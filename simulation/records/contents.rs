@@ -60,7 +60,10 @@ pub(crate) fn of(outbound: &Outbound) -> Contents {
 
 pub(crate) fn of_typed(Typed { call, message, .. }: &Typed) -> Contents {
     let unpacked = || {
-        let blob = message.as_blob().filter(|_| call.service == "comm")?;
+        let blob = message.as_blob()?;
+        if call.service != "comm" {
+            return None;
+        }
         match call.method.as_str() {
             "post" => {
                 let (post, _) = Post::read_with_causes(&blob).ok()?;

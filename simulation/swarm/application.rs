@@ -335,7 +335,7 @@ impl Swarm {
             selection::remove(&mut scenario, &self.excluded);
             selection::keep_enough_nodes(&mut scenario, self.min_nodes);
         }
-        let last = scenario.events.last().filter(|_| !scenario.seeds.is_empty()).map_or(0, |event| event.at);
+        let last = if scenario.seeds.is_empty() { 0 } else { scenario.events.last().map_or(0, |event| event.at) };
         if application.is_tested || !application.actions.is_empty() {
             // the application takes the place of the built-in clients
             scenario.events.retain(|event| !matches!(event.what, Action::Client { .. }));

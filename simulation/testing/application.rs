@@ -118,7 +118,10 @@ impl Application {
 
     /// Begins an action once the application has started on its node, unless that is not up.
     pub(crate) fn begin(&self, net: &Net, name: &str, node: usize) {
-        let Some(act) = self.actions.get(name).filter(|_| net.is_up(node)).cloned() else { return };
+        let Some(act) = self.actions.get(name).cloned() else { return };
+        if !net.is_up(node) {
+            return;
+        }
         let tasks = ActionTasks::new(net.process(node), net.0.network.tasks.clone());
         let acting = {
             let net = net.clone();

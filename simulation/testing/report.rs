@@ -76,16 +76,14 @@ impl Reporter {
     ) -> String {
         let mut parts = vec![heading(seed, violations)];
         if let Some(recording) = &last.recording {
-            let run = shrunk.map_or_else(
-                || "The run".to_owned(),
-                |shrunk| {
-                    format!(
-                        "Shrunk to {} and {}, the run",
-                        counted(shrunk.nodes, "node"),
-                        counted(shrunk.events.len(), "event")
-                    )
-                },
-            );
+            let run = match shrunk {
+                Some(shrunk) => format!(
+                    "Shrunk to {} and {}, the run",
+                    counted(shrunk.nodes, "node"),
+                    counted(shrunk.events.len(), "event")
+                ),
+                None => "The run".to_owned(),
+            };
             let events = Vec::from_iter(story::events(recording).iter().map(ToString::to_string));
             if events.is_empty() {
                 parts.push(format!("{run} has no fault and no action."));

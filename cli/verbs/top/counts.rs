@@ -127,7 +127,10 @@ impl Interval {
 
     /// The methods that were called, the busiest first.
     pub(super) fn methods(&self) -> Vec<Method<'_>> {
-        let Some(seconds) = self.seconds().filter(|_| self.before.of == self.now.of) else { return Vec::new() };
+        let Some(seconds) = self.seconds() else { return Vec::new() };
+        if self.before.of != self.now.of {
+            return Vec::new();
+        }
         let mut called = Vec::new();
         for (name, (calls, errors, classes)) in &self.now.methods {
             let (old_calls, old_errors, old) = self.before.methods.get(name).cloned().unwrap_or_default();

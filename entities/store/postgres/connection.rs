@@ -184,7 +184,8 @@ impl Connection {
             Some(code) => *code == SqlState::INVALID_AUTHORIZATION_SPECIFICATION,
             None => why.source().is_some_and(|cause| !cause.is::<std::io::Error>()),
         };
-        if let Some(second) = second.filter(|_| connected.as_ref().is_err_and(is_refused))
+        if let Some(second) = second
+            && connected.as_ref().is_err_and(is_refused)
             && let Ok(Ok(instead)) = connect(target, address, tls, second).await
         {
             connected = Ok(instead);

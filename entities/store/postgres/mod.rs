@@ -239,7 +239,9 @@ impl Backend for Postgres {
             let mut results = vec![Written::No; writes.len()];
             let mut parts = vec![Vec::from_iter(0..writes.len())];
             let mut failed = None::<Instant>;
-            while let Some(mut part) = parts.pop().filter(|_| failed.is_none_or(|at| at.elapsed() < SEARCH_TIME)) {
+            while let Some(mut part) = parts.pop()
+                && failed.is_none_or(|at| at.elapsed() < SEARCH_TIME)
+            {
                 match self.commit_at_once(kind, part.iter().map(|index| &writes[*index]).collect()).await {
                     Ok(tokens) => {
                         let is_written = |index: usize| tokens.binary_search(&writes[index].change.row.token).is_ok();

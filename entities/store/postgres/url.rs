@@ -110,7 +110,10 @@ fn split_user(url: &str) -> (&str, &str) {
     let first = url.split('/').next().unwrap_or(url);
     let is_port = |server| host_and_port(server).1.bytes().all(|byte| byte.is_ascii_digit());
     let has_user = first.contains('@') || !first.split('?').next().unwrap_or(first).split(',').all(is_port);
-    let Some(at) = url.find('@').filter(|_| has_user) else { return ("", url) };
+    if !has_user {
+        return ("", url);
+    }
+    let Some(at) = url.find('@') else { return ("", url) };
     // It also takes one with an `@`, because no host has that.
     let servers = url[at..].split(['/', '?']).next().unwrap_or_default();
     let at = at + servers.rfind('@').unwrap_or(0);
