@@ -31,7 +31,8 @@ impl Attempt {
     }
 
     pub(crate) fn least_of(why: &CallError) -> Option<u64> {
-        why.cause.as_str().filter(|_| why.is_refused_as(&ErrorKind::Stale))?.parse().ok()
+        let least = why.cause.as_str()?;
+        if why.is_refused_as(&ErrorKind::Stale) { least.parse().ok() } else { None }
     }
 
     /// It is text, because the numbers of a value have only 53 bits.
@@ -83,7 +84,7 @@ impl Numbers {
     /// How many calls on a key may follow the oldest open one. The receiver remembers all of these, so further calls wait.
     pub const WINDOW: u64 = 2_048;
 
-    /// Creates a sender that no other node and no other life of this node is, also if they have drawn the same number.
+    /// Creates a sender that differs from every other node and every other life of this node, even if `drawn` is equal.
     pub fn new(drawn: u64, node: &NodeAddr, micros: u64) -> Numbers {
         let address = node.to_string().bytes().fold(0, |hash, byte| mix(hash ^ u64::from(byte)));
         Numbers { sender: drawn ^ mix(micros ^ address), open: Mutex::default(), closed: Notify::new() }
@@ -111,7 +112,7 @@ impl Numbers {
         Some(OpenCall { numbers: self, key, number: *last })
     }
 
-    /// Does the same, and waits for room in the window.
+    /// Waits for room in the window of `key`, and opens a call whose number is `least` or higher.
     pub async fn open<'a>(&'a self, key: &'a str, least: u64) -> OpenCall<'a> {
         loop {
             let closed = self.closed.notified();

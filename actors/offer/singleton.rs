@@ -69,7 +69,7 @@ use crate::{
 pub type Term = singleton::Term<Nid>;
 
 /// How often a node looks whether the instance still runs.
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The singletons of a node as a [`Part`] of its lifecycle. Their candidates follow [`is_active`](chinwag_protocol::lifecycle::Lifecycle::is_active).
 pub(crate) struct SingletonsPart {
@@ -268,7 +268,7 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
         self
     }
 
-    /// Lets the actor run here only while at least so many members of the group, this node included, have answered it within the last
+    /// Lets the actor run here only while at least `members` nodes of the group, this node included, have answered it within the last
     /// five seconds. With more than half of the members, only one side of a partition runs it. Two can still overlap for a moment, so the
     /// [`Term`] is needed all the same.
     ///
@@ -362,7 +362,7 @@ impl Candidate {
         while self.is_candidate() || !matches!(self.wiring.stage.phase(), Phase::Draining | Phase::Ended) {
             let pause = self.follow(&mut questions).await.unwrap_or_else(|why| {
                 log::warn!(target: "chinwag::offers", "the singleton {}: {why}", self.key);
-                LOOK
+                POLL_INTERVAL
             });
             tokio::select! {
                 biased;
@@ -388,7 +388,7 @@ impl Candidate {
         stage.is_active(SingletonsPart::NAME) && (stage.phase() != Phase::Draining || self.machine.running().is_some())
     }
 
-    /// Does what there is to do now. Returns when to look again.
+    /// Takes the next step in deciding whether this node runs the instance. Returns when to look again.
     async fn follow(&mut self, questions: &mut Questions) -> Result<Duration, CallError> {
         let service = self.offer.service();
         if self.machine.running().is_some() && self.wiring.offers.find(&service).is_none() {
@@ -425,11 +425,11 @@ impl Candidate {
         self.wiring.reports.note_idle(&service, lack);
         match is_complete {
             Some(true) => {}
-            None => return Ok(LOOK),
+            None => return Ok(POLL_INTERVAL),
             Some(false) => {
                 self.end().await?;
                 self.wiring.set_fact(&self.key, None).await?;
-                return Ok(LOOK);
+                return Ok(POLL_INTERVAL);
             }
         }
         let step = self.machine.step(now, self.wiring.cluster.facts.life(), &others);
@@ -452,7 +452,7 @@ impl Candidate {
                 return Ok(Duration::ZERO);
             }
         }
-        Ok(LOOK)
+        Ok(POLL_INTERVAL)
     }
 
     /// Returns the other members that can run the actor, and the highest term that each has heard of.

@@ -48,7 +48,7 @@ use super::{
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(1), Duration::from_secs(5));
 
 /// Panics further apart than this count as separate, so the pause starts over.
-const CALM: Duration = Duration::from_secs(60);
+const BACKOFF_RESET_TIME: Duration = Duration::from_secs(60);
 
 /// The result of a message, or why the actor did not return one.
 pub(crate) type Delivery<T> = BoxFuture<'static, Result<T, CallError>>;
@@ -114,7 +114,7 @@ impl<A: Actor> Supervised<A> {
         Supervised(Arc::new(Slot { name: name.into(), on_demand: None, observer: None, instance: OnceLock::new() }))
     }
 
-    /// The same, for an actor whose fate somebody has to hear of.
+    /// Creates the address of an actor that has yet to be started, and whose fate is reported to `observer`.
     pub(crate) fn observed(name: impl Into<Arc<str>>, observer: Observer) -> Supervised<A> {
         Supervised(Arc::new(Slot {
             name: name.into(),
@@ -218,7 +218,7 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
         }
     }
 
-    /// Does what [`start`](Self::start) does, on a new thread that ends with the actor. Returns once the actor has a mailbox.
+    /// Starts and supervises the actor on a new thread that ends with the actor. Returns once the actor has a mailbox.
     ///
     /// The actor sees the `System` of this thread, if there is one. Its thread is no arbiter of that system, and so does not end with it.
     pub(crate) fn start_on_own_thread(&self, make: impl Fn() -> A + Send + 'static) -> io::Result<()> {
@@ -318,7 +318,7 @@ impl Restarts {
     /// Returns the pause, given how many messages were ever sent, and how many the instance has taken. A message that causes a panic is
     /// gone afterwards, so a pause would only delay the next ones.
     fn note_panic(&mut self, sent: u64, taken: u64) -> Option<Duration> {
-        let is_calm = self.last.elapsed() > CALM;
+        let is_calm = self.last.elapsed() > BACKOFF_RESET_TIME;
         let has_advanced = taken > 0 && self.taken < sent;
         self.last = tokio::time::Instant::now();
         self.taken = sent.min(self.taken + taken);

@@ -22,7 +22,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 const MAX_METHODS: usize = 16;
 
 /// How long a handler can block the node's thread without a warning. Members suspect a node that is silent for about this long.
-const BLOCKING: Duration = Duration::from_secs(1);
+const MAX_BLOCKING_TIME: Duration = Duration::from_secs(1);
 
 /// What kind of message nobody waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,7 +61,7 @@ impl Reports {
         self.messages_failed(1, kind, method, why);
     }
 
-    /// Does the same for several messages.
+    /// Counts and logs `count` messages that were not performed, or whose handlers have failed.
     pub(crate) fn messages_failed(&self, count: usize, kind: MessageKind, method: &dyn fmt::Display, why: &CallError) {
         let (reason, what) = match (why.performed(), &why.kind) {
             (Performed::Yes, _) => ("failed", "has failed"),
@@ -154,7 +154,7 @@ impl Reports {
 
     /// Warns if a handler took long, and the node's thread was never idle meanwhile.
     pub(crate) fn ran_without_pause(&self, method: &dyn fmt::Display, took: Duration) {
-        if took >= BLOCKING
+        if took >= MAX_BLOCKING_TIME
             && let Some(method) = self.due("blocks", method)
         {
             log::warn!(

@@ -39,7 +39,7 @@ use crate::{
 };
 
 /// How many outboxes a node keeps although nothing uses them. A guess; a new one costs one-way messages a round trip.
-const UNUSED: usize = 1_024;
+const MAX_UNUSED_OUTBOXES: usize = 1_024;
 
 /// How many bytes may wait in a queue until `tell` and `spread` wait, too. A guess: several batches.
 const MAX_QUEUED_BYTES: usize = 1 << 20;
@@ -104,7 +104,7 @@ impl Target {
         }
     }
 
-    /// Does the same, unless the node is no valid address.
+    /// Creates the target for `actor` on `node`, unless `node` is not a valid address.
     pub(crate) fn checked(node: NodeAddr, actor: Text) -> Result<Target, AddrError> {
         node.check()?;
         Ok(Target { is_checked: true, ..Target::new(node, actor) })
@@ -263,7 +263,7 @@ pub(crate) struct Queue {
     senders: Vec<(Pacing, oneshot::Sender<()>)>,
     /// How many batches have left it.
     pub taken: u64,
-    /// Dropped once so many letters wait, or anything else does.
+    /// A number of letters, and a sender that is dropped once that number of letters waits, or anything else does.
     awaited: Option<(usize, oneshot::Sender<()>)>,
 }
 
@@ -377,7 +377,8 @@ impl Queue {
         let Some(Item::Letter(first)) = self.items.front_mut() else { return };
         let before = first.bytes();
         if !first.letters.advance() {
-            return drop(self.take_letters(|_, _| false));
+            drop(self.take_letters(|_, _| false));
+            return;
         }
         self.bytes -= before - first.bytes();
         self.letters -= 1;
@@ -440,7 +441,7 @@ impl Queue {
         std::mem::take(&mut self.items)
     }
 
-    /// Returns what ends once so many more letters wait, or a whole batch does.
+    /// Returns a receiver that resolves once `more` further letters wait, or a whole batch does.
     pub(crate) fn arrival_of(&mut self, more: usize) -> oneshot::Receiver<()> {
         let (arrived, arriving) = oneshot::channel();
         if self.letters < MOST_LETTERS && self.bytes < MOST_BYTES {
@@ -525,7 +526,7 @@ impl Outboxes {
     pub(crate) fn new(bounds: CallBounds) -> Outboxes {
         Outboxes {
             bounds,
-            boxes: Mutex::new((BTreeMap::new(), UNUSED)),
+            boxes: Mutex::new((BTreeMap::new(), MAX_UNUSED_OUTBOXES)),
             stuck: Mutex::default(),
             has_stuck: false.into(),
         }
@@ -542,7 +543,7 @@ impl Outboxes {
         }
         if boxes.len() >= *most {
             boxes.retain(|_, outbox| Arc::strong_count(outbox) > 1 || !outbox.is_idle());
-            *most = 2 * boxes.len() + UNUSED;
+            *most = 2 * boxes.len() + MAX_UNUSED_OUTBOXES;
         }
         let outbox = Arc::new(Outbox {
             queues: Mutex::new(vec![Queue::new(self.bounds)]),

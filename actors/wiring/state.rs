@@ -94,7 +94,8 @@ impl NodeState {
         let standing = given.standing;
         let wall_clock =
             given.time_of_day.map_or(WallClock::Steady(incarnation, Instant::now(), clock), WallClock::Given);
-        let time_of_start = wall_clock.read() / 1_000;
+        let start_micros = wall_clock.read();
+        let time_of_start = start_micros / 1_000;
         let setup = Setup::new(me.clone(), settings.scripts.clone());
         let paths = Arc::new(Paths::default());
         given.facts.zones().inspect(|zones| paths.set_zones(zones));
@@ -196,7 +197,7 @@ impl NodeState {
         self.transport.ask(to, request, time_left)
     }
 
-    /// Does the same for a request whose answer is not needed. Returns `None` if it has left as a notice.
+    /// Sends a gossip or membership request whose answer is not needed. Returns `None` if it has left as a notice.
     pub(crate) fn notify(
         &self,
         to: &NodeAddr,

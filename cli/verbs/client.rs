@@ -39,7 +39,7 @@ use crate::{
 pub(crate) const MAX_PRINTED: usize = 64 << 20;
 
 /// How long a node may take to show that it was reached, after a call has failed.
-const PROBE: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The options of every command that asks a running node.
 #[derive(Debug, Args)]
@@ -111,8 +111,10 @@ pub(crate) fn named(why: &CallError) -> String {
         Value::Undefined | Value::Null => String::new(),
         Value::String(text) if text.is_empty() => String::new(),
         Value::String(text) => format!("\n{text}"),
-        cause => wire::encode_plain_within(cause, MAX_PRINTED)
-            .map_or_else(|why| format!(" (the cause cannot be shown: {why})"), |cause| format!(" ({cause})")),
+        cause => match wire::encode_plain_within(cause, MAX_PRINTED) {
+            Ok(cause) => format!(" ({cause})"),
+            Err(why) => format!(" (the cause cannot be shown: {why})"),
+        },
     };
     format!("{}: {}{cause}", OneLine(why.kind.name()), OneLine(why))
 }
@@ -166,7 +168,7 @@ impl Client {
         Ok(Client { transport, ring, rights, node, timeout, says_that_it_waits: true })
     }
 
-    /// The same program as a client of another node.
+    /// Returns a client of `node` that shares this client's transport.
     pub(crate) fn of(&self, node: NodeAddr) -> Client {
         let transport = self.transport.clone();
         let ring = self.ring.clone();
@@ -255,7 +257,7 @@ impl Client {
     pub(crate) async fn failure(&self, why: &CallError) -> Failure {
         if is_silent(why) {
             let probe = Call::new(Gid::local(), "status", "get", vec!["sid".into()]);
-            if self.try_call(probe, self.timeout.min(PROBE)).await.is_err_and(|why| is_silent(&why)) {
+            if self.try_call(probe, self.timeout.min(PROBE_TIMEOUT)).await.is_err_and(|why| is_silent(&why)) {
                 return Failure::NotReached(format!(
                     "{}: {why}; --connect HOST:PORT names another node",
                     why.kind.name()

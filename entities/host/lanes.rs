@@ -3,7 +3,7 @@
 //! A lane has only committed messages. It goes on without its sender's task, so a slow handler of the sender holds up nothing that was
 //! told before. It ends once the sender's row has what became of them.
 //!
-//! Only so many lanes send to one receiver at a time. The others wait for their turn, which costs nothing but their memory.
+//! At most `FOR_ONE_RECEIVER` lanes send to one receiver at a time. The others wait for their turn, which costs nothing but their memory.
 
 use std::{
     cell::{Cell, RefCell},
@@ -28,7 +28,7 @@ const BATCH: usize = 128;
 const BATCH_BYTES: usize = 256 << 10;
 
 /// How many lanes begin to send at a time: half of the calls that a node has under way to a peer by default.
-const AT_ONCE: usize = 128;
+const MAX_STARTING_LANES: usize = 128;
 
 /// How many lanes send to one receiver at a time. A guess: enough to fill its commits.
 const FOR_ONE_RECEIVER: usize = 256;
@@ -64,7 +64,7 @@ fn bytes_of(letter: &Letter) -> usize {
     size_of::<Letter>() + letter.key.len() + letter.body.len()
 }
 
-/// Returns the first messages, until they have so many bytes.
+/// Returns the first messages, until they have `most` bytes or more.
 fn first<'a>(letters: impl Iterator<Item = &'a Rc<Letter>>, most: usize) -> Vec<Rc<Letter>> {
     let mut total = 0;
     let fits = |letter: &&Rc<Letter>| {
@@ -81,7 +81,7 @@ impl Lanes {
             open: RefCell::default(),
             receivers: RefCell::default(),
             bytes: Cell::new(0),
-            turns: Semaphore::new(AT_ONCE),
+            turns: Semaphore::new(MAX_STARTING_LANES),
         })
     }
 

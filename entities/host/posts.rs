@@ -1,6 +1,6 @@
 //! Takes the one-way messages that one sender has for one entity.
 //!
-//! A node has only so many calls under way to another one, so messages for a busy entity must not keep theirs. They stay in its queue, and
+//! A node has a limited number of calls under way to another one, so messages for a busy entity must not keep theirs. They stay in its queue, and
 //! their sender is told to ask again later. It then gets the answer that it has missed.
 
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
@@ -102,7 +102,10 @@ impl Posts {
         first.post = Some(post);
         let mut replies = vec![enqueue(first)?];
         for mut next in more.into_iter().take_while(|_| host.setup.status.is_below(2)) {
-            let Some(post) = next.post.as_mut().filter(|_| after.is_some() && next.key == key) else { break };
+            let Some(post) = next.post.as_mut() else { break };
+            if after.is_none() || next.key != key {
+                break;
+            }
             post.after = after;
             after = post.number;
             let Ok(reply) = enqueue(next) else { break };

@@ -29,7 +29,7 @@ const MAX_MESSAGE_BYTES: usize = 4 << 10;
 const MAX_ANSWER_BYTES: usize = 128 << 20;
 
 /// How many observations begin at a time: a quarter of the calls that a node has under way to a peer by default.
-const AT_ONCE: usize = 64;
+const MAX_STARTING_OBSERVATIONS: usize = 64;
 
 /// The pause between two observations of a feed, which bounds what a hot key costs. It is about one frame of a screen.
 const PAUSE: Duration = Duration::from_millis(15);
@@ -45,7 +45,7 @@ pub(super) struct Feeds {
     memory: Arc<Semaphore>,
 }
 
-/// Closes a feed when its task ends, also if that is dropped with the node.
+/// Closes a feed when its task ends, even if that is dropped with the node.
 struct Closing(Arc<Feed>);
 
 impl Drop for Closing {
@@ -60,7 +60,7 @@ impl Feeds {
         let all = sender.node.extension(|_| Mutex::<BTreeMap<(Gid, String), Arc<Feeds>>>::default());
         let start = || {
             let bytes = sender.node.memory().map_or(MAX_ANSWER_BYTES, |bytes| MAX_ANSWER_BYTES.min(bytes / 32));
-            let turns = Semaphore::new(AT_ONCE);
+            let turns = Semaphore::new(MAX_STARTING_OBSERVATIONS);
             let memory = Arc::new(Semaphore::new(bytes));
             let feeds = Arc::new(Feeds { sender: sender.clone(), open: Mutex::default(), turns, memory });
             // an error means that the node has ended, which each watch then finds
@@ -117,7 +117,8 @@ impl Feeds {
                 // watchers join under this lock
                 let mut open = self.open();
                 if feed.latest.is_closed() || node.is_stopping() {
-                    return drop(open.remove(&name));
+                    open.remove(&name);
+                    return;
                 }
             }
             // the box keeps the task of an idle feed small

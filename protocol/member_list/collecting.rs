@@ -104,7 +104,7 @@ impl Collecting {
         !self.unsent.is_empty()
     }
 
-    /// Returns at most so many pieces that a collector has to get now. A rumor may take `patience` longer than usual.
+    /// Returns up to `most` pieces that a collector has to get now. A rumor may take `patience` longer than usual.
     pub fn entrust(&mut self, now: Duration, most: usize, patience: Duration) -> Vec<Entry> {
         let news = Vec::from_iter(self.unsent.drain(..most.min(self.unsent.len())));
         self.entrusted.extend(news.iter().map(|piece| (piece.clone(), now + self.step * QUIET + patience)));
@@ -177,7 +177,9 @@ impl Collecting {
         self.unsent.retain(is_open);
         self.entrusted.retain(|(piece, _)| is_open(piece));
         self.gathered.retain(is_open);
-        self.due = self.due.filter(|_| !self.gathered.is_empty());
+        if self.gathered.is_empty() {
+            self.due = None;
+        }
     }
 
     /// Returns when there will be something to [take](Self::take).

@@ -27,8 +27,8 @@ use crate::{
 type Read<T> = Result<T, ConversionError>;
 
 /// The first bytes of a positive and a negative bignum.
-const POSITIVE: u8 = 0xc2;
-const NEGATIVE: u8 = 0xc3;
+const POSITIVE_BIGNUM: u8 = 0xc2;
+const NEGATIVE_BIGNUM: u8 = 0xc3;
 
 /// The head of a `RawValue`: a map with one entry, and a key of 30 bytes.
 const RAW_HEAD: [u8; 3] = [0xa1, 0x78, 30];
@@ -189,14 +189,14 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
         let first = self.peek()?;
         match (dec::if_major(first), first) {
             (major::UNSIGNED, _) => visitor.visit_u64(self.item()?),
-            (major::NEGATIVE, _) | (_, NEGATIVE) => {
+            (major::NEGATIVE, _) | (_, NEGATIVE_BIGNUM) => {
                 let integer: i128 = self.item()?;
                 match i64::try_from(integer) {
                     Ok(integer) => visitor.visit_i64(integer),
                     Err(_) => visitor.visit_i128(integer),
                 }
             }
-            (_, POSITIVE) => visitor.visit_u128(self.item()?),
+            (_, POSITIVE_BIGNUM) => visitor.visit_u128(self.item()?),
             (major::STRING, _) => visitor.visit_str(self.item()?),
             // as in JSON: serde cannot read a `Vec<u8>` from bytes that it has buffered for an untagged enum
             (major::BYTES, _) => visit_bytes_as_seq(self.item::<types::Bytes<&[u8]>>()?.0, visitor),

@@ -111,7 +111,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             self.add_to_history(turn.now, &id);
         }
         self.note_predecessor(turn.now, &rumor);
-        if let Some(former) = former.filter(|_| known) {
+        if let Some(former) = former
+            && known
+        {
             self.doubt(turn, &id, MarkedFor::Former(former));
         } else if !was_told && self.config.expires_soon(urgency, age) {
             self.doubt(turn, &id, MarkedFor::Message(stable_hash(&id, &rumor.message)));
@@ -183,7 +185,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         lacking
     }
 
-    /// Does the same for several peers, which are asked in this order.
+    /// Notes that `peers` hold a rumor, if this node lacks it. They are asked in this order.
     pub(super) fn note_all(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, peers: &[P], compared: bool) {
         for peer in peers {
             if !self.note(turn, id, *peer, compared) {

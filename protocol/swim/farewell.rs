@@ -25,7 +25,7 @@ const SAMPLE: usize = 3;
 
 /// How many members are asked whether they stay: the oldest few, which a scale-down usually keeps, and some at random for each doubling of
 /// the cluster. Guesses: if all members stop together, each sends that many requests.
-const OLDEST: usize = 4;
+const OLDEST_MEMBERS_ASKED: usize = 4;
 const PER_DOUBLING: usize = 3;
 
 impl<P: PeerId> Swim<P> {
@@ -38,8 +38,8 @@ impl<P: PeerId> Swim<P> {
     pub fn draw_heirs(&self, mut peers: Vec<P>, chance: &mut Chance) -> Vec<P> {
         peers.retain(|peer| self.spreads_news(peer));
         peers.sort_by_cached_key(|peer| self.incarnation_of(peer));
-        peers.get_mut(OLDEST..).unwrap_or_default().shuffle(chance);
-        peers.truncate(OLDEST + PER_DOUBLING * (self.known + 1).ilog2() as usize);
+        peers.get_mut(OLDEST_MEMBERS_ASKED..).unwrap_or_default().shuffle(chance);
+        peers.truncate(OLDEST_MEMBERS_ASKED + PER_DOUBLING * (self.known + 1).ilog2() as usize);
         peers
     }
 
@@ -67,9 +67,10 @@ impl<P: PeerId> Swim<P> {
 
     /// Handles a farewell that others report. Returns whether it needs a check, which this then arranges.
     pub(super) fn doubts_farewell(&mut self, now: Duration, update: Update<P>) -> bool {
-        let Some(member) = self.find(&update.peer).filter(|_| self.running) else {
+        let Some(member) = self.find(&update.peer) else { return false };
+        if !self.running {
             return false;
-        };
+        }
         let is_news = supersedes((update.incarnation, update.claim), (member.incarnation, member.claim));
         if !is_news || !can_answer(member.status()) {
             return false;

@@ -45,10 +45,10 @@ impl<P: PeerId> Swim<P> {
     /// peer could not contradict a claim about the last life or the last turn.
     fn believes(&self, now: Duration, update: &Update<P>) -> bool {
         let Incarnation { life, turn } = update.incarnation;
-        let (known, ahead) = self.find(&update.peer).map_or_else(Default::default, |member| {
-            let same = member.incarnation.life == life;
-            (if same { member.incarnation.turn } else { 0 }, if same { u32::from(member.ahead) } else { 0 })
-        });
+        let (known, ahead) = match self.find(&update.peer) {
+            Some(member) if member.incarnation.life == life => (member.incarnation.turn, u32::from(member.ahead)),
+            _ => (0, 0),
+        };
         let is_known = self.find(&update.peer).is_some_and(|member| member.incarnation.life == life);
         (is_known || life <= self.lives.limits(now).claimed) && turn.saturating_sub(known) + ahead <= TURNS_AHEAD
     }
@@ -451,7 +451,8 @@ impl<P: PeerId> Swim<P> {
     /// Handles an answer without a statement.
     pub(super) fn answered(&mut self, now: Duration, peer: P, chance: &mut Chance) {
         match self.status(&peer) {
-            // Calls on so many travel down trees. If each relay introduced those that answer it, every member would get hundreds of rumors.
+            // Calls on large groups travel down trees. If each relay introduced those that answer it, every member
+            // would get hundreds of rumors.
             Some(Status::Pending) if self.asking.most > MOST_DIRECT => {}
             // A probe shows whether the peer is passive.
             Some(Status::Pending | Status::Unreachable) => self.ask_soon(now, peer, chance),

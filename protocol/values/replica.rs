@@ -34,7 +34,7 @@ pub const MOST_BYTES: usize = 64 << 20;
 const ENTRY_BYTES: usize = 128;
 
 /// How many of the largest maps and counters a refusal names.
-const NAMED: usize = 3;
+const MAX_NAMES_IN_REFUSAL: usize = 3;
 
 /// The number of parts, and of the buckets in each.
 pub(super) const WIDTH: usize = 64;
@@ -54,7 +54,7 @@ pub enum Slot {
 pub struct Key(pub Text, pub Slot);
 
 impl Key {
-    /// Checks that the key and a value of so many bytes are not too long to be written.
+    /// Checks that the key and a value of `value_bytes` bytes are not too long to be written.
     ///
     /// # Errors
     /// [`ErrorKind::BadArgument`], which says what is too long.
@@ -399,7 +399,7 @@ impl Replica {
                 let name = String::from_iter(name.chars().take(80));
                 format!("the {} {name:?} ({bytes} bytes)", if *is_counter { "counter" } else { "map" })
             };
-            let named = Vec::from_iter(sizes.into_iter().take(NAMED).map(describe)).join(", ");
+            let named = Vec::from_iter(sizes.into_iter().take(MAX_NAMES_IN_REFUSAL).map(describe)).join(", ");
             (now, if named.is_empty() { named } else { format!(". The largest here: {named}") })
         });
         let time = self.removal_time.map_or_else(String::new, |time| format!(" after {} s", time.as_secs()));
@@ -531,8 +531,8 @@ impl Replica {
         self.forget_past_removals(now, age, u64::MAX);
     }
 
-    /// Does the same, but keeps the removals whose stamps are ahead of the time of day, so that a wrong stamp raises those of no
-    /// other key.
+    /// Drops the removals that came `age` ago, but keeps those whose stamps are ahead of the time of day, so that a
+    /// wrong stamp raises those of no other key.
     pub fn forget_past_removals(&mut self, now: Duration, age: Duration, time_of_day: u64) {
         if self.figures.removals > 0 {
             self.drop_if(None, |entry, came| {

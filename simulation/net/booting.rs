@@ -42,7 +42,7 @@ const NO_NODE: usize = 0xff_0000;
 pub(crate) const SHIPPED: u64 = 1_000;
 
 /// How long a write takes on a node whose builder has a data directory.
-const WRITE: Latency = Latency::Uniform(1, 20);
+const WRITE_LATENCY: Latency = Latency::Uniform(1, 20);
 
 /// A life that has begun, without its process.
 struct Booted {
@@ -119,7 +119,7 @@ impl Net {
         // the simulation says through which nodes this one joins
         blueprint.settings.membership.seeds.clear();
         if blueprint.keeps_state {
-            self.0.disks.borrow_mut().entry(index).or_insert_with(|| Contents::new(self.0.seed, index, WRITE));
+            self.0.disks.borrow_mut().entry(index).or_insert_with(|| Contents::new(self.0.seed, index, WRITE_LATENCY));
         }
         blueprint
     }
@@ -162,8 +162,12 @@ impl Net {
             let has_stopped;
             (past, entered, has_stopped) = self.slot(index, |slot| (slot.past, slot.entered.get(), slot.has_stopped));
             past.skipped += found.skipped;
-            past.skipped_in_crashes += if has_stopped { 0 } else { found.skipped };
-            entered = entered.filter(|_| found.has_entered);
+            if !has_stopped {
+                past.skipped_in_crashes += found.skipped;
+            }
+            if !found.has_entered {
+                entered = None;
+            }
         }
         let knows_group = found.as_ref().is_some_and(|found| found.knows_group);
         // a single node beside a cluster with seeds is a newcomer, which begins without a group
@@ -173,9 +177,11 @@ impl Net {
             // The former process ended before it had saved its group. The node is started in the group again, as by its configuration.
             settings.membership.groups = vec![self.0.group.gid.clone()];
         }
-        for gid in own_groups.iter().filter(|_| self.0.setup.build.is_some()) {
-            if !settings.membership.groups.contains(gid) {
-                settings.membership.groups.push(gid.clone());
+        if self.0.setup.build.is_some() {
+            for gid in &own_groups {
+                if !settings.membership.groups.contains(gid) {
+                    settings.membership.groups.push(gid.clone());
+                }
             }
         }
         // nearly all nodes have one life, and share one definition
@@ -229,7 +235,7 @@ impl Net {
         Booted { node, server, clock, incarnation, entered, past }
     }
 
-    /// Does what a program does with a node that has started: it waits for the groups, offers the actors, and runs its own code.
+    /// Starts the application on a running node: it waits for the groups, offers the actors, and runs its own code.
     #[allow(clippy::panic, reason = "a real node would not start")]
     fn start_application(&self, index: usize, node: &NodeHandle, groups: Vec<Gid>, offers: FirstOffers) {
         let is_built = self.0.setup.build.is_some();

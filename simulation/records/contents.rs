@@ -20,7 +20,7 @@ use chinwag_protocol::{
 use crate::network::{address::address, outbound::Outbound};
 
 /// The longest content that is kept, in bytes. A guess: what people read.
-const LONGEST: usize = 1_000;
+const MAX_CONTENT_BYTES: usize = 1_000;
 
 /// What one request carries.
 pub(crate) struct Contents {
@@ -60,7 +60,10 @@ pub(crate) fn of(outbound: &Outbound) -> Contents {
 
 pub(crate) fn of_typed(Typed { call, message, .. }: &Typed) -> Contents {
     let unpacked = || {
-        let blob = message.as_blob().filter(|_| call.service == "comm")?;
+        let blob = message.as_blob()?;
+        if call.service != "comm" {
+            return None;
+        }
         match call.method.as_str() {
             "post" => {
                 let (post, _) = Post::read_with_causes(&blob).ok()?;
@@ -122,10 +125,10 @@ fn written(value: &Value) -> String {
 }
 
 fn shortened(text: String) -> String {
-    if text.len() <= LONGEST {
+    if text.len() <= MAX_CONTENT_BYTES {
         return text;
     }
-    let shown: String = text.chars().take(LONGEST).collect();
+    let shown: String = text.chars().take(MAX_CONTENT_BYTES).collect();
     // two runs that differ only in the rest must not look the same
     format!("{shown}… ({} bytes, hash {:x})", text.len(), hash_key(&text).unwrap_or_default())
 }

@@ -221,7 +221,7 @@ impl Swarm {
         self.on_node_start(move |net, node| start(net.node(node)))
     }
 
-    /// Does what [`on_start`](Swarm::on_start) does, with the number of the node and the network. That has the node's
+    /// Sets what runs [when a node starts](Swarm::on_start). `start` gets the node's number and the network, which has the node's
     /// [handle](Net::node), and the [state](Net::state) of the run.
     pub fn on_node_start<F: Future<Output = ()> + 'static>(
         mut self,
@@ -335,7 +335,7 @@ impl Swarm {
             selection::remove(&mut scenario, &self.excluded);
             selection::keep_enough_nodes(&mut scenario, self.min_nodes);
         }
-        let last = scenario.events.last().filter(|_| !scenario.seeds.is_empty()).map_or(0, |event| event.at);
+        let last = if scenario.seeds.is_empty() { 0 } else { scenario.events.last().map_or(0, |event| event.at) };
         if application.is_tested || !application.actions.is_empty() {
             // the application takes the place of the built-in clients
             scenario.events.retain(|event| !matches!(event.what, Action::Client { .. }));

@@ -46,7 +46,7 @@ const MAX_OF_DAY: usize = 30;
 const MAX_EVENTS: usize = 24;
 
 /// The longest message in bytes: several times the size up to which messages are pushed to nodes that may have them.
-const LONGEST: usize = 8_192;
+const MAX_MESSAGE_BYTES: usize = 8_192;
 
 /// The largest number of failures that are shrunk, because each takes many runs.
 const MAX_SHOWN: usize = 3;
@@ -62,7 +62,7 @@ impl Scenario {
         Scenario::drawn_among(seed, kinds, 1..=MAX_OF_DAY)
     }
 
-    /// The same, for days with so many nodes.
+    /// Draws the scenario of `seed` with `kinds`. The number of nodes of a day is within `sizes`.
     fn drawn_among(seed: u64, kinds: &BTreeSet<Kind>, sizes: RangeInclusive<usize>) -> Scenario {
         let mut rng = generator(seed, SCENARIO, 3);
         // the seed has the same day with and without other kinds
@@ -154,7 +154,9 @@ impl Action {
         let kind = rng.random_range(0..23);
         let node = rng.random_range(0..nodes);
         match kind {
-            0..8 => Action::Tell { node, bytes: if rng.random() { 0 } else { rng.random_range(0..=LONGEST) } },
+            0..8 => {
+                Action::Tell { node, bytes: if rng.random() { 0 } else { rng.random_range(0..=MAX_MESSAGE_BYTES) } }
+            }
             8..10 => Action::Crash { node },
             10..12 => Action::Restart { node },
             12..14 => Action::Pause { node },
@@ -317,7 +319,7 @@ impl Failure {
         Failure::shrunk_by(scenario, violations, replay, |scenario| Ok(scenario.run(false)?.violations))
     }
 
-    /// The same, with another way to run a scenario.
+    /// Shrinks a failing scenario, and runs each candidate with the given function.
     fn shrunk_by(
         scenario: Scenario,
         violations: Vec<Violation>,

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// How many of the last lines of a run a report shows at least.
-const SHOWN: usize = 30;
+const MIN_SHOWN_LINES: usize = 30;
 
 /// The most lines of each of its lists.
 const MAX_LINES: usize = 200;
@@ -76,16 +76,14 @@ impl Reporter {
     ) -> String {
         let mut parts = vec![heading(seed, violations)];
         if let Some(recording) = &last.recording {
-            let run = shrunk.map_or_else(
-                || "The run".to_owned(),
-                |shrunk| {
-                    format!(
-                        "Shrunk to {} and {}, the run",
-                        counted(shrunk.nodes, "node"),
-                        counted(shrunk.events.len(), "event")
-                    )
-                },
-            );
+            let run = match shrunk {
+                Some(shrunk) => format!(
+                    "Shrunk to {} and {}, the run",
+                    counted(shrunk.nodes, "node"),
+                    counted(shrunk.events.len(), "event")
+                ),
+                None => "The run".to_owned(),
+            };
             let events = Vec::from_iter(story::events(recording).iter().map(ToString::to_string));
             if events.is_empty() {
                 parts.push(format!("{run} has no fault and no action."));
@@ -97,7 +95,7 @@ impl Reporter {
             let lines = Vec::from_iter(story::lines(recording).into_iter().filter(|line| line.is_notable));
             // an invariant can have broken at any time since its last run
             let since = lines.last().map_or(0, |line| line.at).saturating_sub(LOOK.as_millis() as u64);
-            let count = lines.iter().filter(|line| line.at >= since).count().clamp(SHOWN, MAX_LINES);
+            let count = lines.iter().filter(|line| line.at >= since).count().clamp(MIN_SHOWN_LINES, MAX_LINES);
             let shown = Vec::from_iter(lines[lines.len().saturating_sub(count)..].iter().map(ToString::to_string));
             parts.push(format!("The run ends like this:\n{}", shown.join("\n")));
             let title = format!("{}, seed {seed}", self.test.as_deref().unwrap_or("test"));

@@ -22,7 +22,7 @@ use super::{
 use crate::http::identity::{Identity, SpeaksAs};
 
 /// For how long a check of a certificate counts while the files stay the same. A check takes about as long as ten calls.
-const CHECKED: Duration = Duration::from_secs(5);
+const CHECK_VALIDITY: Duration = Duration::from_secs(5);
 
 /// Checks the certificate of a client or of a server, with the intermediate ones.
 type Check = fn(&Credentials, &CertificateDer<'_>, &[CertificateDer<'_>]) -> Result<(), rustls::Error>;
@@ -37,7 +37,7 @@ struct Peer {
     rights: Rights,
     /// What the files contained when the connection was opened.
     opened_with: Weak<Credentials>,
-    /// The same for the last check that has passed, and its time.
+    /// What the files contained at the last check that has passed, and the time of that check.
     checked: RefCell<(Weak<Credentials>, Instant)>,
     /// The node as which the peer spoke last. Most peers are one node, which need not be compared with the certificate again.
     spoke_as: RefCell<Option<(String, u16)>>,
@@ -90,7 +90,7 @@ impl SpeaksAs for Peer {
     fn check_valid(&self) -> Result<(), String> {
         let credentials = self.tls.credentials();
         let mut checked = self.checked.borrow_mut();
-        if checked.0.as_ptr() != Arc::as_ptr(&credentials) || checked.1.elapsed() >= CHECKED {
+        if checked.0.as_ptr() != Arc::as_ptr(&credentials) || checked.1.elapsed() >= CHECK_VALIDITY {
             (self.check)(&credentials, &self.certificate, &self.intermediates).map_err(|why| reason(&why))?;
             *checked = (Arc::downgrade(&credentials), Instant::now());
         }

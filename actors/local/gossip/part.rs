@@ -29,7 +29,7 @@ use crate::{
 };
 
 /// How many members are asked at once, so that a silent one delays nothing. A guess.
-const AT_ONCE: usize = 3;
+const MAX_CONCURRENT_CALLS: usize = 3;
 
 /// The pause before a member is asked again, and before the node looks again at its inbox.
 const PAUSE: Duration = Duration::from_millis(10);
@@ -72,8 +72,9 @@ impl Part for GossipPart {
     }
 
     async fn hand_over(&self, progress: &Progress) -> Result<(), CallError> {
-        if let Some(saving) =
-            self.state.saving.as_ref().filter(|_| progress.is_last() && self.wiring.stage.is_stopping())
+        if let Some(saving) = self.state.saving.as_ref()
+            && progress.is_last()
+            && self.wiring.stage.is_stopping()
         {
             let end = self.state.now() + WORKING_OFF;
             while self.state.budgets.has_messages() && self.state.now() < end {
@@ -131,7 +132,7 @@ impl GossipPart {
         for (gid, mark, timeout) in open {
             progress.waits_for(format!("another member of {gid} to take the rumors that this node has sent"));
             let asking = RefCell::default();
-            let askers = (0..AT_ONCE).map(|_| Box::pin(self.ask_members(&gid, mark, timeout, &asking)));
+            let askers = (0..MAX_CONCURRENT_CALLS).map(|_| Box::pin(self.ask_members(&gid, mark, timeout, &asking)));
             if select_all(askers).await.0
                 && let Some(group) = self.gossip.groups.borrow_mut().get_mut(&gid)
             {

@@ -45,8 +45,8 @@ impl Gossip {
             group.postpone(&id);
         }
         // A rumor that a stopping node never stores as seen is left to the next process. Earlier ones are still performed.
-        if let Some(why) =
-            self.caller.wiring().stage.check_admits(Source::Server, &call).err().filter(|_| held_back.is_none())
+        if let Err(why) = self.caller.wiring().stage.check_admits(Source::Server, &call)
+            && held_back.is_none()
         {
             return tell(outcome, Err(why));
         }
@@ -89,7 +89,7 @@ impl Gossip {
         receiver
     }
 
-    /// Performs a rumor that the former process has left under a number, with so many of its messages begun.
+    /// Performs a rumor that the former process has left. `left` holds its number, and how many of its messages have begun.
     pub(super) fn perform_left(&self, gid: &Gid, Rumor { id, message, .. }: Rumor<Nid, Shared>, left: (u64, usize)) {
         let Some(backlog) = self.shared.backlog.get() else { return };
         let members = self.state.groups.borrow().get(gid).unwrap_or_default();

@@ -58,7 +58,7 @@ pub(crate) const METHODS: [&str; 10] =
     ["add", "del", "describe", "edit", "enroll", "get", "put", "receive", "rem", "take"];
 
 /// Those that do not answer with the set, which as a value takes more memory than the group.
-const BRIEF: [&str; 3] = ["enroll", "receive", "take"];
+const BRIEF_METHODS: [&str; 3] = ["enroll", "receive", "take"];
 
 /// The actor that holds the map of groups.
 pub(crate) struct Groups {
@@ -122,7 +122,7 @@ impl Groups {
         // a comparison may have brought the same edit just before, and the answer has to wait all the same
         let enters = method != "rem" && self.state.groups.borrow().lists(&gid, &self.state.nid);
         let finishing = self.finish(enters.then_some(gid), None);
-        let is_brief = BRIEF.contains(&method);
+        let is_brief = BRIEF_METHODS.contains(&method);
         Ok(Response::Later(Box::pin(async move {
             finishing.await?;
             set.and_then(|set| if is_brief { value(set.len() as u64) } else { value(set.to_value()) })
@@ -142,7 +142,7 @@ impl Groups {
         call.context.depth > 0 || call.context.outside && self.membership.as_ref().is_some_and(has_passive)
     }
 
-    /// Makes the membership and the services follow a change, also if the caller gives up.
+    /// Makes the membership and the services follow a change, even if the caller gives up.
     fn finish(
         &self,
         entered: Option<Gid>,
@@ -180,7 +180,8 @@ impl Handler<StampEdit> for Groups {
         let clock = self.state.time_of_day();
         let mut order = self.map.change(|rosters, views| rosters.order(&edit, among.as_ref(), clock, views));
         let own = self.membership.as_ref().and_then(|membership| membership.borrow().swim().cluster());
-        let drawn = || ClusterId::drawn(clock / 1_000, self.state.chance(|chance| chance.random()));
+        let clock_millis = clock / 1_000;
+        let drawn = || ClusterId::drawn(clock_millis, self.state.chance(|chance| chance.random()));
         order.cluster = own.unwrap_or_else(drawn).number();
         MessageResult(StampedEdit {
             order,

@@ -24,7 +24,7 @@ use crate::{
 const DENIALS: u8 = 8;
 
 /// How many messages an origin can be ahead of its first peers. A guess: what a stream brings while one rumor spreads.
-const AHEAD: u64 = 8_192;
+const MAX_MESSAGES_AHEAD: u64 = 8_192;
 
 /// Where a rumor stands among those of its origin in its group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -38,7 +38,7 @@ pub struct Place {
 }
 
 impl Place {
-    /// Returns the place after a rumor that stands here, with this sequence and so many messages.
+    /// Returns the place after a rumor that stands here, with this `sequence` and this number of `messages`.
     #[doc(hidden)]
     #[must_use]
     pub fn after(self, sequence: u64, messages: u64) -> Place {
@@ -273,7 +273,8 @@ impl<P: Copy + Ord, T> Order<P, T> {
         self.step(now, origin, config, &mut Known(is_known))
     }
 
-    /// Does the same for the member with this machine. The order then also holds across a restart, and a gap stays final after one.
+    /// Returns the next step for the rumors of an origin, judged by what the member's gossip machine knows. The order
+    /// then also holds across a restart, and a gap stays final after one.
     pub fn next_of<M: Content>(
         &mut self,
         now: Duration,
@@ -421,7 +422,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
         let Id::Numbered { origin, incarnation, sequence } = *id else { return false };
         let waiting = self.held.get(&origin).and_then(|held| held.rumors.get(&(incarnation, sequence)));
         let next = || self.done.get(&(origin, incarnation)).and_then(|done| done.number).unwrap_or(0);
-        waiting.is_some_and(|arrival| arrival.place.number.saturating_sub(next()) < AHEAD)
+        waiting.is_some_and(|arrival| arrival.place.number.saturating_sub(next()) < MAX_MESSAGES_AHEAD)
     }
 
     /// Returns a number that changes whenever a rumor of an origin is passed on. Arrivals do not count: a member whose actor has stalled has
