@@ -244,14 +244,17 @@ pub fn start(environment: Environment) -> NodeHandle {
         lanes: lanes.clone(),
         inbox: Rc::downgrade(&inbox),
     };
-    let s = state.clone();
-    let c = caller.clone();
-    let members_read = published_membership.clone();
-    let start_groups =
-        starter(&groups, move || groups::Groups::new(s.clone(), group_map.clone(), c.clone(), members_read.clone()));
-    let s = state.clone();
-    let c = caller.clone();
-    let start_status = starter(&status, move || Status::new(s.clone(), c.clone(), sources.clone()));
+    let start_groups = starter(&groups, {
+        let state = state.clone();
+        let caller = caller.clone();
+        let published_membership = published_membership.clone();
+        move || groups::Groups::new(state.clone(), group_map.clone(), caller.clone(), published_membership.clone())
+    });
+    let start_status = starter(&status, {
+        let state = state.clone();
+        let caller = caller.clone();
+        move || Status::new(state.clone(), caller.clone(), sources.clone())
+    });
     let of_comm = lanes.clone();
     let starters: Starters =
         Rc::new([("groups", start_groups.clone()), ("comm", starter(&comm, move || Comm::new(of_comm.clone())))]);
@@ -301,36 +304,48 @@ pub fn start(environment: Environment) -> NodeHandle {
     let own_services = RefCell::new(own_services);
     routes.start(move || Routes::new(owner.methods(), starters.clone(), own_services.take()));
     let keeping = keep_saving(&state, &gossip_state, &published_membership, &caller);
-    let s = state.clone();
-    let c = caller.clone();
-    let r = gossip_state.clone();
     let liveness = LivenessObserver {
         membership: published_membership,
         address: wiring.actors.membership.clone(),
         standing: state.standing.clone(),
         stage: wiring.stage.clone(),
     };
-    gossip.start(move || Gossip::new(s.clone(), c.clone(), r.clone(), liveness.clone(), inbox.clone()));
+    gossip.start({
+        let state = state.clone();
+        let caller = caller.clone();
+        let gossip_state = gossip_state.clone();
+        move || Gossip::new(state.clone(), caller.clone(), gossip_state.clone(), liveness.clone(), inbox.clone())
+    });
     if let (Some(membership_state), Some(members)) = (membership_state.clone(), &members) {
-        let s = state.clone();
-        let c = caller.clone();
-        let own = members.clone();
-        let start = starter(members, move || {
-            Membership::new(s.clone(), c.clone(), own.clone(), membership_state.clone(), gossip_state.clone())
+        let start = starter(members, {
+            let state = state.clone();
+            let caller = caller.clone();
+            let members = members.clone();
+            move || {
+                Membership::new(
+                    state.clone(),
+                    caller.clone(),
+                    members.clone(),
+                    membership_state.clone(),
+                    gossip_state.clone(),
+                )
+            }
         });
         start();
         add("membership", &membership::METHODS, phases.around_membership(through_mailbox(members, start)));
     }
     let running = Rc::new(RefCell::new(Running::new(on_stop)));
-    let s = state.clone();
-    let n = node.clone();
-    let r = running.clone();
-    let p = EndGuard(phases.clone());
     let definitions = [group_services.definitions, group_services.fallbacks];
-    let make = move || {
-        // the closure has to own the guard, and not only its field
-        let guard = &p;
-        Lifecycle::new(s.clone(), n.clone(), definitions.clone(), r.clone(), guard.0.clone())
+    let make_lifecycle = {
+        let state = state.clone();
+        let node = node.clone();
+        let running = running.clone();
+        let guard = EndGuard(phases.clone());
+        move || {
+            // the closure has to own the guard, and not only its field
+            let guard = &guard;
+            Lifecycle::new(state.clone(), node.clone(), definitions.clone(), running.clone(), guard.0.clone())
+        }
     };
     let closers: [Box<dyn Fn()>; 7] = [
         Box::new(move || routes.close()),
@@ -361,7 +376,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         let close: Box<dyn Fn()> = Box::new(move || holding.abort());
         running.borrow_mut().close_with([close]);
     }
-    lifecycle.start(make);
+    lifecycle.start(make_lifecycle);
     let former = state.returning.iter().flat_map(|returning| returning.groups.iter().cloned().chain([Gid::all()]));
     for gid in former.chain(values.keys().cloned()) {
         caller.wiring().hubs.note_whole(&gid, Some(false));
