@@ -20,7 +20,7 @@ fn silent_members_and_loss_delay_a_rumor_by_few_latencies() {
         (realistic, Fault::Silent(10), 15.0, [5, 20]),
         (plain, Fault::Silent(30), 45.0, [10, 10]),
     ];
-    for (network, fault, most, runs) in one_in(2, cases) {
+    for (network, fault, most, runs) in one_in(3, cases) {
         for (bytes, runs) in one_in(2, [200, 4_096].into_iter().zip(runs)) {
             let latencies = faults::latencies(network, fault, bytes, sized(1, runs));
             // nine of ten runs

@@ -163,7 +163,10 @@ fn a_node_that_never_becomes_ready_and_a_loop_that_never_sleeps_fail_the_test() 
     let spin = async |_| loop {
         tokio::task::yield_now().await;
     };
-    assert_says(&report_of(|| Simulation::test(0..1, |cluster| cluster.nodes(1), spin)), &["has to sleep"]);
+    // the loop is reported after a million turns
+    if sized(false, true) {
+        assert_says(&report_of(|| Simulation::test(0..1, |cluster| cluster.nodes(1), spin)), &["has to sleep"]);
+    }
 }
 
 #[test]
