@@ -81,7 +81,7 @@ pub(super) struct UpArgs {
     #[arg(long, value_name = "PORT")]
     port: Option<NonZeroU16>,
     /// Ports that this machine has for outgoing connections [default: 16384 on macOS and Windows]
-    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(100..))]
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(5..))]
     outgoing_ports: Option<u16>,
     /// Name of the group
     #[arg(long, value_name = "GID", default_value = "town", value_parser = values::group)]
