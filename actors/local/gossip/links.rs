@@ -6,8 +6,8 @@ use crate::link::KEPT_LINKS;
 /// The most links that a node opens at one look, which is once a second. A guess: a node of a hundred is done in a few seconds.
 const MAX_LINKS_PER_LOOK: usize = 8;
 
-/// The group size at which a node opens only one link per look, because the members of a large group may share a machine. A guess.
-const ONE_AT_ONCE: usize = 800;
+/// The links that all members of a group open together per look, because they may share a machine. Each may open at least one. A guess.
+const GROUP_LINKS_PER_LOOK: usize = 800;
 /// The number of members beyond [`KEPT_LINKS`] that delay the opening of links by one look. A guess.
 const MEMBERS_PER_LOOK: usize = 16;
 /// The most looks by which the size of a group delays the opening of links. A guess.
@@ -37,7 +37,7 @@ impl Gossip {
                 has_more = true;
                 continue;
             }
-            room = room.min((ONE_AT_ONCE / members.len().max(1)).max(1));
+            room = room.min((GROUP_LINKS_PER_LOOK / members.len().max(1)).max(1));
             let needed = || self.state.chance(|chance| ring.links_for(self.state.nid, fanout, &linked, chance));
             let rest = plan.rest.get_or_insert_with(|| needed().into_iter().rev().collect());
             while let Some(peer) = rest.pop_if(|peer| room > 0 || linked.contains(*peer)) {
