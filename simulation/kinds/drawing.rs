@@ -9,7 +9,6 @@ use rand::{
     seq::{IndexedRandom as _, SliceRandom as _, index},
 };
 
-use super::WITHIN;
 use crate::{
     Disk, Latency, Skew, Zones,
     scenario::{Action, Demand, Link, SETTLED, Scenario, ScenarioEvent},
@@ -20,6 +19,9 @@ use crate::{
         sharing::Share,
     },
 };
+
+/// Events happen within this many milliseconds.
+pub(crate) const WITHIN: u64 = 5_000;
 
 fn moment(rng: &mut ChaCha8Rng) -> u64 {
     rng.random_range(0..WITHIN)

@@ -9,6 +9,7 @@ mod recipe;
 
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
+pub(super) use self::drawing::WITHIN;
 use self::recipe::Recipe;
 use super::{
     SimulationError,
@@ -16,9 +17,6 @@ use super::{
     seeds::{SCENARIO, generator},
     swarm::day::{Day, Episode},
 };
-
-/// Events happen within this many milliseconds.
-pub(super) const WITHIN: u64 = 5_000;
 
 /// A kind of failure or operation that a swarm draws in some of its scenarios.
 ///
