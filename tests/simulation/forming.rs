@@ -9,7 +9,7 @@ use crate::support::form::{one_in, sized};
 
 /// The sizes at which costs are compared. `CHINWAG_NODES=1000` sets another second size.
 fn sizes() -> [usize; 2] {
-    [sized(16, 30), crate::support::number("CHINWAG_NODES", sized(30, 120)) as usize]
+    [sized(20, 30), crate::support::number("CHINWAG_NODES", sized(40, 120)) as usize]
 }
 
 /// Nodes that detect failures and know nobody.

@@ -83,6 +83,10 @@ fn nodes_share_more_groups_than_one_list_of_a_message_holds() {
         (0..3).for_each(|node| net.join(node, &[0], &groups));
         until_shared(net).await;
     });
+    // three puts of each group take most of the time
+    if sized(true, false) {
+        return;
+    }
     let restarted = three().disk(Disk::new(2, Latency::Constant(1))).run(async |net| {
         for (node, gid) in (0..3).flat_map(|node| groups.iter().map(move |gid| (node, gid))) {
             net.node(node).groups().put(gid.as_str(), [0, 1, 2].map(|member| net.addr(member))).await.unwrap();

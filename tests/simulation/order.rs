@@ -225,8 +225,7 @@ fn a_member_that_drains_performs_the_rumors_that_wait_for_an_earlier_one() {
 
 #[test]
 fn a_member_without_progress_is_left_behind_and_learns_how_many_rumors_it_has_missed() {
-    // a member can be up to 10,000 rumors behind
-    let count: usize = sized(11_000, 16_000);
+    let count: usize = 16_000;
     with_sinks(retaining(16), 3, async |net, sinks| {
         let (all, mut events) = (all(&net), net.node(2).events().await.unwrap());
         sinks[2].pause(30_000);

@@ -223,7 +223,7 @@ fn invalid_arguments_print_one_line() {
 #[test]
 fn every_seed_of_a_swarm_keeps_the_guarantees() {
     // few seeds, because a debug build takes about thirty times as long as a release build: `cargo run --release -- simulate --swarm 1000`
-    let seeds: u64 = sized(1, 50);
+    let seeds: u64 = sized(2, 50);
     let (code, out, error) = simulate(&["--swarm", &seeds.to_string(), "--seed", "23", "--json"]);
     let report: Value = serde_json::from_str(&out).unwrap();
     assert_eq!(code, Some(0), "{report:#} {error}");
