@@ -228,7 +228,7 @@ fn a_member_that_is_restarted_with_a_wrong_clock_is_back_once_the_clock_is_right
 
 #[test]
 fn a_cluster_whose_first_node_has_a_wrong_clock_is_whole_once_the_clock_is_right() {
-    let offsets = sized(vec![-DAY, 110 * MINUTE], vec![-DAY, 110 * MINUTE, DAY]);
+    let offsets = sized(vec![-DAY], vec![-DAY, 110 * MINUTE, DAY]);
     with_wrong_clocks(&offsets, async |network, ahead, has_disks, restarts, case| {
         let mut machines = machines(network, has_disks, false);
         machines[0].set_clock(ahead);

@@ -220,7 +220,7 @@ fn a_node_that_was_stopped_performs_what_it_missed_and_nothing_twice() {
 
 #[test]
 fn messages_that_wait_for_their_turn_are_performed_after_a_restart() {
-    for ending in ["stop", "drain", "crash"] {
+    for ending in one_in(2, ["stop", "drain", "crash"]) {
         in_virtual_time(async |network| {
             let mut cluster = Cluster::of(network, 2).await;
             cluster.machines[1].0.lock().unwrap().at_a_time = Some(4);

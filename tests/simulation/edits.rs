@@ -17,7 +17,7 @@ fn drawn(seed: u64) -> Scenario {
 #[test]
 fn edited_groups_end_as_their_operator_has_said() {
     // in the last one, an outsider puts a group that has the name and one member of a locally put group
-    for seed in (1..=sized(1, 300)).chain([76_185]) {
+    for seed in (1..=300).take(sized(0, 300)).chain([76_185]) {
         assert_eq!(drawn(seed).run(false).unwrap().violations, [], "seed {seed}");
     }
 }

@@ -135,7 +135,7 @@ fn a_member_that_is_added_again_has_missed_nothing_of_the_time_between() {
             }
             net.advance(outage()).await;
             drop(town.groups().add(GROUP, net.addr(ABSENT)).await.unwrap());
-            net.advance(2 * outage()).await;
+            net.advance(sized(1, 2) * outage()).await;
             send(net, 0, 1).await;
             assert_eq!(gaps(net).await, [0; 4]);
             net.restart(ABSENT);

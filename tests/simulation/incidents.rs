@@ -28,7 +28,10 @@ fn checked(drill: &Drill, seconds: f64) -> Recovery {
 
 /// Checks that a node among twice as many pays at most for twice as much news.
 fn grows_with_the_news(incident: Incident, seconds: f64) {
-    let [small, large] = sized([6, 12], [18, 36]).map(|nodes| recovery(incident, nodes, seconds));
+    let small = recovery(incident, sized(6, 18), seconds);
+    // only the long form compares two sizes
+    let Some(nodes) = sized(None, Some(36)) else { return };
+    let large = recovery(incident, nodes, seconds);
     assert!(large.requests_per_node <= 2.0 * small.requests_per_node, "{small:?}, {large:?}");
     assert!(large.bytes_per_node <= 2.5 * small.bytes_per_node, "{small:?}, {large:?}");
 }

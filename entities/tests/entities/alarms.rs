@@ -90,6 +90,7 @@ fn an_alarm_that_fails_and_fires_again_does_not_repeat_its_call_whatever_the_ord
 fn due_rows_that_no_host_can_serve_delay_no_other_alarm_and_fire_once_one_can() {
     // more than the 250 rows of a page
     let rows: u64 = sized(260, 600);
+    let others: u64 = sized(4, 12);
     in_bank(
         |entities| entities.alarms_per_second(40),
         async |bank| {
@@ -106,13 +107,13 @@ fn due_rows_that_no_host_can_serve_delay_no_other_alarm_and_fire_once_one_can() 
             };
             put(None, 1, [(&state, r#"["state version",1,{}]"#), (r#""unreadable""#, "{}")]).await;
             sleep(Duration::from_secs(3)).await;
-            for count in 1..=12 {
+            for count in 1..=others {
                 bank.perform(&format!("other {count}"), [WakeAfter(700)]).await.unwrap();
                 sleep(Duration::from_millis(1_050)).await;
                 assert_eq!(bank.count("alarms").await, count);
             }
             put(Some(1), 2, [(&state, "{}"); 2]).await;
-            bank.until(async || bank.count("alarms").await == 12 + rows).await;
+            bank.until(async || bank.count("alarms").await == others + rows).await;
         },
     );
 }

@@ -80,7 +80,7 @@ fn a_message_arrives_after_a_kill_although_its_sender_is_written_all_the_time() 
 
 #[test]
 fn a_message_runs_once_although_a_paused_host_sends_it_after_its_receiver_has_forgotten_it_or_was_purged() {
-    for is_purged in [false, true] {
+    for is_purged in [false, true].into_iter().skip(sized(1, 0)) {
         in_bank(as_it_is, async |bank| {
             let to = bank.key("bob", "ada", false);
             let (paused, receiving) = (bank.host_of("ada"), bank.host_of(&to));

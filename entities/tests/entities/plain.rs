@@ -71,7 +71,7 @@ fn a_node_that_hosts_nothing_is_served_although_its_clock_is_behind_the_calls_th
 
 #[test]
 fn a_call_in_plain_json_waits_while_no_host_runs_and_one_on_an_unknown_name_does_not() {
-    for end in [Net::drain as fn(&Net, usize), Net::crash] {
+    for end in one_in(2, [Net::drain as fn(&Net, usize), Net::crash]) {
         in_bank(as_it_is, async |bank| {
             let group = bank.net.node(3).group(GROUP);
             (0..3).for_each(|host| end(&bank.net, host));
