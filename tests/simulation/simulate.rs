@@ -284,15 +284,13 @@ fn a_scenario_is_replayed_from_a_file() {
     assert!(outcome["healed_after_ms"].as_u64().unwrap() > 0 && outcome["checked"].as_u64().unwrap() > 10, "{outcome}");
     // the link between two nodes stays broken: the run finds the violation, and the shrunk scenario fails in the same
     // way
-    let nodes = sized(4, 9);
-    write(&format!(
-        r#"{{"seed": 3, "nodes": {nodes}, "overlay": "line", "latency": "constant:2", "loss": 0.2, "events": [
-        {{"at": 10, "do": "break", "from": 0, "to": 1}}, {{"at": 20, "do": "tell", "node": 0}},
-        {{"at": 30, "do": "crash", "node": {last}}}, {{"at": {later}, "do": "restart", "node": {last}}},
-        {{"at": {latest}, "do": "clock", "node": 3, "rate": 1.1, "offset": -40}}]}}"#,
-        last = nodes - 1,
-        later = sized(31, 900),
-        latest = sized(31, 950),
+    write(sized(
+        r#"{"seed": 3, "nodes": 3, "latency": "constant:1", "events": [{"at": 0, "do": "break", "from": 0, "to": 1},
+        {"at": 0, "do": "crash", "node": 2}, {"at": 0, "do": "tell", "node": 0}]}"#,
+        r#"{"seed": 3, "nodes": 9, "overlay": "line", "latency": "constant:2", "loss": 0.2, "events": [
+        {"at": 10, "do": "break", "from": 0, "to": 1}, {"at": 20, "do": "tell", "node": 0},
+        {"at": 30, "do": "crash", "node": 8}, {"at": 900, "do": "restart", "node": 8},
+        {"at": 950, "do": "clock", "node": 3, "rate": 1.1, "offset": -40}]}"#,
     ));
     let (code, out, error) = simulate(&["--scenario", path]);
     assert_eq!(code, Some(1), "{error}");

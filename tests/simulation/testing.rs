@@ -364,7 +364,14 @@ fn actions_wait_for_the_start_of_each_life_or_for_its_time() {
     };
     let restarted = async |net: Net| net.state::<Cell<u32>>().get() > 0;
     Swarm::test(0..2, |swarm| describe(swarm).sometimes("an action follows a restart", restarted));
-    let hurried = |swarm| quiet(describe(swarm)).start_time(Duration::ZERO).adjust(|day| day.events[0].at = 0);
+    // each halving of the events takes a run
+    let events = sized(1, usize::MAX);
+    let hurried = |swarm| {
+        quiet(describe(swarm)).start_time(Duration::ZERO).adjust(move |day| {
+            day.events.truncate(events);
+            day.events[0].at = 0;
+        })
+    };
     assert_says(&report_of(|| Swarm::test(0..1, hurried)), &["too early"]);
 }
 
@@ -389,6 +396,8 @@ fn an_application_with_a_slow_start_endless_work_and_true_gaps_passes() {
     }
     let pause = sized(SECOND, SECOND / 2);
     let retained = sized(2, 4);
+    let one_split = r#"[{"at": 1000, "do": "partition", "sides": [[0]]}, {"at": 20000, "do": "heal"}]"#;
+    let script = sized(Some(one_split), None);
     Swarm::test(0..sized(1, 4), |swarm| {
         let chatter = move |net: Net, index| async move {
             loop {
@@ -396,7 +405,12 @@ fn an_application_with_a_slow_start_endless_work_and_true_gaps_passes() {
                 net.advance(pause).await;
             }
         };
-        let swarm = swarm.nodes(3).kinds([Kind::Splits]).adjust(move |day| day.retained = Some(retained));
+        let swarm = swarm.nodes(3).kinds([Kind::Splits]).adjust(move |day| {
+            day.retained = Some(retained);
+            if let Some(events) = script {
+                day.events = serde_json::from_str(events).unwrap();
+            }
+        });
         swarm.build_nodes(|net, index| with_diary(net, index).part("slow", |_| Slow)).on_node_start(chatter)
     });
 }
