@@ -64,6 +64,9 @@ use self::{
 static VERSION: LazyLock<String> =
     LazyLock::new(|| format!("{} (protocol {})", env!("CARGO_PKG_VERSION"), chinwag::tools::PROTOCOL_VERSION));
 
+/// The stack that the main thread has by default on Linux and macOS.
+const MAIN_STACK: usize = 8 << 20;
+
 /// What the help says of options that are not typed.
 const SETTINGS: &str = "Examples:
   chinwag --port 8081 --join 127.0.0.1:8080
@@ -122,6 +125,17 @@ enum Command {
 
 fn main() -> ExitCode {
     chinwag::init();
+    if !cfg!(windows) {
+        return run_command_line();
+    }
+    // the main thread has 1 MiB of stack there, which an unoptimized build overflows
+    match std::thread::Builder::new().name("chinwag".to_owned()).stack_size(MAIN_STACK).spawn(run_command_line) {
+        Ok(thread) => thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
+        Err(why) => fail(&format_args!("cannot start a thread: {why}")),
+    }
+}
+
+fn run_command_line() -> ExitCode {
     #[cfg(unix)]
     if let Some(code) = system::first::reap() {
         return code;

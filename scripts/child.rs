@@ -28,6 +28,7 @@ use super::{
     mailbox::{drive, mailbox},
     messages::{Output, Start},
     meter::turn_exceeded,
+    thread::ENGINE_STACK,
     turn::Turn,
 };
 
@@ -92,7 +93,14 @@ pub fn run_engine(
         watch(&for_turn, &settings, &for_watchdog, started);
     })?;
     turn.set_watchdog(watchdog.thread().clone());
-    drive(inputs, config, Rc::new(move |message| emit(&output, &message)));
+    let run = move || drive(inputs, config, Rc::new(move |message| emit(&output, &message)));
+    if cfg!(windows) {
+        // the main thread has 1 MiB of stack there, which code alone may use up
+        let engine = thread::Builder::new().name("engine".to_owned()).stack_size(ENGINE_STACK).spawn(run)?;
+        engine.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+    } else {
+        run();
+    }
     Ok(())
 }
 

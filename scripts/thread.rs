@@ -19,7 +19,7 @@ use super::{
 };
 
 /// The stack of the thread. It holds the frames of the host; the engine has a smaller limit of its own.
-const STACK: usize = 4 << 20;
+pub(super) const ENGINE_STACK: usize = 4 << 20;
 
 /// A handle to the thread of an engine. The engine ends when it is dropped.
 pub(super) struct EngineThread {
@@ -48,7 +48,7 @@ impl EngineThread {
         let (mailbox, inputs) = mailbox(config.turn.clone());
         let life: Arc<Mutex<Life>> = Arc::default();
         let thread = EngineThread { mailbox, life: life.clone() };
-        std::thread::Builder::new().name("chinwag-scripts".to_owned()).stack_size(STACK).spawn(move || {
+        std::thread::Builder::new().name("chinwag-scripts".to_owned()).stack_size(ENGINE_STACK).spawn(move || {
             let emit = Rc::new(move |output| {
                 // the node has dropped the receiver if it abandoned this engine
                 let _ = outputs.send(output);

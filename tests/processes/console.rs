@@ -292,6 +292,13 @@ fn the_heap_of_a_node_includes_that_of_its_script() {
 }
 
 #[test]
+fn a_script_that_uses_up_the_largest_stack_gets_an_error() {
+    let script = "const deep = () => deep() + 1; try { deep() } catch (error) { console.log(error.name) }";
+    let (output, _) = run_file_with(script, &["--port", "0", "--script-stack", "1MiB"]);
+    assert_eq!(text(&output.stdout), "RangeError\n", "{output:?}");
+}
+
+#[test]
 fn a_script_runs_until_nothing_is_pending() {
     for (script, code, stdout, stderr) in [
         ("console.log('a', 1, {b: [2]})", 0, "a 1 { b: [ 2 ] }\n", ""),
