@@ -1,6 +1,6 @@
 //! The time of day that a simulated node shows to code, and the processor time that code uses.
 
-#![allow(unsafe_code, reason = "only libc has the clock of a thread")]
+#![allow(unsafe_code, reason = "only the system has the clock of a thread")]
 
 use std::time::Duration;
 
@@ -51,9 +51,42 @@ fn read(clock: libc::clockid_t) -> u64 {
     u64::try_from(time.tv_sec).unwrap_or(0) * 1_000_000_000 + u64::try_from(time.tv_nsec).unwrap_or(0)
 }
 
+#[cfg(windows)]
+pub(super) use self::windows::{processor_time, processor_time_of_process};
+
+/// Windows counts processor time in steps of about 16 ms.
+#[cfg(windows)]
+mod windows {
+    use windows_sys::Win32::{
+        Foundation::FILETIME,
+        System::Threading::{GetCurrentProcess, GetCurrentThread, GetProcessTimes, GetThreadTimes},
+    };
+
+    /// Returns the processor time that the current thread has used, in nanoseconds.
+    pub(crate) fn processor_time() -> u64 {
+        let [mut created, mut ended, mut kernel, mut user] = [FILETIME::default(); 4];
+        // SAFETY: this handle is always valid, and the four times are valid for writes
+        unsafe { GetThreadTimes(GetCurrentThread(), &mut created, &mut ended, &mut kernel, &mut user) };
+        nanoseconds(kernel) + nanoseconds(user)
+    }
+
+    /// Returns the processor time that all threads of this process have used, in nanoseconds.
+    pub(crate) fn processor_time_of_process() -> u64 {
+        let [mut created, mut ended, mut kernel, mut user] = [FILETIME::default(); 4];
+        // SAFETY: this handle is always valid, and the four times are valid for writes
+        unsafe { GetProcessTimes(GetCurrentProcess(), &mut created, &mut ended, &mut kernel, &mut user) };
+        nanoseconds(kernel) + nanoseconds(user)
+    }
+
+    /// Converts from units of 100 ns.
+    fn nanoseconds(time: FILETIME) -> u64 {
+        100 * (u64::from(time.dwHighDateTime) << 32 | u64::from(time.dwLowDateTime))
+    }
+}
+
 /// Returns the real time since the current thread first called this, in nanoseconds. It stands in for processor time,
 /// which this platform does not report per thread.
-#[cfg(not(unix))]
+#[cfg(not(any(unix, windows)))]
 pub(super) fn processor_time() -> u64 {
     thread_local!(static START: std::time::Instant = std::time::Instant::now());
     START.with(|start| u64::try_from(start.elapsed().as_nanos()).unwrap_or(u64::MAX))
@@ -61,7 +94,7 @@ pub(super) fn processor_time() -> u64 {
 
 /// Returns the real time since the current thread first called this, in nanoseconds, in place of the processor time that
 /// all threads of this process have used.
-#[cfg(not(unix))]
+#[cfg(not(any(unix, windows)))]
 pub(super) fn processor_time_of_process() -> u64 {
     processor_time()
 }
