@@ -258,6 +258,8 @@ impl Launcher for ChildLauncher {
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         #[cfg(unix)]
         command.process_group(0);
+        #[cfg(windows)]
+        crate::handles::withhold_standard_streams();
         let mut child = command.spawn().map_err(|why| {
             CallError::new(ErrorKind::SpawnFailed, format!("cannot start {}: {why}", program.display()))
         })?;

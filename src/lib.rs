@@ -78,6 +78,8 @@ mod engine;
 mod faults;
 mod files;
 mod guest;
+#[cfg(windows)]
+mod handles;
 mod heap;
 mod heritage;
 #[doc(hidden)]
