@@ -9,9 +9,8 @@ use std::{
 
 /// Checks that a program exists and may be run, and so does the interpreter that its first line names.
 pub(super) fn check(program: &str) -> Result<(), String> {
-    // other systems have their own rules for finding programs
-    if cfg!(not(unix)) {
-        return Ok(());
+    if cfg!(windows) {
+        return check_on_windows(program);
     }
     let mut start = Vec::new();
     // a program need not be readable
@@ -31,6 +30,24 @@ pub(super) fn check(program: &str) -> Result<(), String> {
         words.next().filter(|word| interpreter.ends_with("/env") && !word.starts_with('-') && !word.contains('='));
     let found = [interpreter].into_iter().chain(of_env).try_for_each(|interpreter| find(interpreter).map(drop));
     found.map_err(|why| format!("the first line of {program} names its interpreter, and {why}"))
+}
+
+/// Looks where [`std::process::Command`] does. It adds `.exe` to a name, and no other extension.
+fn check_on_windows(program: &str) -> Result<(), String> {
+    let is_in = |folder: &Path| folder.join(program).is_file() || folder.join(format!("{program}.exe")).is_file();
+    if program.contains(['/', '\\']) {
+        return if is_in(Path::new("")) { Ok(()) } else { Err(format!("{program} does not exist")) };
+    }
+    let mut folders = Vec::from_iter(env::split_paths(&env::var_os("PATH").unwrap_or_default()));
+    folders.extend(env::current_exe().ok().and_then(|own| own.parent().map(Path::to_owned)));
+    if let Some(windows) = env::var_os("SystemRoot").map(PathBuf::from) {
+        folders.extend([windows.join("System32"), windows]);
+    }
+    if folders.iter().any(|folder| is_in(folder)) {
+        Ok(())
+    } else {
+        Err(format!("{program} is not on the PATH; a batch file needs its extension, as in npm.cmd"))
+    }
 }
 
 fn find(program: &str) -> Result<PathBuf, String> {
