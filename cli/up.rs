@@ -322,7 +322,7 @@ async fn run_group(
         // after `cargo run`, the program is not on the path
         let program = std::env::args_os().next().unwrap_or_else(|| "chinwag".into());
         let program = program.to_string_lossy();
-        let program = shlex::try_quote(&program).unwrap_or("chinwag".into());
+        let program = crate::output::quote::quote_path(&program).unwrap_or("chinwag".into());
         say(&format_args!(
             "\nto try next:\n  open {page} in a browser\n  {program} members --connect {node}\n  \
              {program} call {gid} status get counts --connect {node}\n  \

@@ -5,5 +5,6 @@ pub(crate) mod listing;
 pub(crate) mod log_lines;
 pub(crate) mod logging;
 pub(crate) mod outputs;
+pub(crate) mod quote;
 pub(crate) mod screen;
 pub(crate) mod waiting;

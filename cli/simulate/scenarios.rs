@@ -31,8 +31,7 @@ pub(super) fn replay(args: &SimulateArgs, file: &Path) -> Result<ExitCode, Simul
         return Ok(ExitCode::SUCCESS);
     }
     let path = file.to_string_lossy();
-    // a path that cannot be quoted for a shell is shown as it is
-    let quoted = shlex::try_quote(&path).unwrap_or_else(|_| path.clone());
+    let quoted = crate::output::quote::quote_path(&path).unwrap_or("FILE".into());
     let failure = swarm::Failure::of(scenario, outcome.violations, format!("chinwag simulate --scenario {quoted}"))?;
     print(&if args.json { json(&failure)? } else { table::failure(&failure) })?;
     Ok(ExitCode::FAILURE)
