@@ -386,13 +386,15 @@ async fn no_hostile_function_keeps_a_node_from_answering() {
     settings.scripts.processor_time = Duration::from_millis(250);
     let hasty = Node::builder().port(0).settings(settings).start().await.unwrap();
     // a function that has to fail in another way must get that far on a slow machine, too
-    let usual = Node::builder().port(0).start().await.unwrap();
+    let mut settings = Settings::default();
+    settings.scripts.processor_time = PATIENCE;
+    let generous = Node::builder().port(0).settings(settings).start().await.unwrap();
     let hostile = one_in(4, HOSTILE).filter(|(_, _, outcome)| *outcome != Outcome::EndsInProcess);
     // the calls that were answered while functions used up their processor time, and the number of these functions
     let (mut others, mut functions) = (0, 0);
     for (name, source, outcome) in hostile {
         let fails_otherwise = matches!(outcome, Outcome::Fails(kind) if *kind != "LimitExceeded");
-        let node = if fails_otherwise { &usual } else { &hasty };
+        let node = if fails_otherwise { &generous } else { &hasty };
         let patient = node.with_deadline(PATIENCE);
         let (reply, served) = while_others_are_served(node, run(&patient, source, vec![])).await;
         if let Outcome::Fails(expected) = outcome {
@@ -420,7 +422,7 @@ async fn no_hostile_function_keeps_a_node_from_answering() {
     // a node whose own thread ran the functions would answer one or two calls during each
     assert!(others > 2 * functions, "{others} calls during {functions} functions");
     hasty.stop().await;
-    usual.stop().await;
+    generous.stop().await;
 }
 
 #[tokio::test]

@@ -45,7 +45,7 @@ async fn a_node_waits_until_its_file_of_seeds_is_there_and_right() {
     fs::create_dir_all(folder.path()).unwrap();
     let file = format!("{}/seeds.txt", folder.path());
     let nodes = vec![builder().start().await.unwrap(), builder().join_file(&file).start().await.unwrap()];
-    until_waiting(&nodes[1], "No such file").await;
+    until_waiting(&nodes[1], &fs::read(&file).unwrap_err().to_string()).await;
     fs::write(&file, "# seeds\nnowhere\n").unwrap();
     until_waiting(&nodes[1], "line 2 has no HOST:PORT").await;
     fs::write(&file, format!("{}\r\n{}\r\n", nodes[1].addr(), nodes[0].addr())).unwrap();

@@ -12,9 +12,8 @@ use crate::{
 
 #[tokio::test]
 async fn a_reader_follows_the_log_of_a_node_at_a_level_that_the_node_does_not_write() {
-    let folder = std::env::temp_dir().join(format!("chinwag-logs-{}", std::process::id()));
-    std::fs::create_dir_all(&folder).unwrap();
-    let file = |name: &str| folder.join(name).to_str().unwrap().to_owned();
+    let folder = crate::support::folder::Folder::new("logs");
+    let file = |name: &str| folder.0.join(name).to_str().unwrap().to_owned();
     let (key, reader) = (file("key"), file("reader"));
     for file in [&key, &reader] {
         assert!(run(&["keys", "generate", file]).status.success());
@@ -68,7 +67,6 @@ async fn a_reader_follows_the_log_of_a_node_at_a_level_that_the_node_does_not_wr
     .await;
     following.kill().unwrap();
     following.wait().unwrap();
-    std::fs::remove_dir_all(folder).unwrap();
 }
 
 #[test]

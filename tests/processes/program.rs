@@ -270,7 +270,7 @@ fn an_application_that_names_no_program_spawns_chinwag() {
         command.args(["--ignored", "--exact", "program::spawn_without_a_named_program", "--nocapture"]);
         text(&command.env("PATH", path).stdin(Stdio::null()).output().unwrap().stdout)
     };
-    let found = application(Path::new(PROGRAM).parent().unwrap());
+    let found = application(std::path::absolute(PROGRAM).unwrap().parent().unwrap());
     assert!(found.contains("spawned 127.0.0.1:"), "{found}");
     let missing = application(Path::new("/no/such/directory"));
     assert!(missing.contains("SpawnFailed: ") && missing.contains("Builder::program"), "{missing}");

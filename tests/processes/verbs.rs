@@ -21,7 +21,9 @@ pub(crate) struct Printed {
 
 /// Runs a command, as it is typed in a terminal of this width.
 pub(crate) fn typed(command: &str, columns: u16) -> Printed {
-    let words = shlex::split(command).unwrap();
+    // a backslash is part of a path on Windows
+    let command = if cfg!(windows) { command.replace('\\', "\0") } else { command.to_owned() };
+    let words = shlex::split(&command).unwrap().into_iter().map(|word| word.replace('\0', "\\"));
     let mut program = Command::new(PROGRAM);
     let output = program.args(words).env("COLUMNS", columns.to_string()).stdin(Stdio::null()).output().unwrap();
     Printed { code: output.status.code(), out: text(&output.stdout), err: text(&output.stderr) }
@@ -323,9 +325,8 @@ fn the_exit_code_says_whether_a_node_was_reached() {
 
 #[test]
 fn a_program_with_the_secret_of_readers_sees_everything_and_changes_nothing() {
-    let folder = std::env::temp_dir().join(format!("chinwag-readers-{}", std::process::id()));
-    std::fs::create_dir_all(&folder).unwrap();
-    let file = |name: &str| folder.join(name).to_str().unwrap().to_owned();
+    let folder = crate::support::folder::Folder::new("readers");
+    let file = |name: &str| folder.0.join(name).to_str().unwrap().to_owned();
     let (key, reader) = (file("key"), file("reader"));
     for file in [&key, &reader] {
         assert!(run(&["keys", "generate", file]).status.success());
@@ -348,7 +349,6 @@ fn a_program_with_the_secret_of_readers_sees_everything_and_changes_nothing() {
         assert_eq!(with(&key, &format!("groups put lunch {at}")).code, Some(0));
     }
     assert!(events.text_at_end().contains("groupChanged  lunch"));
-    std::fs::remove_dir_all(folder).unwrap();
 }
 
 #[test]

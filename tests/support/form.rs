@@ -1,7 +1,7 @@
 //! The short and the long form of tests.
 //!
 //! A test of many seeds, nodes or cases runs a few of them, so that `cargo test` is quick. With `CHINWAG_LONG` set, as in `.ci/run`, it
-//! runs all of them. Both forms make the same assertions. The tests of every crate include this file.
+//! runs all of them. A case has the same assertions in both forms. The tests of every crate include this file.
 #![allow(dead_code, unreachable_pub, reason = "each program uses a part")]
 
 use std::{fs::File, io::Write as _};
