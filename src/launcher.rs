@@ -40,7 +40,7 @@ use chinwag_protocol::{
 use futures_util::FutureExt;
 use tokio::{
     io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader},
-    process::{Child, Command},
+    process::{Child, ChildStdin, Command},
     sync::oneshot,
     time::timeout,
 };
@@ -256,16 +256,10 @@ impl Launcher for ChildLauncher {
         };
         command.stdin(if fed || secret.is_some() || bound { Stdio::piped() } else { Stdio::null() });
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
-        #[cfg(unix)]
-        command.process_group(0);
-        #[cfg(windows)]
-        crate::handles::withhold_standard_streams();
-        let mut child = command.spawn().map_err(|why| {
-            CallError::new(ErrorKind::SpawnFailed, format!("cannot start {}: {why}", program.display()))
-        })?;
-        // it is taken from the child, because waiting for the child's end closes what the child holds
-        let stdin = child.stdin.take();
-        let feeding = async move {
+        let cannot_start = move |why: io::Error| format!("cannot start {}: {why}", program.display());
+        let starting =
+            start_process(command).map_err(|why| CallError::new(ErrorKind::SpawnFailed, cannot_start(why)))?;
+        let feed = move |stdin: Option<ChildStdin>| async move {
             let Some(mut stdin) = stdin else { return };
             if let Some(secret) = secret {
                 let _ = stdin.write_all(&[secret.as_bytes(), b"\n"].concat()).await;
@@ -283,7 +277,19 @@ impl Launcher for ChildLauncher {
         let (died, dead) = oneshot::channel();
         let output = self.output.clone();
         let on_exit = self.on_exit.clone();
-        task::spawn(attend(child, feeding, said, died, output, on_exit));
+        task::spawn(async move {
+            match starting.await {
+                Ok(mut child) => {
+                    // it is taken from the child, because waiting for the child's end closes what the child holds
+                    let feeding = feed(child.stdin.take());
+                    attend(child, feeding, said, died, output, on_exit).await;
+                }
+                Err(why) => {
+                    // nobody receives it if the caller has given up
+                    let _ = died.send(cannot_start(why));
+                }
+            }
+        });
         let say = Rc::new(RefCell::new(Some(say)));
         let tell = move |word: Word| {
             // nobody receives it if the child has ended
@@ -296,6 +302,22 @@ impl Launcher for ChildLauncher {
             move |node| tell(Word::Born(node)),
         ))
     }
+}
+
+/// Starts the process of a child, in a process group of its own.
+#[cfg(unix)]
+fn start_process(mut command: Command) -> io::Result<impl Future<Output = io::Result<Child>>> {
+    let child = command.process_group(0).spawn()?;
+    Ok(std::future::ready(Ok(child)))
+}
+
+/// Starts the process of a child from another thread. Here that can take so long that the node would not answer its first children
+/// while it starts the next ones.
+#[cfg(not(unix))]
+fn start_process(mut command: Command) -> io::Result<impl Future<Output = io::Result<Child>>> {
+    #[cfg(windows)]
+    crate::handles::withhold_standard_streams();
+    Ok(tokio::task::spawn_blocking(move || command.spawn()).map(|started| started?))
 }
 
 /// What the node tells the task of a child.
