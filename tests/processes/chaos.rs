@@ -128,7 +128,8 @@ async fn the_nodes_of_up_lose_and_delay_messages_and_repeat_a_scenario_of_the_si
     on(at, &["chaos", "heal", "--watch", "1ms"]);
 
     on(at, &["chaos", "delay", "50ms", "--watch", "1ms"]);
-    let times = on(at, &["ping", "--group", "town", "--count", "2", "--json"]);
+    // `ping` subtracts the median time of its direct calls, which of two calls would be the slower one
+    let times = on(at, &["ping", "--group", "town", "--count", "7", "--json"]);
     let times = times.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
     // a call and its answer are delayed, but not those of the connected node on itself
     let delayed = times.filter(|node| node["best"].as_f64().unwrap() > 50.0).count();
