@@ -146,6 +146,17 @@ impl Folder {
         if self.state().try_exists()? { Ok(()) } else { self.rewrite(&[]) }
     }
 
+    /// Restores a removed file while nothing is written. After a failure, the next write tries again, and reports its result.
+    pub(super) fn check_at_rest(&mut self) {
+        if self.has_failed || self.file.is_none() {
+            return;
+        }
+        if let Err(why) = self.restore_if_removed() {
+            log::error!(target: "chinwag::data", cause:% = why; "{} cannot be written again: {why}", self.state().display());
+            self.has_failed = true;
+        }
+    }
+
     /// Compacts the file: applies the changes, and writes only the latest value of each entry.
     fn rewrite(&mut self, changes: &[Change]) -> io::Result<()> {
         let contents = match self.read() {

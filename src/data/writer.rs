@@ -6,7 +6,7 @@ use std::{
     io,
     path::Path,
     sync::{Arc, Mutex, PoisonError, mpsc},
-    time::{SystemTime, UNIX_EPOCH},
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 use chinwag_actors::durable::{Durable, Storage, StorageFuture};
@@ -24,6 +24,9 @@ use crate::replace::create_folder;
 
 /// The stack of the thread, in bytes. Reading a state nests as deeply as a message may.
 const STACK: usize = 2 << 20;
+
+/// How often a thread without work checks that the state file is still there. A guess.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// What the thread is told to do.
 enum Job {
@@ -189,7 +192,15 @@ fn modification_time(file: &Path) -> Option<u64> {
 
 /// Writes until the node has ended. Returns the sender that is dropped once the folder is free.
 fn write(mut folder: Folder, jobs: &mpsc::Receiver<Job>) -> Option<oneshot::Sender<()>> {
-    for job in jobs {
+    loop {
+        let job = match jobs.recv_timeout(CHECK_INTERVAL) {
+            Ok(job) => job,
+            Err(mpsc::RecvTimeoutError::Timeout) => {
+                folder.check_at_rest();
+                continue;
+            }
+            Err(mpsc::RecvTimeoutError::Disconnected) => return None,
+        };
         match job {
             // an error means that nobody waits
             Job::Write(changes, say) => drop(say.send(folder.write(&changes))),
@@ -201,5 +212,4 @@ fn write(mut folder: Folder, jobs: &mpsc::Receiver<Job>) -> Option<oneshot::Send
             }
         }
     }
-    None
 }

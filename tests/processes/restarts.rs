@@ -223,6 +223,11 @@ async fn a_state_file_that_is_removed_under_its_node_is_written_again() {
         node.group("town").map::<String, String>("notes").set(key.to_string(), "x".repeat(100_000)).await.unwrap();
         assert!(state.exists());
     }
+    // the first time, a late write may bring the file back
+    for _ in 0..2 {
+        fs::remove_file(&state).unwrap();
+        until("a node at rest has written the file again", async || state.exists()).await;
+    }
     fs::remove_file(&state).unwrap();
     node.stop().await;
     let node = start().await.unwrap();
