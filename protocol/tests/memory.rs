@@ -8,7 +8,7 @@ use chinwag_protocol::value::{Array, BigInt, Date, ErrorValue, Function, Object,
 use chinwag_protocol::wire::{Limits, decode, decode_plain, encode};
 
 thread_local! {
-    /// The bytes that this thread holds.
+    /// The bytes that this thread holds. The count wraps, because a thread also frees what its parent has allocated.
     static HELD: Cell<usize> = const { Cell::new(0) };
 }
 
@@ -36,7 +36,7 @@ static ALLOCATOR: Counting = Counting;
 fn check(what: &str, make: impl FnOnce() -> Value) {
     let before = HELD.get();
     let value = make();
-    let held = HELD.get() - before + size_of::<Value>();
+    let held = HELD.get().wrapping_sub(before) + size_of::<Value>();
     let estimate = value.memory_bytes();
     assert!(estimate * 10 >= held * 9 && estimate * 2 <= held * 3, "{what}: {estimate} for {held}");
 }
