@@ -259,7 +259,7 @@ async fn a_browser_asks_for_the_secret_once_and_keeps_it_nowhere() {
 fn the_work_of_a_page_in_one_frame_grows_at_most_linearly_with_the_members() {
     let Some(browser) = browser() else { return };
     let node = Process::start(&["--port", "0", "--control"]);
-    look(&browser, "crowd", &[&format!("http://{}/", node.node), "25", sized("50", "100")]);
+    look(&browser, "crowd", &[&format!("http://{}/", node.node), "25", "100"]);
 }
 
 #[test]
