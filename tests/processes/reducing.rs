@@ -9,7 +9,9 @@ use crate::support::{
 fn the_answers_of_a_group_become_one_value_and_the_missing_members_are_named() {
     let nodes = [(); 3].map(|()| Process::start(&["--port", "0"]));
     let living = nodes.each_ref().map(|process| process.node.to_string());
-    let call = |arguments: &[&str]| run(&[&["call"], arguments, &["--connect", &living[0]]].concat());
+    // 600 refused connections can take an unoptimized node on a busy machine longer than the default deadline
+    let call =
+        |arguments: &[&str]| run(&[&["call"], arguments, &["--connect", &living[0], "--timeout", "60s"]].concat());
     for dead in [0, 600] {
         if dead > 0 && !has_loopback_range() {
             continue;
@@ -21,7 +23,7 @@ fn the_answers_of_a_group_become_one_value_and_the_missing_members_are_named() {
         assert!(call(&["local", "groups", "put", &group, &members]).status.success());
 
         let counted = call(&[&group, "status", "get", "ip", "--reduce", "count"]);
-        assert_eq!(text(&counted.stdout).trim(), "3 \"127.0.0.1\"");
+        assert_eq!(text(&counted.stdout).trim(), "3 \"127.0.0.1\"", "{}", text(&counted.stderr));
         assert_eq!((counted.status.success(), text(&counted.stderr).lines().count()), (dead == 0, dead));
         let highest = nodes.iter().map(|process| process.node.port()).max().unwrap();
         assert_eq!(

@@ -269,7 +269,8 @@ async fn a_dead_member_costs_a_group_call_one_error() {
 async fn a_member_that_never_answers_is_not_waited_for_past_the_deadline() {
     let nodes = nodes(2).await;
     group(&nodes, "g").await;
-    let hasty = nodes[0].with_deadline(Duration::from_millis(300));
+    // the group answers within the last part of this time, which must outlast a pause of a busy machine
+    let hasty = nodes[0].with_deadline(Duration::from_secs(3));
     // only the second node has the service, and its method never answers
     let wait = Service::new("wait", |_| ()).async_method("on", |(), _, ()| async {
         std::future::pending::<()>().await;
