@@ -18,8 +18,10 @@ use tokio::sync::oneshot;
 
 use super::{definition::AnyOffer, keeper::withdraw};
 use crate::{
-    cluster::offered::Offers,
-    cluster::{offered::Offered, providers::name_in},
+    cluster::{
+        offered::{Offered, Offers},
+        providers::name_in,
+    },
     runtime::watch,
     wiring::{
         messages::{AddOffer, OwnGroups, RemoveOffer},

@@ -36,8 +36,10 @@ use super::{
     whole_actor::RemoteActor,
 };
 use crate::{
-    cluster::offered::Offers,
-    cluster::{offered::Offered, providers::name_in},
+    cluster::{
+        offered::{Offered, Offers},
+        providers::name_in,
+    },
     handle::Group,
     lifecycle::{Part, PartReport, Progress},
     telemetry::reports::Reports,

@@ -22,8 +22,10 @@ use super::following::Following;
 use crate::{
     cluster::providers::is_unlisted,
     lifecycle::Phase,
-    limits::budgets::Budgets,
-    limits::limiter::{Permit, client_of},
+    limits::{
+        budgets::Budgets,
+        limiter::{Permit, client_of},
+    },
     runtime::{backoff::Backoff, errors::stopping, task::spawn},
     telemetry::reports::{MessageKind, Reports},
     wiring::{

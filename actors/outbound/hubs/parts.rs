@@ -15,8 +15,7 @@ use super::{
     values,
 };
 use crate::{
-    cluster::hub::Hubs,
-    cluster::hub::{Hub, Values},
+    cluster::hub::{Hub, Hubs, Values},
     lifecycle::{Part, Phase, Progress},
     wiring::{node_wiring::NodeWiring, stage::Stage, state::NodeState},
 };
