@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use chinwag::{Gid, NodeAddr, Offer, Settings, Value, actors::metrics::Metrics, membership};
 use chinwag_simulation::{Latency, Net, Simulation};
 
-use crate::support::form::{one_in, sized};
+use crate::support::form::{is_long, one_in, sized};
 
 /// The sizes at which costs are compared. `CHINWAG_NODES=1000` sets another second size.
 fn sizes() -> [usize; 2] {
@@ -117,7 +117,7 @@ fn assert_logarithmic(cost: impl Fn(usize) -> f64) {
 
 /// Checks a cost that depends on chance so much that only the sizes of the long form show how it grows. The short form bounds it at one size.
 fn assert_few_requests(cost: impl Fn(usize) -> f64) {
-    if sized(false, true) || std::env::var_os("CHINWAG_NODES").is_some() {
+    if is_long() || std::env::var_os("CHINWAG_NODES").is_some() {
         return assert_logarithmic(cost);
     }
     let requests = cost(20);

@@ -9,7 +9,7 @@ use chinwag_simulation::{
 
 use crate::{
     seeds::until_together,
-    support::form::{one_in, sized},
+    support::form::{is_long, one_in, sized},
 };
 
 fn recovery(incident: Incident, nodes: usize, seconds: f64) -> Recovery {
@@ -29,9 +29,10 @@ fn checked(drill: &Drill, seconds: f64) -> Recovery {
 /// Checks that a node among twice as many pays at most for twice as much news.
 fn grows_with_the_news(incident: Incident, seconds: f64) {
     let small = recovery(incident, sized(6, 18), seconds);
-    // only the long form compares two sizes
-    let Some(nodes) = sized(None, Some(36)) else { return };
-    let large = recovery(incident, nodes, seconds);
+    if !is_long() {
+        return;
+    }
+    let large = recovery(incident, 36, seconds);
     assert!(large.requests_per_node <= 2.0 * small.requests_per_node, "{small:?}, {large:?}");
     assert!(large.bytes_per_node <= 2.5 * small.bytes_per_node, "{small:?}, {large:?}");
 }

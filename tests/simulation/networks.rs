@@ -8,7 +8,7 @@ use chinwag_simulation::{Disk, Latency, Net, Simulation};
 
 use crate::{
     seeds::{until_together, view},
-    support::form::{one_in, sized},
+    support::form::{is_long, one_in, sized},
 };
 
 const BOUND: Duration = Duration::from_secs(30);
@@ -84,7 +84,7 @@ fn nodes_share_more_groups_than_one_list_of_a_message_holds() {
         until_shared(net).await;
     });
     // three puts of each group take most of the time
-    if sized(true, false) {
+    if !is_long() {
         return;
     }
     let restarted = three().disk(Disk::new(2, Latency::Constant(1))).run(async |net| {

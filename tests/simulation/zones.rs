@@ -81,7 +81,8 @@ fn realistic_nodes_learn_the_zones_and_count_the_bytes_between_them() {
 #[test]
 fn a_rolling_restart_sends_few_more_copies_between_zones() {
     with_sinks(in_zones(3), sized(6, 30), async |net, _| {
-        let (before, rumors) = (net.counts(), sized(20, 40));
+        let before = net.counts();
+        let rumors = sized(20, 40);
         let telling = async {
             for number in 0..rumors {
                 net.tell(0, &format!("{number:10000}"));
@@ -263,7 +264,8 @@ fn slow_handlers_of_all_zones_share_the_work_of_one_zones_callers() {
             for sink in all {
                 sink.pause(50);
             }
-            let (any, end) = (sinks(net, 0).any(), net.now() + sized(5, 15) * SECOND);
+            let any = sinks(net, 0).any();
+            let end = net.now() + sized(5, 15) * SECOND;
             let caller = async |_| {
                 while net.now() < end {
                     if is_one_way {

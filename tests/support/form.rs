@@ -17,6 +17,11 @@ pub fn sized<T>(short: T, long: T) -> T {
     if std::env::var_os("CHINWAG_LONG").is_some() { long } else { short }
 }
 
+/// Returns whether the long form runs, for a case that has no smaller size.
+pub fn is_long() -> bool {
+    sized(false, true)
+}
+
 /// Iterates over all cases in the long form, and over one in `step` in the short form.
 pub fn one_in<I: IntoIterator>(step: usize, cases: I) -> impl Iterator<Item = I::Item> {
     cases.into_iter().step_by(sized(step, 1))
