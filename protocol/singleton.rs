@@ -70,7 +70,7 @@ impl<P: PeerId> Singleton<P> {
 
     /// Returns the term of the instance that runs here.
     pub fn running(&self) -> Option<Term<P>> {
-        self.claim.filter(|_| self.is_running).map(|(term, _)| term)
+        if self.is_running { self.claim.map(|(term, _)| term) } else { None }
     }
 
     /// Returns the highest term that this node has heard of or claimed, which it has to state to all members.

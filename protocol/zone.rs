@@ -181,7 +181,8 @@ impl Zoning {
             self.longest_mute = self.mute_since.iter().map(|(member, since)| (*since, *member)).min();
             (zones.clone(), ordered)
         });
-        ordered.ring.clone().filter(|_| self.obstacle(now).is_none())
+        let ring = ordered.ring.clone()?;
+        self.obstacle(now).is_none().then_some(ring)
     }
 
     /// Returns a member because of which the group ignores zones.

@@ -104,7 +104,7 @@ impl Session {
         self.seen[place / 64] & (1 << (place % 64)) != 0
     }
 
-    fn set(&mut self, number: u64, seen: bool) {
+    fn set_seen(&mut self, number: u64, seen: bool) {
         let place = (number % WINDOW) as usize;
         let bit = 1 << (place % 64);
         if seen {
@@ -131,11 +131,11 @@ impl Session {
         if number > self.highest {
             let skipped = (number - self.highest).min(WINDOW);
             for back in 0..skipped {
-                self.set(number - back, false);
+                self.set_seen(number - back, false);
             }
             self.highest = number;
         }
-        self.set(number, true);
+        self.set_seen(number, true);
     }
 }
 

@@ -181,11 +181,11 @@ impl MemberList {
         let mut changed = BTreeSet::new();
         for (gid, node) in fresh {
             let nid = node.key();
-            let entry = groups.entry(&gid).ok().filter(|entry| !entry.members.contains(&nid));
-            let Some(config) = entry.filter(|_| !self.only_remembers(&nid, &gid)).map(|entry| entry.config.clone())
-            else {
+            let Ok(entry) = groups.entry(&gid) else { continue };
+            if entry.members.contains(&nid) || self.only_remembers(&nid, &gid) {
                 continue;
-            };
+            }
+            let config = entry.config.clone();
             let life = swim.incarnation_of(&nid).map_or(0, |incarnation| incarnation.life);
             let declared = self.declared.get(&nid).map_or(0, |declared| declared.life);
             let removed = match swim.status(&nid) {
@@ -465,8 +465,10 @@ impl MemberList {
         let Some(members) = entry.map(|entry| entry.members.clone()) else { return false };
         let mut changed = false;
         let gone = gone.iter().map(|(sid, member)| (sid, member, None));
-        let farewell = |nid: &Nid| swim.incarnation_of(nid).filter(|_| swim.status(nid) == Some(Status::Left));
-        let life_that_left = |nid: &Nid| farewell(nid).map(|left| left.life);
+        let life_that_left = |nid: &Nid| match swim.incarnation_of(nid) {
+            Some(incarnation) if swim.status(nid) == Some(Status::Left) => Some(incarnation.life),
+            _ => None,
+        };
         let left =
             Vec::from_iter(left.iter().map(|(sid, member)| (sid, member, life_that_left(&member.nid).or(Some(0)))));
         let missing = gone.chain(left);

@@ -274,7 +274,8 @@ impl Recorder {
 
     /// Records what a node has seen of the gossip in a group.
     pub fn gossip<M: Content>(&mut self, gid: &Gid, machine: &mut Gossip<Nid, M>) {
-        self.gossip_of_member(gid, machine, true);
+        let is_member = true;
+        self.gossip_of_member(gid, machine, is_member);
     }
 
     /// Records what a node has seen of the gossip in a group. The next process of a node that is no longer a member enters the group anew.

@@ -288,7 +288,9 @@ impl Group {
 
     /// Stores a node under a SID, and makes its key and its NID lead to that SID.
     pub(super) fn hold(&mut self, sid: Sid, key: Nid, node: NodeAddr) {
-        self.set(self.record(Named { sid, member: Member { nid: key, node } }), false);
+        let named = self.record(Named { sid, member: Member { nid: key, node } });
+        self.enlist(named.clone());
+        self.index(&named);
     }
 
     fn record(&self, named: Named) -> Record<Named> {
@@ -298,15 +300,20 @@ impl Group {
         }
     }
 
-    /// Stores a member in the place of the one that has its SID, or else last. An alias does not change the SID by which its node is found.
+    /// Stores a member. An alias does not change the SID by which its node is found.
     fn set(&mut self, named: Record<Named>, is_alias: bool) {
-        let place = self.named(named.sid.as_str()).cloned().map_or(self.len(), |replaced| self.take(&replaced));
-        self.extra_bytes += named.member.node.extra_bytes();
+        self.enlist(named.clone());
         if is_alias && self.contains(&named.member.nid) {
-            self.by_sid.insert(named.sid.clone(), named.clone());
+            self.by_sid.insert(named.sid.clone(), named);
         } else {
             self.index(&named);
         }
+    }
+
+    /// Lists a member in the place of the one that has its SID, or else last. The caller must index it.
+    fn enlist(&mut self, named: Record<Named>) {
+        let place = self.named(named.sid.as_str()).cloned().map_or(self.len(), |replaced| self.take(&replaced));
+        self.extra_bytes += named.member.node.extra_bytes();
         self.members.insert(place, named);
     }
 

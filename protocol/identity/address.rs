@@ -313,7 +313,10 @@ impl FromStr for NodeAddr {
         let shown = |text: &str| text.chars().take(64).collect();
         let (authority, prefix) = text.split_at(text.find('/').unwrap_or(text.len()));
         let (host, port) = authority.rsplit_once(':').ok_or(AddrError::Missing("port"))?;
-        let number = port.parse().ok().filter(|_| host::is_port(port)).ok_or_else(|| AddrError::Port(shown(port)))?;
+        let number = match port.parse() {
+            Ok(number) if host::is_port(port) => number,
+            _ => return Err(AddrError::Port(shown(port))),
+        };
         let bare = match host.strip_prefix('[') {
             Some(inner) => inner.strip_suffix(']').filter(|inner| inner.contains(':')),
             // it is unclear where the address ends

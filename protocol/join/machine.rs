@@ -384,10 +384,10 @@ impl Joining {
         let row = self.table.row(now, lead);
         let before = row.shown();
         row.set(state, format!(": {why}"));
+        let after = row.shown();
         // other errors can have another text each time
-        Some(row.shown())
-            .filter(|row| row.state != before.state || state == SeedState::Unresolved && *row != before)
-            .filter(|_| state.is_wrong())
+        let has_changed = after.state != before.state || state == SeedState::Unresolved && after != before;
+        (has_changed && state.is_wrong()).then_some(after)
     }
 
     /// Notes that the node leaves, as [`Settling::leave`] does.

@@ -349,8 +349,10 @@ impl Lifecycle {
     }
 
     fn depart(&mut self, phase: Phase, now: Duration, time: Duration, out: &mut Vec<Output>) {
-        let ends =
-            self.departure.as_ref().filter(|_| self.phase == phase).map_or(Duration::MAX, |under_way| under_way.ends);
+        let ends = match &self.departure {
+            Some(under_way) if self.phase == phase => under_way.ends,
+            _ => Duration::MAX,
+        };
         self.told = self.told.into_iter().chain((phase == Phase::Draining).then_some(now)).min();
         self.enter(phase, out);
         self.kept.retain(|_, _| self.is_outside);

@@ -226,10 +226,9 @@ impl Handoff {
                 if next.is_some() {
                     return true;
                 }
-                let ordered = hint.ordered.clone().filter(|_| waiting.plain_in != Some(life));
-                let step = match ordered {
-                    Some(arguments) => Step::Call("edit", arguments),
-                    None => hint.step(peer, known),
+                let step = match &hint.ordered {
+                    Some(arguments) if waiting.plain_in != Some(life) => Step::Call("edit", arguments.clone()),
+                    _ => hint.step(peer, known),
                 };
                 match step {
                     Step::Call(method, arguments) => {

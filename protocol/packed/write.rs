@@ -81,12 +81,11 @@ impl Writer {
 
     /// Begins an array or a map.
     #[inline]
-    fn open(&mut self, is_map: bool, length: Option<usize>) -> Result<Container<'_>, ConversionError> {
+    fn open(&mut self, kind: ContainerKind, length: Option<usize>) -> Result<Container<'_>, ConversionError> {
         let start = self.0.len();
-        let written = if is_map {
-            types::Map::bounded(length.unwrap_or(0), self)
-        } else {
-            types::Array::bounded(length.unwrap_or(0), self)
+        let written = match kind {
+            ContainerKind::Array => types::Array::bounded(length.unwrap_or(0), self),
+            ContainerKind::Map => types::Map::bounded(length.unwrap_or(0), self),
         };
         written.map_err(ConversionError::custom)?;
         Ok(Container {
@@ -219,21 +218,21 @@ impl<'w> ser::Serializer for &'w mut Writer {
             let bytes: Vec<u8> = elements.map(|byte| byte.serialize(Byte).unwrap_or_default()).collect();
             return self.serialize_bytes(&bytes);
         }
-        let mut array = self.open(false, length)?;
+        let mut array = self.open(ContainerKind::Array, length)?;
         elements.try_for_each(|element| array.element(&element))?;
         array.close()
     }
 
     fn serialize_seq(self, length: Option<usize>) -> Result<Container<'w>, ConversionError> {
-        self.open(false, length)
+        self.open(ContainerKind::Array, length)
     }
 
     fn serialize_tuple(self, length: usize) -> Result<Container<'w>, ConversionError> {
-        self.open(false, Some(length))
+        self.open(ContainerKind::Array, Some(length))
     }
 
     fn serialize_tuple_struct(self, _: &'static str, length: usize) -> Result<Container<'w>, ConversionError> {
-        self.open(false, Some(length))
+        self.open(ContainerKind::Array, Some(length))
     }
 
     fn serialize_tuple_variant(
@@ -244,16 +243,16 @@ impl<'w> ser::Serializer for &'w mut Writer {
         length: usize,
     ) -> Result<Container<'w>, ConversionError> {
         self.variant(variant)?;
-        self.open(false, Some(length))
+        self.open(ContainerKind::Array, Some(length))
     }
 
     fn serialize_map(self, length: Option<usize>) -> Result<Container<'w>, ConversionError> {
-        self.open(true, length)
+        self.open(ContainerKind::Map, length)
     }
 
     #[inline]
     fn serialize_struct(self, _: &'static str, length: usize) -> Result<Container<'w>, ConversionError> {
-        self.open(true, Some(length))
+        self.open(ContainerKind::Map, Some(length))
     }
 
     fn serialize_struct_variant(
@@ -264,7 +263,7 @@ impl<'w> ser::Serializer for &'w mut Writer {
         length: usize,
     ) -> Result<Container<'w>, ConversionError> {
         self.variant(variant)?;
-        self.open(true, Some(length))
+        self.open(ContainerKind::Map, Some(length))
     }
 }
 
@@ -275,6 +274,12 @@ impl<T: Serialize + ?Sized> Serialize for Newtype<'_, T> {
     fn serialize<S: ser::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_newtype_struct(self.0, self.1)
     }
+}
+
+#[derive(Clone, Copy)]
+enum ContainerKind {
+    Array,
+    Map,
 }
 
 /// An array or a map that is being written.

@@ -79,8 +79,10 @@ impl Bundle {
 /// Returns the actor, the first method and the number of letters, if the message is a bundle.
 fn head(message: &Message) -> Option<(&str, &str, u64)> {
     let Remote { gid, service, method, .. } = &message.remote;
-    let arguments =
-        message.arguments.as_array().filter(|_| gid.is_local() && service == "gossip" && method == "bundle")?;
+    let arguments = message.arguments.as_array()?;
+    if !gid.is_local() || service != "gossip" || method != "bundle" {
+        return None;
+    }
     let count = arguments.get(2)?.as_f64().filter(|count| (1.0..=MOST_LETTERS as f64).contains(count))?;
     Some((arguments.get(0)?.as_str()?, arguments.get(1)?.as_str()?, count as u64))
 }

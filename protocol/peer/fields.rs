@@ -32,7 +32,7 @@ impl Serialize for Hex {
 
 impl<'de> Deserialize<'de> for Hex {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Hex, D::Error> {
-        let digits = |text: &str| u64::from_str_radix(text, 16).ok().filter(|_| text.len() <= 16);
+        let digits = |text: &str| if text.len() <= 16 { u64::from_str_radix(text, 16).ok() } else { None };
         parsed(deserializer, "up to 16 hexadecimal digits", digits).map(Hex)
     }
 }

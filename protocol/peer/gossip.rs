@@ -320,7 +320,10 @@ impl Gossip {
         let mut form =
             IdsForm { ids: None, hash: None, after: None, gid: self.gid.clone(), from: from.map(NodeAddr::to_string) };
         match &self.request {
-            Request::Push(rumor) => return push(&self.gid, from, rumor, self.quiet, stated),
+            Request::Push(rumor) => {
+                let ours = Ours { quiet: self.quiet, ..Ours::of_rumor(rumor, from) };
+                return push(&self.gid, rumor, &ours, stated);
+            }
             Request::Offer(ids) | Request::Pull(ids) => form.ids = Some(&**ids),
             Request::Compare { hash, after } => (form.hash, form.after) = (Some(Hex(*hash)), after.clone()),
             Request::Enter { after } => form.after = after.clone(),
@@ -370,22 +373,27 @@ fn bad(why: impl Into<String>) -> CallError {
     CallError::new(ErrorKind::BadArgument, why)
 }
 
+impl Ours {
+    fn of_rumor(rumor: &Rumor<Nid, Shared>, from: Option<&NodeAddr>) -> Ours {
+        Ours {
+            hop: Some(rumor.hop.into()),
+            age: Some(rumor.age.as_secs_f64() * 1_000.0),
+            from: from.map(NodeAddr::to_string),
+            former: rumor.former.map(|(life, sequence)| Former(life, sequence)),
+            quiet: false,
+            calm: rumor.urgency.is_calm(),
+            replay: rumor.replay,
+            numbered: matches!(rumor.id, Id::Numbered { .. }),
+            rights: (rumor.message.rights != Rights::ALL).then_some(rumor.message.rights.bits()),
+            place: rumor.message.place.map(|place| place.to_string()),
+            pause: Some(rumor.message.pause).filter(|pause| *pause > 0),
+        }
+    }
+}
+
 /// Returns the form of a whole message on the wire.
-fn push(gid: &Gid, from: Option<&NodeAddr>, rumor: &Rumor<Nid, Shared>, quiet: bool, stated: Object) -> Object {
-    let ours = Ours {
-        hop: Some(rumor.hop.into()),
-        age: Some(rumor.age.as_secs_f64() * 1_000.0),
-        from: from.map(NodeAddr::to_string),
-        former: rumor.former.map(|(life, sequence)| Former(life, sequence)),
-        quiet,
-        calm: rumor.urgency.is_calm(),
-        replay: rumor.replay,
-        numbered: matches!(rumor.id, Id::Numbered { .. }),
-        rights: (rumor.message.rights != Rights::ALL).then_some(rumor.message.rights.bits()),
-        place: rumor.message.place.map(|place| place.to_string()),
-        pause: Some(rumor.message.pause).filter(|pause| *pause > 0),
-    };
-    let mut ours = object(&ours);
+fn push(gid: &Gid, rumor: &Rumor<Nid, Shared>, ours: &Ours, stated: Object) -> Object {
+    let mut ours = object(ours);
     ours.extend(stated);
     let mut object = Object::new();
     object.insert("message", rumor.message.all_arguments().into_owned());
@@ -555,7 +563,8 @@ pub(super) fn answer_to_value(gid: &Gid, me: &NodeAddr, answer: &Answer<Nid, Sha
 
 /// Returns a rumor as the answer to a pull has it.
 pub(crate) fn write_whole(gid: &Gid, me: &NodeAddr, rumor: &Rumor<Nid, Shared>) -> Value {
-    Value::Object(push(gid, Some(me), rumor, true, Object::new()))
+    let ours = Ours { quiet: true, ..Ours::of_rumor(rumor, Some(me)) };
+    Value::Object(push(gid, rumor, &ours, Object::new()))
 }
 
 /// Reads a rumor in the answer to a pull.

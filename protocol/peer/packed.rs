@@ -42,7 +42,10 @@ fn short(rumor: &Rumor<Nid, Shared>) -> Option<RumorForm<Text>> {
     let Rumor { id, hop, age, urgency: Urgency::Normal, replay: false, former: None, message, .. } = rumor else {
         return None;
     };
-    let (actor, method, count) = message.short_bundle().filter(|_| id.origin().is_some())?;
+    let (actor, method, count) = match message.short_bundle() {
+        Some(bundle) if id.origin().is_some() => bundle,
+        _ => return None,
+    };
     let actor = actor.into();
     let method = method.into();
     let letters = message.letters_as_text()?;

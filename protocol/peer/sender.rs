@@ -25,8 +25,10 @@ use crate::{
 /// assert!(peer::sender(&ping(8080.into())).is_err());
 /// ```
 pub fn sender(call: &Call) -> Result<Option<NodeAddr>, AddrError> {
-    let argument = call.arguments.first().filter(|_| call.is_protocol());
-    let Some(argument) = object(argument)? else { return Ok(None) };
+    if !call.is_protocol() {
+        return Ok(None);
+    }
+    let Some(argument) = object(call.arguments.first())? else { return Ok(None) };
     // a whole message has the form that reference nodes know, and what nodes of this project add is in one object
     let stated = if call.method == Method::Recv.name() { object(argument.get("chinwag"))? } else { Some(argument) };
     match stated.and_then(|stated| stated.get("from")) {
@@ -45,7 +47,7 @@ pub fn sender(call: &Call) -> Result<Option<NodeAddr>, AddrError> {
 /// [`AddrError`], as for [`sender`].
 pub fn answerer(call: &Call, answer: &Value) -> Result<Option<NodeAddr>, AddrError> {
     let compares = call.is_protocol() && call.method == Method::Sync.name();
-    named(answer.get("from").filter(|_| compares))
+    if compares { named(answer.get("from")) } else { Ok(None) }
 }
 
 /// Reads a node that can be absent.

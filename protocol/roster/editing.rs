@@ -145,7 +145,7 @@ impl Rosters {
     /// Returns the lives in which some of the nodes have started that declare a group. A shared edit also overrules the members that
     /// remember the group, because a node that was away may still hold the declarations of their former lives.
     fn lives_in(&self, gid: &Gid, audience: Audience, is_meant: impl Fn(&Nid) -> bool) -> BTreeMap<Nid, u64> {
-        let roster = self.rosters.get(gid).filter(|_| audience != Audience::Called);
+        let roster = if audience == Audience::Called { None } else { self.rosters.get(gid) };
         let members = roster.into_iter().flat_map(|roster| roster.candidates(&self.declarations));
         let remembering = members.filter_map(|nid| self.declarations.of(&nid)).filter(|said| said.remembers(gid));
         let meant = self.declarations.all_naming(gid).chain(remembering).filter(|said| is_meant(&said.nid));
@@ -217,7 +217,7 @@ impl Rosters {
 
     /// Returns the time of a later edit or start that this node knows, and that would undo the draft.
     fn later_time(&self, Draft { gid, layer, .. }: &Draft, order: &Order) -> Option<u64> {
-        let roster = self.rosters.get(gid).filter(|_| !layer.is_empty());
+        let roster = if layer.is_empty() { None } else { self.rosters.get(gid) };
         let edited = roster.map(|roster| roster.latest(layer.marks.keys().next()));
         let unknown = layer.overruled.keys().filter(|(nid, life)| order.lives.get(nid) != Some(life));
         let started = unknown.map(|(_, life)| Stamp::relayed(life.saturating_mul(1_000))).max();
@@ -289,16 +289,17 @@ impl Rosters {
         if is_shared {
             layer.is_public = order.audience == Audience::All || self.declarations.all_naming(gid).next().is_some();
             layer.on_all = if order.audience == Audience::All { order.stamp } else { Stamp::default() };
-            match roster.filter(|_| is_same_group).map(|roster| &roster.private) {
-                Some(private) if layer.base.is_some() => {
+            if is_same_group && let Some(roster) = roster {
+                let private = &roster.private;
+                if layer.base.is_some() {
                     former.extend(private.base.iter().flat_map(Base::nodes).chain(private.marks.keys().copied()));
-                    // no mark makes a node follow that is outside of its own set
-                    layer
-                        .local_sets
-                        .extend(private.put().filter(|_| !private.mentions(&self.me)).map(|put| put.set.digest()));
                 }
-                Some(private) => layer.local_sets.extend(private.put().map(|put| put.set.digest())),
-                None => {}
+                // no mark makes a node follow that is outside of its own set
+                if let Some(put) = private.put()
+                    && (layer.base.is_none() || !private.mentions(&self.me))
+                {
+                    layer.local_sets.insert(put.set.digest());
+                }
             }
         }
         for nid in former {

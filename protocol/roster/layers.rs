@@ -151,10 +151,13 @@ impl Roster {
 
     /// Returns the seat of a node that is in the roster, dead or alive.
     pub(super) fn seat(&self, nid: &Nid, declarations: &Declarations) -> Option<Seat> {
-        self.assigned_seat(nid).filter(|_| !self.has_lapsed(nid, declarations)).or_else(|| {
-            let declaration = declarations.naming(&self.gid, nid).filter(|declaration| !self.overrules(declaration))?;
-            Some(Seat::from(declaration.node.clone()))
-        })
+        if let Some(seat) = self.assigned_seat(nid)
+            && !self.has_lapsed(nid, declarations)
+        {
+            return Some(seat);
+        }
+        let declaration = declarations.naming(&self.gid, nid).filter(|declaration| !self.overrules(declaration))?;
+        Some(Seat::from(declaration.node.clone()))
     }
 
     /// Returns whether a node was only in the group because it remembered that, and has started without the memory.

@@ -146,13 +146,17 @@ impl Rosters {
             if self.lacks_declaration(nid) {
                 self.news.behind.insert(*nid);
             }
-            let seat = roster.assigned_seat(nid).filter(|_| groups.has_met(nid));
-            if seat.is_none() && !is_expelled {
-                return;
+            match roster.assigned_seat(nid) {
+                Some(seat) if groups.has_met(nid) => Some(seat),
+                _ if is_expelled => None,
+                _ => return,
             }
-            seat
+        } else if let Some(seat) = roster.seat(nid, &self.declarations)
+            && self.is_there(gid, nid, groups)
+        {
+            Some(seat)
         } else {
-            roster.seat(nid, &self.declarations).filter(|_| self.is_there(gid, nid, groups))
+            None
         };
         let has_changed = match &seat {
             Some(seat) => groups.seat(gid, seat),

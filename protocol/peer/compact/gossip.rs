@@ -109,9 +109,9 @@ impl<'a> RumorForm<'a> {
         let Remote { node: None, gid, service, method } = &message.remote else { return None };
         let content = match message.short_bundle() {
             _ if id.origin().is_none() => return None,
-            Some((actor, method, count)) => match message.letters.as_deref().filter(|_| version > 2) {
-                Some(letters) => Content::Letters(actor, method, count, letters),
-                None => {
+            Some((actor, method, count)) => match message.letters.as_deref() {
+                Some(letters) if version > 2 => Content::Letters(actor, method, count, letters),
+                _ => {
                     *text = message.letters_as_text()?;
                     Content::Bundle(actor, method, count, text)
                 }
