@@ -254,7 +254,8 @@ impl Ledger {
             }
         }
         for known in &mut self.ids {
-            changes.extend(place(&mut known.kept, true).map(|place| change(place, Stored::Id(known))));
+            let leaves_row = true;
+            changes.extend(place(&mut known.kept, leaves_row).map(|place| change(place, Stored::Id(known))));
         }
         let removed = self.stale.drain(..self.stale.len().min(changes.len() + 1));
         changes.extend(removed.map(|place| EntryChange { place, text: None }));

@@ -149,6 +149,18 @@ impl Reply {
     pub(crate) fn away(why: impl Display, may_have_run: bool) -> Reply {
         Reply::Away { why: why.to_string(), may_have_run, needs_version: None }
     }
+
+    /// Returns [`Reply::Away`] for a call that has had no effect.
+    pub(crate) fn unserved(why: impl Display) -> Reply {
+        let may_have_run = false;
+        Reply::away(why, may_have_run)
+    }
+
+    /// Returns [`Reply::Away`] for a call that may have run.
+    pub(crate) fn cut_off(why: impl Display) -> Reply {
+        let may_have_run = true;
+        Reply::away(why, may_have_run)
+    }
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]

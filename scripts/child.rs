@@ -68,10 +68,11 @@ pub fn run_engine(
         emit(&for_console, &Output::Print { level, line: line.to_owned() });
         printing.add_blocked(began.elapsed());
     });
+    let is_enabled = true;
     let config = EngineConfig {
         me: start.node().map_err(|why| io::Error::new(io::ErrorKind::InvalidData, why.message))?,
         settings: settings.clone(),
-        directory: Directory::new(true),
+        directory: Directory::new(is_enabled),
         seed: start.seed,
         after: start.after,
         clock: WallClock::new(Clock::default(), 0),

@@ -639,8 +639,11 @@ impl Simulation {
                 self.tracing,
                 runtime.tasks(),
             );
-            let zones =
-                self.zones.filter(|_| !settings.membership.on).map(|zones| Arc::new(zones.table(neighbours.len())));
+            let zones = if settings.membership.on {
+                None
+            } else {
+                self.zones.map(|zones| Arc::new(zones.table(neighbours.len())))
+            };
             let net = Net::start(Inner {
                 zones,
                 network: Rc::new(network),

@@ -264,6 +264,16 @@ impl Net {
         self.0.timeline.borrow_mut().set(self.now(), fault, lasts);
     }
 
+    fn begin_fault(&self, fault: Fault) {
+        let lasts = true;
+        self.note(fault, lasts);
+    }
+
+    fn end_fault(&self, fault: Fault) {
+        let lasts = false;
+        self.note(fault, lasts);
+    }
+
     fn node_transport(&self, index: usize, life: u32, limits: &Limits) -> Rc<dyn Transport> {
         let network = &self.0.network;
         let clock = self.skew(index).clock();

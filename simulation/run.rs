@@ -109,15 +109,25 @@ struct Progress {
     healed_after: Option<Duration>,
 }
 
+/// Whether the links of a scenario lose their share of messages, or nothing.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LinkQuality {
+    Lossy,
+    Healed,
+}
+
 impl Scenario {
-    /// Sets the links that differ from the network. Without `lossy` they lose nothing, as after healing.
-    fn set_links(&self, net: &Net, lossy: bool) {
+    /// Sets the links that differ from the network.
+    fn set_links(&self, net: &Net, quality: LinkQuality) {
+        let lossy = quality == LinkQuality::Lossy;
         for Link { from, to, latency, loss } in &self.links {
             if let Some(latency) = latency {
                 net.set_link_latency(*from, *to, *latency);
             }
             let broken = Action::Break { from: *from, to: *to };
-            if let Some(share) = loss.filter(|_| lossy || !self.events.iter().any(|event| event.what == broken)) {
+            if let Some(share) = *loss
+                && (lossy || !self.events.iter().any(|event| event.what == broken))
+            {
                 // the share was checked
                 let _ = net.set_link_loss(*from, *to, if lossy { share } else { 0.0 });
             }
@@ -146,7 +156,7 @@ impl Scenario {
             untold: history.untold,
             exemptions: Vec::from_iter(results.exemptions.iter().chain(&self.exemptions()).map(Exemption::name)),
             crossings: self.zones.map(|_| trial.counts.crossings),
-            healed_after: healed_after.filter(|_| violations.is_empty()),
+            healed_after: if violations.is_empty() { healed_after } else { None },
             trace: trial.recording.map_or(trial.lines, |recording| recording.to_json()),
             violations,
         })
@@ -256,7 +266,7 @@ impl Scenario {
             // the share was checked
             let _ = net.set_loss(self.loss);
         }
-        self.set_links(net, true);
+        self.set_links(net, LinkQuality::Lossy);
         let mut begun = net.now();
         // the page of a test has the times of its report
         if let Some(recording) = net.0.network.recording.as_ref()
@@ -339,7 +349,7 @@ impl Scenario {
             // 0 is a valid share
             let _ = net.set_loss(0.0);
         }
-        self.set_links(net, false);
+        self.set_links(net, LinkQuality::Healed);
         for node in (0..net.len()).filter(|node| net.lives(*node) && !net.is_up(*node)) {
             net.resume(node);
         }
@@ -492,7 +502,7 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
             }
         }
         Action::Partition { sides } => {
-            history.split(net, true);
+            history.begin_partition(net);
             net.partition(sides.iter().map(|side| side.iter().copied()));
         }
         Action::Cut { from, to } => net.cut(*from, *to),
@@ -509,7 +519,7 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
         // a link may lose everything
         Action::Break { from, to } => drop(net.set_link_loss(*from, *to, 1.0)),
         Action::Heal {} => {
-            history.split(net, false);
+            history.end_partition(net);
             net.heal();
         }
         // the share was checked

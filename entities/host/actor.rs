@@ -65,12 +65,16 @@ impl HostActor {
         if envelope.is_query() || envelope.method == WAITING {
             let room = self.admit(&envelope)?;
             let answering = timeout_at(end, queries::answer(self.host.clone(), envelope));
-            let late = |_| Reply::away("the store was busy until the deadline", false);
+            let late = |_| Reply::unserved("the store was busy until the deadline");
             return Ok(Box::pin(answering.inspect(|_| drop(room)).map(move |reply| reply.unwrap_or_else(late))));
         }
-        let room = self.admit(&envelope).inspect_err(|_| status.note_call(Duration::ZERO, true))?;
+        let room = self.admit(&envelope).inspect_err(|_| status.note_failed_call(Duration::ZERO))?;
         Ok(Box::pin(self.begin_call(envelope, room, end).inspect(move |reply| {
-            status.note_call(began.elapsed(), matches!(reply, Reply::Failed(_) | Reply::Away { .. }));
+            if matches!(reply, Reply::Failed(_) | Reply::Away { .. }) {
+                status.note_failed_call(began.elapsed());
+            } else {
+                status.note_call(began.elapsed());
+            }
         })))
     }
 
@@ -100,7 +104,7 @@ impl HostActor {
         let (caller, reply) = oneshot::channel();
         let call = Call { envelope: envelope.clone(), end, caller, may_have_run: false, _room: room };
         turn::enqueue(host, &envelope.key, Job::Call(call));
-        let ended = |_| Reply::away("the host has ended", true);
+        let ended = |_| Reply::cut_off("the host has ended");
         Either::Right(async move { reply.await.unwrap_or_else(ended) })
     }
 }

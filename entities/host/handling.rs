@@ -39,8 +39,12 @@ impl Activation {
         let envelope = call.envelope.clone();
         let now = self.now();
         let is_wake = envelope.method == WAKE;
-        let alarm = self.record.alarm.filter(|_| is_wake && self.record.alarm_due().is_some_and(|time| time <= now));
-        let numbered = numbered(&envelope).filter(|_| self.is_upgraded());
+        let is_alarm_due = is_wake && self.record.alarm_due().is_some_and(|time| time <= now);
+        let alarm = if is_alarm_due { self.record.alarm } else { None };
+        let numbered = match numbered(&envelope) {
+            Some(numbered) if self.is_upgraded() => Some(numbered),
+            _ => None,
+        };
         if is_wake {
             self.should_deliver = true;
             let has_released = self.wake_outbox(now, &BTreeSet::new());
@@ -181,7 +185,7 @@ impl Activation {
         let now = self.now();
         let is_upgraded = self.is_upgraded();
         if wanted.is_cut_off {
-            return Reply::away("the host is stopping", true);
+            return Reply::cut_off("the host is stopping");
         }
         let has_changed = handled.as_ref().is_ok_and(|handled| changes(handled, &wanted));
         let handled = if has_changed { self.admit(&call.envelope, &mut wanted).and(handled) } else { handled };

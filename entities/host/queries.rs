@@ -40,7 +40,7 @@ impl From<CallError> for Fault {
 
 impl From<StoreError> for Fault {
     fn from(why: StoreError) -> Fault {
-        Fault(Reply::away(why, false))
+        Fault(Reply::unserved(why))
     }
 }
 
@@ -183,7 +183,8 @@ async fn observe(host: &Host, call: Envelope) -> Result<Observed, Fault> {
     host.watchers.add(&watcher, [&*call.key]);
     let snapshot = read(host, &call.key).await?;
     let state = State::of(snapshot.row.as_ref()).map_err(|why| unreadable(&host.setup.sender.kind, &call.key, &why))?;
-    if let Some(reply) = host.setup.refer(&call.key, state.as_ref(), false) {
+    let may_have_run = false;
+    if let Some(reply) = host.setup.refer(&call.key, state.as_ref(), may_have_run) {
         return Err(Fault(reply));
     }
     let call = Rc::new(Envelope { key: call.key, method, body, is_cached: true, ..Envelope::default() });

@@ -119,9 +119,13 @@ impl Status {
         self.stuck.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn note_call(&self, took: Duration, has_failed: bool) {
+    pub(super) fn note_call(&self, took: Duration) {
         self.times().count(took);
-        self.counts.failures.fetch_add(has_failed.into(), Relaxed);
+    }
+
+    pub(super) fn note_failed_call(&self, took: Duration) {
+        self.note_call(took);
+        self.counts.failures.fetch_add(1, Relaxed);
     }
 
     pub(super) fn note_lost_publications(&self, count: usize, why: &dyn Display) {

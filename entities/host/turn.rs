@@ -159,7 +159,7 @@ impl Activation {
             (keys.stored(&self.key), keys.take_ledger(&self.key))
         };
         let is_cached = cached.is_some();
-        let ledger = ledger.filter(|_| cached.is_some());
+        let ledger = if is_cached { ledger } else { None };
         let stored = match cached {
             Some(stored) => stored,
             None => {

@@ -315,12 +315,19 @@ impl History {
         reached.first().copied().unwrap_or_default()
     }
 
-    /// Records that a partition begins or ends.
-    pub(crate) fn split(&mut self, net: &Net, is_split: bool) {
-        self.is_split = is_split;
+    /// Records that a partition begins.
+    pub(crate) fn begin_partition(&mut self, net: &Net) {
+        self.is_split = true;
         for Merge { told_at, .. } in &mut self.merges {
-            *told_at =
-                if is_split { told_at.filter(|at| *at <= net.now()) } else { told_at.or(Some(net.now() + TELLING)) };
+            *told_at = told_at.filter(|at| *at <= net.now());
+        }
+    }
+
+    /// Records that a partition ends.
+    pub(crate) fn end_partition(&mut self, net: &Net) {
+        self.is_split = false;
+        for Merge { told_at, .. } in &mut self.merges {
+            *told_at = told_at.or(Some(net.now() + TELLING));
         }
     }
 

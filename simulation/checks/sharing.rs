@@ -129,11 +129,14 @@ pub(super) fn diverged_values<'a>(net: &'a Net, history: &'a History) -> CheckFu
     Box::pin(async move {
         let views = views(net).await;
         let ledger = history.ledger.borrow();
+        if ledger.writes == 0 {
+            return None;
+        }
         let read = |node: &usize| {
             let group = net.node(*node).group(net.group());
             (*node, (group.map::<String, u32>("map").entries().unwrap_or_default(), group.counter("counter").get()))
         };
-        let values: BTreeMap<_, _> = views.keys().filter(|_| ledger.writes > 0).map(read).collect();
+        let values: BTreeMap<_, _> = views.keys().map(read).collect();
         values.iter().find_map(|(node, own @ (entries, count))| {
             let is_together = |process: &Process| are_together(net, &views, *process, *node);
             if let Some((other, theirs)) =

@@ -150,6 +150,16 @@ impl Timeline {
         self.set(now, Fault::NoSeed, !self.seeds.iter().any(|seed| self.serves(*seed)));
     }
 
+    fn begin_fault(&mut self, now: Duration, fault: Fault) {
+        let lasts = true;
+        self.set(now, fault, lasts);
+    }
+
+    fn end_fault(&mut self, now: Duration, fault: Fault) {
+        let lasts = false;
+        self.set(now, fault, lasts);
+    }
+
     /// Ends partitions, cuts and lags.
     pub(crate) fn heal(&mut self, now: Duration) {
         self.sides.push((now, Vec::new()));
@@ -181,7 +191,7 @@ impl Timeline {
             };
             self.lives.insert(process, life);
             if !self.has(Fault::Drain(process.0)) {
-                self.set(now, Fault::Down(process.0), true);
+                self.begin_fault(now, Fault::Down(process.0));
             }
         }
     }
@@ -189,16 +199,25 @@ impl Timeline {
     pub(crate) fn ready(&mut self, now: Duration, process: Process) {
         if let Some(life) = self.lives.get_mut(&process).filter(|life| life.stopping.min(life.ended) > now) {
             life.ready = life.ready.min(now);
-            self.set(now, Fault::Drain(process.0), false);
-            self.set(now, Fault::Down(process.0), false);
+            self.end_fault(now, Fault::Drain(process.0));
+            self.end_fault(now, Fault::Down(process.0));
         }
     }
 
-    /// Notes that a node is told to end, by a drain or a stop.
-    pub(crate) fn stop(&mut self, now: Duration, process: Process, is_drain: bool) {
+    /// Notes that a node is told to drain.
+    pub(crate) fn drain(&mut self, now: Duration, process: Process) {
+        self.note_stopping(now, process, Fault::Drain(process.0));
+    }
+
+    /// Notes that a node is told to stop without a drain.
+    pub(crate) fn stop(&mut self, now: Duration, process: Process) {
+        self.note_stopping(now, process, Fault::Down(process.0));
+    }
+
+    fn note_stopping(&mut self, now: Duration, process: Process, fault: Fault) {
         if let Some(life) = self.lives.get_mut(&process) {
             life.stopping = life.stopping.min(now);
-            self.set(now, if is_drain { Fault::Drain(process.0) } else { Fault::Down(process.0) }, true);
+            self.begin_fault(now, fault);
         }
     }
 
@@ -210,7 +229,7 @@ impl Timeline {
             life.ended = now;
             life.has_drained = has_drained;
             life.was_killed = is_killed;
-            self.set(now, Fault::Pause(node), false);
+            self.end_fault(now, Fault::Pause(node));
             self.set(now, Fault::Down(node), !has_drained);
         }
     }

@@ -144,8 +144,11 @@ pub(super) fn streams(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
         Vec::from_iter(scenario.events.iter().filter(|event| !matches!(event.what, Action::Client { .. })).cloned());
     for _ in 0..rng.random_range(1..=2) {
         let Some(fault) = faults.choose(rng) else { return };
-        let node =
-            fault.what.nodes().first().copied().filter(|_| rng.random()).unwrap_or(rng.random_range(0..scenario.nodes));
+        let affected = match fault.what.nodes().first().copied() {
+            Some(node) if rng.random::<bool>() => Some(node),
+            _ => None,
+        };
+        let node = affected.unwrap_or(rng.random_range(0..scenario.nodes));
         let what = if rng.random_ratio(2, 3) { Operation::Spread } else { Operation::Tell };
         let every = rng.random_range(50..=2_000);
         let what = Action::Client { node, what, every, lasts: every * rng.random_range(0..=3) };
@@ -263,7 +266,7 @@ pub(super) fn puts(scenario: &mut Scenario, until: u64, rng: &mut ChaCha8Rng) {
     let network: Vec<usize> = (0..scenario.nodes).collect();
     let second = second_cluster(scenario);
     for _ in 0..rng.random_range(1..=3) {
-        let second = second.as_ref().filter(|_| rng.random_range(0..3) == 0);
+        let second = if second.is_some() && rng.random_range(0..3) == 0 { second.as_ref() } else { None };
         let among = second.unwrap_or(&network);
         let members = some(among, rng);
         let on = if rng.random_range(0..3) == 0 { some(among, rng) } else { members.clone() };
@@ -296,13 +299,20 @@ pub(super) fn early(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     scenario.events.push(ScenarioEvent { at, what: Action::Crash { node: victim } });
 }
 
+/// Whether a newcomer joins with a group.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Entrance {
+    Grouped,
+    Ungrouped,
+}
+
 /// Adds newcomers, which are numbered last.
-fn newcomers(scenario: &mut Scenario, count: usize, ungrouped: bool, rng: &mut ChaCha8Rng) {
+fn newcomers(scenario: &mut Scenario, count: usize, entrance: Entrance, rng: &mut ChaCha8Rng) {
     let first = scenario.total();
     scenario.beside.extend(std::iter::repeat_n(1, count));
     for node in first..first + count {
         let through = rng.random_range(0..scenario.nodes);
-        let what = Action::Join { node, through: vec![through], ungrouped };
+        let what = Action::Join { node, through: vec![through], ungrouped: entrance == Entrance::Ungrouped };
         scenario.events.push(ScenarioEvent { at: moment(rng), what });
     }
 }
@@ -314,7 +324,7 @@ pub(super) fn joins(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     // a newcomer learns all members, whatever the overlay was
     scenario.overlay = Overlay::Clique;
     let first = scenario.events.len();
-    newcomers(scenario, rng.random_range(1..=4), false, rng);
+    newcomers(scenario, rng.random_range(1..=4), Entrance::Grouped, rng);
     // a seed stands still in the middle of a join, for longer than the newcomer waits
     if let ScenarioEvent { at, what: Action::Join { through, .. } } = scenario.events[first].clone()
         && rng.random()
@@ -357,7 +367,7 @@ pub(super) fn large_joins(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     let latency = Latency::Constant(rng.random_range(1..=20));
     *scenario = Scenario { latency, realistic: scenario.realistic, watch: Some(1_000), early: true, ..large };
     // without a group, because its members would be listed to the newcomer
-    newcomers(scenario, rng.random_range(1..=3), true, rng);
+    newcomers(scenario, rng.random_range(1..=3), Entrance::Ungrouped, rng);
 }
 
 pub(super) fn clusters(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {

@@ -75,7 +75,7 @@ impl Observer {
 
     pub(super) fn removal(&self, everywhere: bool) -> Removal {
         let removal = self.observed.borrow().removal;
-        Removal { last: removal.last.filter(|_| everywhere), ..removal }
+        if everywhere { removal } else { Removal { last: None, ..removal } }
     }
 
     /// Whether a running node still has the victim in `all`.

@@ -172,7 +172,7 @@ impl Net {
         let knows_group = found.as_ref().is_some_and(|found| found.knows_group);
         // a single node beside a cluster with seeds is a newcomer, which begins without a group
         let is_newcomer = self.0.seeded > 0 && self.0.has_edits;
-        let view = view.filter(|_| through.is_empty() && !knows_group && !is_newcomer);
+        let view = if through.is_empty() && !knows_group && !is_newcomer { view } else { None };
         if found.as_ref().is_some_and(|found| found.is_returning) && view.is_some() {
             // The former process ended before it had saved its group. The node is started in the group again, as by its configuration.
             settings.membership.groups = vec![self.0.group.gid.clone()];
@@ -224,8 +224,11 @@ impl Net {
         environment.members = self.0.members.clone();
         environment.durable = found.map(|found| found.durable);
         let node = node::start(environment);
-        let groups = own_groups.into_iter().chain(own_group.into_iter().filter(|_| is_seeded));
-        self.start_application(index, &node, groups.collect(), offers);
+        let mut groups = own_groups;
+        if is_seeded {
+            groups.extend(own_group);
+        }
+        self.start_application(index, &node, groups, offers);
         if self.0.has_handlers {
             let mut rng = generator(self.0.seed, handlers::HANDLERS + index as u64, life);
             let late = handlers::LATEST_OFFER * u32::from(rng.random::<u8>()) / 255;
@@ -297,7 +300,11 @@ impl Net {
         self.spawn_on(index, async move {
             server.told_to_stop.notified().await;
             let is_drain = net.timeline().has(Fault::Drain(index));
-            net.0.timeline.borrow_mut().stop(net.now(), (index, life), is_drain);
+            if is_drain {
+                net.0.timeline.borrow_mut().drain(net.now(), (index, life));
+            } else {
+                net.0.timeline.borrow_mut().stop(net.now(), (index, life));
+            }
             node.wind_down(&*server).await;
             // a process cannot drop the task that runs
             net.clone().0.network.spawn(async move {

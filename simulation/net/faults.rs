@@ -56,7 +56,7 @@ impl Net {
             return;
         }
         self.0.network.event(format_args!("stop {index}"));
-        self.0.timeline.borrow_mut().stop(self.now(), (index, self.life(index)), false);
+        self.0.timeline.borrow_mut().stop(self.now(), (index, self.life(index)));
         self.chronicle(Occurrence::Stop { node: index, has_disk: self.has_disk(index) });
         self.end_when_stopped(index);
         self.slot(index, |slot| slot.server.told_to_stop.notify_one());
@@ -210,7 +210,7 @@ impl Net {
                 slot.process.resume();
             }
         });
-        self.note(Fault::Pause(index), false);
+        self.end_fault(Fault::Pause(index));
         self.0.network.changed.notify_waiters();
         self.0.network.mended.notify_waiters();
     }
@@ -264,11 +264,20 @@ impl Net {
         self.set_sides(side_of);
     }
 
-    /// Puts a node on a side of its own, or back among the nodes that no partition names.
-    pub(crate) fn isolate(&self, index: usize, is_isolated: bool) {
+    /// Puts a node on a side of its own.
+    pub(crate) fn isolate(&self, index: usize) {
+        self.move_to_side(index, (self.len() + 1 + index) as u32);
+    }
+
+    /// Puts a node back among the nodes that no partition names.
+    pub(crate) fn end_isolation(&self, index: usize) {
+        self.move_to_side(index, 0);
+    }
+
+    fn move_to_side(&self, index: usize, side: u32) {
         let mut side_of = self.0.network.sides.borrow().clone();
         side_of.resize(self.len(), 0);
-        side_of[index] = if is_isolated { (self.len() + 1 + index) as u32 } else { 0 };
+        side_of[index] = side;
         self.set_sides(side_of);
     }
 
@@ -293,7 +302,7 @@ impl Net {
     pub fn cut(&self, from: usize, to: usize) {
         self.0.network.event(format_args!("cut {from}>{to}"));
         self.0.network.links.borrow_mut().entry((from, to)).or_default().cut = true;
-        self.note(Fault::Cut(from.min(to), from.max(to)), true);
+        self.begin_fault(Fault::Cut(from.min(to), from.max(to)));
     }
 
     /// Makes every message from one node to another take this much longer, until the network heals. The opposite direction is as fast as
@@ -309,8 +318,8 @@ impl Net {
     pub fn break_links(&self, index: usize) {
         self.slot(index, |_| ());
         self.0.network.event(format_args!("break {index}"));
-        self.note(Fault::Reset, true);
-        self.note(Fault::Reset, false);
+        self.begin_fault(Fault::Reset);
+        self.end_fault(Fault::Reset);
         self.0.network.break_links(index);
     }
 

@@ -31,7 +31,7 @@ impl Net {
             return;
         }
         self.0.network.event(format_args!("drain {index}"));
-        self.0.timeline.borrow_mut().stop(self.now(), (index, self.life(index)), true);
+        self.0.timeline.borrow_mut().drain(self.now(), (index, self.life(index)));
         self.chronicle(Occurrence::Stop { node: index, has_disk: self.has_disk(index) });
         self.end_when_stopped(index);
         let node = self.node(index);
@@ -69,7 +69,7 @@ impl Net {
         // an error means that the node stops, or has no membership
         if self.spawn_on(index, async move { drop(node.membership().leave().await) }).is_some() {
             self.0.network.event(format_args!("leave {index}"));
-            self.note(Fault::Left(index), true);
+            self.begin_fault(Fault::Left(index));
         }
     }
 
@@ -79,8 +79,8 @@ impl Net {
         let node = self.node(index);
         self.spawn_on(index, async move {
             if node.membership().rejoin().await.is_ok() && net.timeline().has(Fault::Left(index)) {
-                net.note(Fault::Down(index), true);
-                net.note(Fault::Left(index), false);
+                net.begin_fault(Fault::Down(index));
+                net.end_fault(Fault::Left(index));
                 net.until_ready(index, Duration::MAX).await;
             }
         });

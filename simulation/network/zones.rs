@@ -94,13 +94,18 @@ impl Places {
 
     /// Returns the latency between two nodes, if they are in different zones.
     pub(crate) fn across(&self, one: usize, other: usize) -> Option<Latency> {
-        self.zones.filter(|_| self.zone(one) != self.zone(other)).map(|zones| zones.latency)
+        let zones = self.zones?;
+        if self.zone(one) == self.zone(other) { None } else { Some(zones.latency) }
     }
 
     /// Sets the zone of a node's next life. Returns false if there is no such zone.
     pub(crate) fn set_next(&self, node: usize, zone: usize) -> bool {
-        let now = self.zone(node).filter(|_| self.zones.is_some_and(|zones| zone < zones.count));
-        now.map(|now| self.moved.borrow_mut().insert(node, [now, zone])).is_some()
+        let Some(now) = self.zone(node) else { return false };
+        let exists = self.zones.is_some_and(|zones| zone < zones.count);
+        if exists {
+            self.moved.borrow_mut().insert(node, [now, zone]);
+        }
+        exists
     }
 
     /// Notes that a node starts, and returns the zone that it states.

@@ -230,7 +230,7 @@ spoiled! {
             net.advance(MINUTE / 2).await;
         };
     an_endless_drain_is_found: "nodes start and drain in time", clients(&["gossip"]), async |net, _| {
-        net.0.timeline.borrow_mut().stop(net.now(), (1, 0), true);
+        net.0.timeline.borrow_mut().drain(net.now(), (1, 0));
         net.advance(11 * SECOND).await;
     };
     an_unready_node_is_found: READY, clients(&["gossip"]), async |net, _| net.restart(1);

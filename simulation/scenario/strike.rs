@@ -90,9 +90,9 @@ pub(crate) async fn strike(net: Net, target: Target, damage: Damage, lasts: Dura
             }
         }
         Damage::Isolate => {
-            net.isolate(node, true);
+            net.isolate(node);
             net.advance(lasts).await;
-            net.isolate(node, false);
+            net.end_isolation(node);
         }
         Damage::Cut { peer } => {
             net.cut(node, other(peer));

@@ -374,7 +374,7 @@ impl Swarm {
         let mut tried = Vec::new();
         for seed in seeds {
             let scenario = self.scenario(seed);
-            let outcome = self.replay(&scenario, false)?;
+            let outcome = self.replay(&scenario, Tracing::Off)?;
             tried.push((scenario, outcome));
         }
         let first = tried.first().map_or(0, |(scenario, _)| scenario.seed);

@@ -316,7 +316,7 @@ impl Failure {
     /// # Errors
     /// A [`SimulationError`] if the scenario is invalid.
     pub fn of(scenario: Scenario, violations: Vec<Violation>, replay: String) -> Result<Failure, SimulationError> {
-        Failure::shrunk_by(scenario, violations, replay, |scenario| Ok(scenario.run(false)?.violations))
+        Failure::shrunk_by(scenario, violations, replay, |scenario| Ok(scenario.run(Tracing::Off)?.violations))
     }
 
     /// Shrinks a failing scenario, and runs each candidate with the given function.

@@ -143,7 +143,11 @@ fn simpler(scenario: &Scenario) -> Vec<Change> {
         |smaller| smaller.max_members = None,
         |smaller| smaller.loss = 0.0,
         |smaller| smaller.duplication = 0.0,
-        |smaller| smaller.bandwidth = smaller.bandwidth.filter(|_| !smaller.realistic),
+        |smaller| {
+            if smaller.realistic {
+                smaller.bandwidth = None;
+            }
+        },
         |smaller| smaller.clocks.clear(),
         |smaller| smaller.disks.clear(),
         |smaller| {

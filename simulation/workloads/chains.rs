@@ -50,6 +50,13 @@ struct Finish {
     leg: usize,
 }
 
+/// Who sends a message of a chain.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LegSource {
+    Client,
+    Handler,
+}
+
 /// One message of a chain.
 #[derive(Clone, Debug)]
 pub(crate) struct Leg {
@@ -89,12 +96,13 @@ impl Chains {
         &self,
         from: Process,
         to: Option<&NodeAddr>,
-        is_onward: bool,
+        source: LegSource,
         send: impl FnOnce(usize) -> Result<(), CallError>,
     ) {
         let at = Moment::elapsed();
         let legs = &mut self.record().legs;
         let refusal = send(legs.len()).err().map(|why| why.kind);
+        let is_onward = source == LegSource::Handler;
         legs.push(Leg { from, to: to.and_then(address::index), at, is_onward, refusal, runs: 0 });
     }
 }
@@ -124,9 +132,11 @@ impl Handler<Baton> for Runner {
         }
         let next = |leg| Baton { leg, hops: hops + 1, reply_to: reply_to.clone() };
         match hops {
-            0 => chains.send(*process, Some(node), true, |leg| runners.on(node).do_send(next(leg))),
-            1 => chains.send(*process, None, true, |leg| runners.any().do_send(next(leg))),
-            _ => chains.send(*process, Some(reply_to.node()), true, |leg| reply_to.do_send(Finish { leg })),
+            0 => chains.send(*process, Some(node), LegSource::Handler, |leg| runners.on(node).do_send(next(leg))),
+            1 => chains.send(*process, None, LegSource::Handler, |leg| runners.any().do_send(next(leg))),
+            _ => {
+                chains.send(*process, Some(reply_to.node()), LegSource::Handler, |leg| reply_to.do_send(Finish { leg }))
+            }
         }
         context.wait(sleep(LEG_TIME).into_actor(self));
     }
@@ -174,7 +184,7 @@ pub(crate) async fn send(net: &Net, from: Process) -> Result<(), CallError> {
     let reply_to = node.address_of(Session { chains: chains.clone(), replies: 0 }.start()).await?;
     let first = node.recipient(&net.addr((from.0 + 1) % net.len()), ACTOR, METHOD);
     for _ in 0..BATONS {
-        chains.send(from, Some(first.node()), false, |leg| {
+        chains.send(from, Some(first.node()), LegSource::Client, |leg| {
             first.do_send(Baton { leg, hops: 0, reply_to: reply_to.clone() })
         });
     }

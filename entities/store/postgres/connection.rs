@@ -169,7 +169,9 @@ impl Connection {
                 Ok(Some(Ok(connection))) => return Ok(connection),
                 // an address where nothing listens explains the least
                 Ok(Some(Err(why))) => {
-                    fault = fault.filter(|_| why.why.to_string().starts_with(UNREACHED)).or(Some(why))
+                    if fault.is_none() || !why.why.to_string().starts_with(UNREACHED) {
+                        fault = Some(why);
+                    }
                 }
                 Ok(None) => return Err(fault.unwrap_or_else(|| StoreError::new("the name has no address").into())),
                 Err(_) => {}
@@ -193,7 +195,8 @@ impl Connection {
         let (client, task, ends) = connected?;
         let session = Session::Pooled { mark: 0 };
         let mut connection = Connection { client, session, task, is_idle: false, place: None, timeline: 0 };
-        connection.prepare(ends.filter(|_| !target.is_pooler)).await.map(|()| connection)
+        let ends = if target.is_pooler { None } else { ends };
+        connection.prepare(ends).await.map(|()| connection)
     }
 
     /// Checks the server. The session is the connection's own if its socket has these ends.

@@ -93,17 +93,21 @@ impl Tls {
         };
         let versions =
             [version("ssl_min_protocol_version")?.or(Some(SslVersion::TLS1_2)), version("ssl_max_protocol_version")?];
-        let authorities = file(named, "root.crt").filter(|_| !is_system);
+        let authorities = if is_system { None } else { file(named, "root.crt") };
+        let sends_name = options.one_of("sslsni", &["0", "1"])? != Some("0");
+        let revoked = file(options.take("sslcrl"), "root.crl");
+        let revoked_folder = options.take("sslcrldir").map(PathBuf::from);
+        let certificate = file(options.take("sslcert"), "postgresql.crt");
         let tls = Tls {
             modes,
             negotiation: if is_direct { SslNegotiation::Direct } else { SslNegotiation::Postgres },
             checks_name: mode == "verify-full" || mode == "verify-ca" && authorities.is_none(),
-            sends_name: options.one_of("sslsni", &["0", "1"])? != Some("0"),
+            sends_name,
             versions,
             authorities,
-            revoked: file(options.take("sslcrl"), "root.crl"),
-            revoked_folder: options.take("sslcrldir").map(PathBuf::from),
-            certificate: file(options.take("sslcert"), "postgresql.crt").filter(|_| sends_certificate),
+            revoked,
+            revoked_folder,
+            certificate: if sends_certificate { certificate } else { None },
             key: file(options.take("sslkey"), "postgresql.key"),
             password: options.take("sslpassword").unwrap_or_default(),
             made: Mutex::default(),

@@ -80,9 +80,12 @@ impl Target {
     /// Returns the configuration with the password that the file has now, unless it has one of its own.
     pub(super) fn config_now(&self) -> Config {
         let mut config = self.config.clone();
-        let passwords = self.passwords.as_ref().filter(|_| config.get_password().is_none());
-        let find = |(file, hosts, others): &(PathBuf, Vec<_>, _)| passwords::find(file, hosts, others);
-        passwords.and_then(find).map(|password| config.password(password));
+        if let Some((file, hosts, others)) = &self.passwords
+            && config.get_password().is_none()
+            && let Some(password) = passwords::find(file, hosts, others)
+        {
+            config.password(password);
+        }
         config
     }
 }
@@ -278,8 +281,8 @@ impl Options {
 }
 
 fn default_host() -> String {
-    let folders = ["/var/run/postgresql", "/tmp"].into_iter().filter(|_| cfg!(unix));
-    folders.into_iter().find(|folder| Path::new(folder).is_dir()).unwrap_or("localhost").to_owned()
+    let folders: &[&str] = if cfg!(unix) { &["/var/run/postgresql", "/tmp"] } else { &[] };
+    folders.iter().copied().find(|folder| Path::new(folder).is_dir()).unwrap_or("localhost").to_owned()
 }
 
 /// Returns the names of a host in the file of passwords. `localhost` stands for the default folder of sockets, which each build of libpq sets.

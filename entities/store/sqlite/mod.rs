@@ -288,7 +288,10 @@ fn try_commit(
             Err(why) => return Err(why),
         };
         *result = is_written.into();
-        for entry in entries.iter().filter(|_| is_written) {
+        if !is_written {
+            continue;
+        }
+        for entry in entries {
             match &entry.text {
                 Some(text) => {
                     transaction.prepare_cached(PUT_ENTRY)?.execute(params![kind, &**key, entry.place, text])?
@@ -451,7 +454,10 @@ impl Backend for Sqlite {
                 let mut open = connections.each_ref().map(|connection| connection.blocking_lock());
                 let [writer, reader] = open.each_mut().map(|connection| connection.take());
                 let _sharing = lock(&file.sharing).take();
-                writer.or(reader).filter(|_| file.check().is_ok()).map_or(Ok(()), |last| empty_log(&last, CLOSE_TIME))
+                match writer.or(reader) {
+                    Some(last) if file.check().is_ok() => empty_log(&last, CLOSE_TIME),
+                    _ => Ok(()),
+                }
             };
             spawn_blocking(close).await.map_err(StoreError::new)?.map_err(StoreError::new)
         })
