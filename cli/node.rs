@@ -70,7 +70,8 @@ pub(super) async fn run(
     let given = Settings::new(settings, &args, outputs.log.args());
     let json = args.json;
     let detach = args.detach;
-    if let Err(why) = read_config(&mut args, end_with_stdin) {
+    let input = if end_with_stdin { ConfigInput::FirstLine } else { ConfigInput::Whole };
+    if let Err(why) = read_config(&mut args, input) {
         return fail(&why).into();
     }
     let offers = match outside::offers(&args.offer) {
@@ -177,13 +178,24 @@ impl Printer {
     }
 }
 
-/// Reads a configuration from standard input: all of it, or its first line if the node then watches it for its end.
-pub(super) fn read_config(args: &mut NodeArgs, first_line: bool) -> Result<(), String> {
+/// The part of standard input that holds a configuration.
+#[derive(Clone, Copy)]
+pub(super) enum ConfigInput {
+    Whole,
+    /// The node watches the rest of the input for its end.
+    FirstLine,
+}
+
+/// Reads a configuration from standard input.
+pub(super) fn read_config(args: &mut NodeArgs, input: ConfigInput) -> Result<(), String> {
     args.access.secret.read_line()?;
     if args.config.as_deref() != Some("-") {
         return Ok(());
     }
-    let text = if first_line { files::line_of_standard_input(files::MAX_BYTES) } else { files::standard_input() };
+    let text = match input {
+        ConfigInput::Whole => files::standard_input(),
+        ConfigInput::FirstLine => files::line_of_standard_input(files::MAX_BYTES),
+    };
     args.config = Some(text.map_err(|why| format!("cannot read the configuration from standard input: {why}"))?);
     Ok(())
 }

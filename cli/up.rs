@@ -265,13 +265,13 @@ async fn run_group(
     let group = patient.group(gid);
     let send = Remote::new("comm", "send");
     let sending = async {
-        match spawned.first().filter(|_| args.zones.is_some()) {
+        match spawned.first() {
             // this node is no member, and knows no zones
-            Some(first) => {
+            Some(first) if args.zones.is_some() => {
                 let arguments = vec![message.into(), send.to_value()];
                 patient.call_on(first, Call::new(args.group.clone(), "gossip", "send", arguments)).await.map(drop)
             }
-            None => group.gossip().send(message, &send).await.map(drop),
+            _ => group.gossip().send(message, &send).await.map(drop),
         }
     };
     let ((), rumor) = tokio::try_join!(sending, counting)?;

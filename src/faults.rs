@@ -238,7 +238,8 @@ impl<T: Transport + 'static> Transport for FaultyTransport<T> {
     }
 
     fn stalled_for(&self, to: &NodeAddr) -> Option<Duration> {
-        self.transport.stalled_for(to).filter(|_| self.faults.are_none())
+        let stalled = self.transport.stalled_for(to)?;
+        if self.faults.are_none() { Some(stalled) } else { None }
     }
 
     fn is_linked(&self, to: &NodeAddr) -> bool {
@@ -246,7 +247,8 @@ impl<T: Transport + 'static> Transport for FaultyTransport<T> {
     }
 
     fn linked(&self) -> Option<Rc<Ring<Nid>>> {
-        self.transport.linked().filter(|_| self.faults.are_none())
+        let linked = self.transport.linked()?;
+        if self.faults.are_none() { Some(linked) } else { None }
     }
 
     fn count_bytes(&self, count: chinwag_actors::transport::CountBytes) {

@@ -128,7 +128,8 @@ fn prepare(mut setup: Setup, me: NodeAddr) -> Result<Ready, StartError> {
 
     let names = [me.ip().to_owned(), address.ip().to_string()];
     let names = names.iter().chain(&config.allowed_hosts).map(|name| host::canonical(name).into_owned());
-    let mut hosts = Hosts::new(names.collect(), false, me.authority());
+    let any_address = false;
+    let mut hosts = Hosts::new(names.collect(), any_address, me.authority());
     hosts.origins = Origins::read(&config.allowed_origins).map_err(crate::ConfigError::Origin)?;
     let keys = entry.keys.clone();
     let gate = Gate::new(entry, &me, me.port());

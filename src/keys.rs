@@ -169,7 +169,7 @@ impl Keys {
         let files = [(&config.tools, KeyRole::Tool), (&config.readers, KeyRole::Reader)];
         let files = files.into_iter().filter_map(|(file, role)| Some((file.clone()?, role))).collect::<Vec<_>>();
         let others = read_others(&cluster, &files)?;
-        let file = config.file.clone().filter(|_| config.ring.is_none());
+        let file = if config.ring.is_none() { config.file.clone() } else { None };
         Ok(Some(Arc::new(Keys {
             others: RwLock::new(others),
             files,

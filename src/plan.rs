@@ -74,7 +74,9 @@ impl Plan {
         let faults = self.faults;
 
         // This does not make the thread an arbiter, which would end with the system.
-        if let Some(system) = self.system.filter(|_| !System::is_registered()) {
+        if let Some(system) = self.system
+            && !System::is_registered()
+        {
             System::set_current(system);
         }
         let watched = tls.clone();

@@ -97,9 +97,13 @@ pub(crate) mod srv {
     /// resolver for all servers would give up at the first refusal.
     fn search(name: &Name) -> Result<(Vec<TokioResolver>, Vec<Name>), NetError> {
         let (config, options) = read_system_conf()?;
-        let domains = config.search().iter().chain(config.domain().filter(|_| config.search().is_empty()));
-        let mut names =
-            Vec::from_iter(domains.filter(|_| !name.is_fqdn()).flat_map(|domain| name.clone().append_domain(domain)));
+        let fallback = if config.search().is_empty() { config.domain() } else { None };
+        let domains = config.search().iter().chain(fallback);
+        let mut names = if name.is_fqdn() {
+            Vec::new()
+        } else {
+            Vec::from_iter(domains.flat_map(|domain| name.clone().append_domain(domain)))
+        };
         let place = if usize::from(name.num_labels()) > options.ndots { 0 } else { names.len() };
         names.insert(place, name.clone().append_domain(&Name::root())?);
         let resolver = |server: &NameServerConfig| {

@@ -45,8 +45,10 @@ pub(crate) fn read_bytes(source: impl Read, most_bytes: u64) -> io::Result<Vec<u
 fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> io::Result<Vec<u8>> {
     let (pairs, rest) = bytes.as_chunks();
     let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
-    let text = text.ok().filter(|_| rest.is_empty()).map(String::into_bytes);
-    text.ok_or_else(|| invalid("it begins like UTF-16 and is not text; save it as UTF-8".to_owned()))
+    match text {
+        Ok(text) if rest.is_empty() => Ok(text.into_bytes()),
+        _ => Err(invalid("it begins like UTF-16 and is not text; save it as UTF-8".to_owned())),
+    }
 }
 
 fn invalid(why: String) -> io::Error {

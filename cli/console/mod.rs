@@ -162,7 +162,7 @@ pub(super) async fn run(mut args: RunArgs, settings: &[Setting], outputs: &Outpu
         Ok(script) => script,
         Err(why) => return fail(&why).into(),
     };
-    if let Err(why) = node::read_config(&mut args.node, false) {
+    if let Err(why) = node::read_config(&mut args.node, node::ConfigInput::Whole) {
         return fail(&why).into();
     }
     let out = outputs.out.clone();
@@ -173,7 +173,7 @@ pub(super) async fn run(mut args: RunArgs, settings: &[Setting], outputs: &Outpu
         output.wait_and_push(format!("{line}\n"), READER_TIMEOUT);
     };
     args.arguments.insert(0, args.file.display().to_string());
-    let names = names::bound(args.connect.as_ref(), true, &args.arguments);
+    let names = names::for_script(args.connect.as_ref(), &args.arguments);
     let node = match start(args.node, args.connect.as_ref(), names, settings, outputs, console).await {
         Ok(node) => node,
         Err(why) => return fail(&why).into(),
@@ -223,7 +223,7 @@ pub(super) async fn repl(args: ReplArgs, settings: &[Setting], outputs: &Outputs
     if args.node.config.as_deref() == Some("-") {
         return fail(&"a prompt reads standard input; pass --config as text").into();
     }
-    let names = names::bound(args.connect.as_ref(), false, &[]);
+    let names = names::for_prompt(args.connect.as_ref());
     let prompt = Prompt::new(outputs, names.clone());
     let node = match start(args.node, args.connect.as_ref(), names, settings, outputs, prompt.console()).await {
         Ok(node) => node,

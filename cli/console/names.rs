@@ -2,9 +2,21 @@
 
 use chinwag::{NodeAddr, Script};
 
+/// Binds the names for a script, which keeps running while it has a subscription on the other node.
+pub(super) fn for_script(connect: Option<&NodeAddr>, arguments: &[String]) -> Script {
+    let stays = true;
+    bound(connect, stays, arguments)
+}
+
+/// Binds the names for a prompt, which does not wait for subscriptions.
+pub(super) fn for_prompt(connect: Option<&NodeAddr>) -> Script {
+    let stays = false;
+    bound(connect, stays, &[])
+}
+
 /// Returns the script that binds the names: those of this program's node, or those of another one. With `stays`, a
 /// subscription on the other node counts as pending. `arguments` follow the program in `process.argv`.
-pub(super) fn bound(connect: Option<&NodeAddr>, stays: bool, arguments: &[String]) -> Script {
+fn bound(connect: Option<&NodeAddr>, stays: bool, arguments: &[String]) -> Script {
     let program = std::env::args_os().next().unwrap_or_default().to_string_lossy().into_owned();
     let argv = serde_json::json!([&[program], arguments].concat());
     let names = connect.map_or_else(|| LOCAL_NAMES.to_owned(), |other| through(other, stays));

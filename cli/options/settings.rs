@@ -291,13 +291,15 @@ fn read(file: &Path, command: &Command) -> Result<File, String> {
     for (key, value) in parsed.as_table().into_iter().flatten() {
         let name = key.name.replace('_', "-");
         let line = place(key.span.start);
-        let Some(option) = command
-            .get_arguments()
-            .find(|option| option.get_long() == Some(&name))
-            .filter(|_| known.contains(&name.as_str()))
-        else {
-            let nearest = known.iter().min_by_key(|known| strsim::osa_distance(known, &name)).unwrap_or(&"port");
-            return Err(format!("{shown}, line {line}: there is no setting {:?}; did you mean {nearest:?}?", key.name));
+        let option = match command.get_arguments().find(|option| option.get_long() == Some(&name)) {
+            Some(option) if known.contains(&name.as_str()) => option,
+            _ => {
+                let nearest = known.iter().min_by_key(|known| strsim::osa_distance(known, &name)).unwrap_or(&"port");
+                return Err(format!(
+                    "{shown}, line {line}: there is no setting {:?}; did you mean {nearest:?}?",
+                    key.name
+                ));
+            }
         };
         let values = texts(option, value, &text).map_err(|refused| {
             let mut inner = value.as_table().into_iter().flatten().filter(|(_, inner)| inner.span == refused);

@@ -69,7 +69,7 @@ pub(crate) fn serve() -> Option<ExitCode> {
     std::thread::spawn(move || {
         loop {
             std::thread::sleep(PRUNE_INTERVAL);
-            shared.lock().unwrap_or_else(PoisonError::into_inner).retain(|group| signal(*group, false));
+            shared.lock().unwrap_or_else(PoisonError::into_inner).retain(|group| group_exists(*group));
         }
     });
     for group in io::stdin().lines().map_while(Result::ok).filter_map(|line| line.parse().ok()) {
@@ -77,6 +77,10 @@ pub(crate) fn serve() -> Option<ExitCode> {
     }
     groups.lock().unwrap_or_else(PoisonError::into_inner).iter().copied().for_each(kill_group);
     Some(ExitCode::SUCCESS)
+}
+
+fn group_exists(group: u32) -> bool {
+    signal(group, false)
 }
 
 pub(super) fn kill_group(group: u32) {

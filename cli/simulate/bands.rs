@@ -50,7 +50,22 @@ impl Band {
 }
 
 /// What an axis shows, and whether it may be logarithmic.
-type Axis = (&'static str, bool);
+#[derive(Clone, Copy)]
+pub(super) struct Axis {
+    pub(super) label: &'static str,
+    pub(super) may_be_logarithmic: bool,
+}
+
+impl Axis {
+    pub(super) fn linear(label: &'static str) -> Axis {
+        Axis { label, may_be_logarithmic: false }
+    }
+
+    /// Returns an axis that is logarithmic unless its values differ too little.
+    pub(super) fn logarithmic(label: &'static str) -> Axis {
+        Axis { label, may_be_logarithmic: true }
+    }
+}
 
 /// One plot.
 pub(super) struct Panel {
@@ -100,15 +115,15 @@ impl Panel {
             .x_label_area_size(44)
             .y_label_area_size(64)
             .build_cartesian_2d(
-                Scale::new(all.iter().map(|(x, _)| *x), self.x.1),
-                Scale::new(all.iter().map(|(_, y)| *y), self.y.1),
+                Scale::new(all.iter().map(|(x, _)| *x), self.x.may_be_logarithmic),
+                Scale::new(all.iter().map(|(_, y)| *y), self.y.may_be_logarithmic),
             )?;
         chart
             .configure_mesh()
             .light_line_style(TRANSPARENT)
             .bold_line_style(BLACK.mix(0.1))
-            .x_desc(self.x.0)
-            .y_desc(self.y.0)
+            .x_desc(self.x.label)
+            .y_desc(self.y.label)
             .y_labels(6)
             .label_style(FONT)
             .draw()?;

@@ -12,7 +12,7 @@ use serde::Serialize;
 
 use super::{
     args::SimulateArgs,
-    bands::{self, Band, Panel},
+    bands::{self, Axis, Band, Panel},
     output::{OutputFile, SimulateError, json, print},
     parallel::each,
     sweep::{Protocol, Setting, Sweep},
@@ -177,7 +177,7 @@ fn fanout(spread: &Spread) -> f64 {
 
 /// Returns the plots of coverage, complete runs, time and payloads over the values of a sweep.
 fn by_value(cases: &[Case], protocols: &[Protocol], setting: Setting) -> Vec<Panel> {
-    let panel = |y, is_y_logarithmic, figure: fn(&Spread, &Run) -> f64| {
+    let panel = |y: Axis, figure: fn(&Spread, &Run) -> f64| {
         let band = |protocol: &Protocol| {
             let own = cases.iter().filter(|case| case.protocol == *protocol);
             Band::of(
@@ -185,15 +185,17 @@ fn by_value(cases: &[Case], protocols: &[Protocol], setting: Setting) -> Vec<Pan
                 own.map(|case| (case.value, case.runs.iter().map(|run| figure(&case.spread, run)).collect())),
             )
         };
-        let is_x_logarithmic = matches!(setting, Setting::Nodes | Setting::PayloadBytes);
+        let may_be_logarithmic = matches!(setting, Setting::Nodes | Setting::PayloadBytes);
         let bands = protocols.iter().map(band).collect();
-        Panel { x: (setting.name(), is_x_logarithmic), y: (y, is_y_logarithmic), bands, theory: Vec::new() }
+        Panel { x: Axis { label: setting.name(), may_be_logarithmic }, y, bands, theory: Vec::new() }
     };
-    let mut reached =
-        panel("% of nodes reached", false, |spread, run| 100.0 * f64::from(run.reached) / spread.living() as f64);
+    let mut reached = panel(Axis::linear("% of nodes reached"), |spread, run| {
+        100.0 * f64::from(run.reached) / spread.living() as f64
+    });
     let limit = |case: &Case| (case.value, 100.0 * theory::limit(fanout(&case.spread), case.spread.loss));
     reached.theory = cases.iter().filter(|case| has_theory(case)).map(limit).collect();
-    let payloads = panel("payloads for each node", true, |spread, run| run.payloads as f64 / spread.nodes as f64);
+    let payloads =
+        panel(Axis::logarithmic("payloads for each node"), |spread, run| run.payloads as f64 / spread.nodes as f64);
     let share = |case: &Case| {
         let complete = case.runs.iter().filter(|run| run.convergence.is_some()).count();
         (case.value, vec![100.0 * complete as f64 / case.runs.len().max(1) as f64])
@@ -205,12 +207,13 @@ fn by_value(cases: &[Case], protocols: &[Protocol], setting: Setting) -> Vec<Pan
     };
     let complete = Panel {
         x: reached.x,
-        y: ("% of runs complete; theory exp(-e^-c)", false),
+        y: Axis::linear("% of runs complete; theory exp(-e^-c)"),
         bands: protocols.iter().map(band).collect(),
         theory: cases.iter().filter(|case| has_theory(case)).map(everybody).collect(),
     };
-    let crossings = has_zones(cases).then(|| panel("payloads between zones", false, |_, run| run.crossings as f64));
-    [reached, complete, panel("latencies to the last reached", true, latencies), payloads]
+    let crossings =
+        has_zones(cases).then(|| panel(Axis::linear("payloads between zones"), |_, run| run.crossings as f64));
+    [reached, complete, panel(Axis::logarithmic("latencies to the last reached"), latencies), payloads]
         .into_iter()
         .chain(crossings)
         .collect()
@@ -248,8 +251,8 @@ fn by_time(cases: &[Case]) -> Panel {
         .flat_map(epidemic)
         .map(|(time, share)| (f64::from(time), 100.0 * share));
     Panel {
-        x: ("one-way latencies since the send", is_logarithmic),
-        y: ("% of nodes reached", false),
+        x: Axis { label: "one-way latencies since the send", may_be_logarithmic: is_logarithmic },
+        y: Axis::linear("% of nodes reached"),
         bands: cases.iter().map(band).collect(),
         theory: theory.filter(|(time, _)| (f64::from(is_logarithmic)..=end).contains(time)).collect(),
     }

@@ -129,7 +129,8 @@ fn plot_of(report: &Report<'_>) -> Plot {
     Plot {
         title: format!("{}: {}", number(report.nodes, "node"), report.incident),
         details: format!("{} affected, latency {}, seed {}", report.recovery.affected, report.latency, report.seed),
-        span: (0.0..curve.last().map_or(0.0, |views| views.seconds).max(1.0) * 1.05, false),
+        span: 0.0..curve.last().map_or(0.0, |views| views.seconds).max(1.0) * 1.05,
+        logarithmic: false,
         times: "seconds since the incident began".to_owned(),
         precision: 10.0,
         shares: "share of nodes",

@@ -37,8 +37,10 @@ pub(super) struct Plot {
     pub(super) title: String,
     /// The second line of the title.
     pub(super) details: String,
-    /// The ends of the time axis, and whether it is logarithmic.
-    pub(super) span: (Range<f64>, bool),
+    /// The ends of the time axis.
+    pub(super) span: Range<f64>,
+    /// Whether the time axis is logarithmic.
+    pub(super) logarithmic: bool,
     /// What the time axis shows.
     pub(super) times: String,
     /// The number of steps between two whole numbers to which times are rounded.
@@ -57,10 +59,8 @@ impl Picture for Plot {
     }
 
     fn draw<B: DrawingBackend>(self, root: &DrawingArea<B, Shift>) -> Result<(), DrawingError<B>> {
-        match self.span.clone() {
-            (time, true) => self.draw_over(root, time.log_scale()),
-            (time, false) => self.draw_over(root, time),
-        }
+        let time = self.span.clone();
+        if self.logarithmic { self.draw_over(root, time.log_scale()) } else { self.draw_over(root, time) }
     }
 }
 

@@ -188,7 +188,8 @@ fn plot_of(figures: &Figures, removals: &[Removal]) -> Plot {
     Plot {
         title,
         details,
-        span: (0.0..longest, false),
+        span: 0.0..longest,
+        logarithmic: false,
         times: "seconds since the kill".to_owned(),
         precision: 100.0,
         shares: "share of kills",

@@ -71,7 +71,8 @@ pub(super) fn of_runs(spread: &Spread, runs: &[Run], report: &Report) -> Plot {
     Plot {
         title,
         details,
-        span: (soonest..longest, logarithmic),
+        span: soonest..longest,
+        logarithmic,
         times: format!("one-way latencies since the send{axis}"),
         precision: 10.0,
         shares: "share of nodes that have the message",

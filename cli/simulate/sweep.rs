@@ -4,7 +4,7 @@ use std::fmt;
 
 use chinwag::protocol::fanout::Fanout;
 use chinwag_simulation::{
-    SimulationError,
+    SimulationError, Tracing,
     protocols::{Flood, Mongering, Plumtree, Push, PushInRounds, PushPull},
     spread::{Run, Spread},
 };
@@ -38,18 +38,18 @@ impl fmt::Display for Protocol {
 impl Protocol {
     pub(super) fn run(self, spread: &Spread, run: u64) -> Result<Run, SimulationError> {
         match self {
-            Protocol::Chinwag => spread.run(run, false),
+            Protocol::Chinwag => spread.run(run, Tracing::Off),
             Protocol::Epidemic => {
                 let mut spread = spread.clone();
                 spread.epidemic = true;
-                spread.run(run, false)
+                spread.run(run, Tracing::Off)
             }
             Protocol::NoZones => {
                 let mut spread = spread.clone();
                 if let Some(zones) = &mut spread.zones {
                     zones.stated = Some(0);
                 }
-                spread.run(run, false)
+                spread.run(run, Tracing::Off)
             }
             Protocol::Push => spread.run_protocol(&Push, run),
             Protocol::PushPull => spread.run_protocol(&PushPull, run),

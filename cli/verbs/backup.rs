@@ -19,7 +19,7 @@ use crate::{
     output::waiting::Steps,
     system::ending::note,
     verbs::{
-        call::written,
+        call::one_line,
         client::{Client, ConnectArgs, Failure},
     },
 };
@@ -108,7 +108,7 @@ pub(super) async fn export(ExportArgs { gid, sealed, connect }: ExportArgs) -> R
 }
 
 fn print_lines(records: &[Value]) -> Result<(), Failure> {
-    let lines = records.iter().map(|record| Ok(written(record, true)? + "\n")).collect::<Result<String, Failure>>()?;
+    let lines = records.iter().map(|record| Ok(one_line(record)? + "\n")).collect::<Result<String, Failure>>()?;
     // unlike other output, a backup is worthless if its reader has gone
     Ok(io::stdout().write_all(lines.as_bytes()).map_err(|why| format!("the export is incomplete: {why}"))?)
 }

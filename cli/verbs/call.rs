@@ -66,7 +66,8 @@ pub(crate) async fn run(args: CallArgs) -> Result<(), Failure> {
     if let Some(reduce) = reduce {
         return print_reduced(&client, call, with, reduce, json).await;
     }
-    if let Some((remote, message)) = for_each_member(&call, !with.is_empty()) {
+    let summed_keys = if with.is_empty() { SummedKeys::Total } else { SummedKeys::PerMember };
+    if let Some((remote, message)) = for_each_member(&call, summed_keys) {
         let targets = if with.is_empty() {
             cluster::targets(&client, &call.gid).await?
         } else {
@@ -104,7 +105,7 @@ async fn print_reduced(
     if call.gid.is_local() {
         return Err(Failure::Misuse("--reduce is for the members of a group; name one, such as all".to_owned()));
     }
-    let (remote, message) = match for_each_member(&call, true) {
+    let (remote, message) = match for_each_member(&call, SummedKeys::PerMember) {
         Some(each) => each,
         None if ["status", "groups", "routes", "comm", "gossip"].contains(&call.service.as_str()) => {
             return Err(Failure::Misuse(format!("{call} has no answer of each member that --reduce could take")));
@@ -120,14 +121,15 @@ async fn print_reduced(
         Answer::Group { errors, value } => (errors, value),
         Answer::Value(value) => (Default::default(), value),
     };
-    match value.as_array().filter(|_| !json) {
-        None => print_value(&value, json)?,
-        Some(counts) => {
-            for counted in counts.iter().flatten() {
-                let count = counted.get("count").and_then(Value::as_f64).unwrap_or_default();
-                print(&format!("{count:>7} {}", pretty(counted.get("value").unwrap_or(&Value::Null))?))?;
-            }
+    if let Some(counts) = value.as_array()
+        && !json
+    {
+        for counted in counts.iter().flatten() {
+            let count = counted.get("count").and_then(Value::as_f64).unwrap_or_default();
+            print(&format!("{count:>7} {}", pretty(counted.get("value").unwrap_or(&Value::Null))?))?;
         }
+    } else {
+        print_value(&value, json)?;
     }
     for (sid, why) in &errors {
         fail(&format!("{sid}: {}", named(why)));
@@ -141,8 +143,15 @@ pub(crate) fn arguments(texts: &[String]) -> Result<Vec<Value>, Failure> {
     arguments.collect::<Result<_, String>>().map_err(Failure::Misuse)
 }
 
+/// What `status.get` on a group answers for one of the [`SUMMED_KEYS`].
+#[derive(Clone, Copy, PartialEq)]
+enum SummedKeys {
+    Total,
+    PerMember,
+}
+
 /// Returns what each member does for a call on a group, or `None` if the service does something else than to call its members.
-fn for_each_member(call: &Call, is_filtered: bool) -> Option<(Remote, Vec<Value>)> {
+fn for_each_member(call: &Call, summed_keys: SummedKeys) -> Option<(Remote, Vec<Value>)> {
     let Call { gid, service, method, arguments, .. } = call;
     let first = arguments.first().and_then(Value::as_str).unwrap_or_default();
     match (service.as_str(), method.as_str()) {
@@ -152,7 +161,7 @@ fn for_each_member(call: &Call, is_filtered: bool) -> Option<(Remote, Vec<Value>
             let message = arguments.first()?.as_array()?;
             Some((remote, message.clone().into_values()))
         }
-        ("status", "get") if is_filtered || !SUMMED_KEYS.contains(&first) => {
+        ("status", "get") if summed_keys == SummedKeys::PerMember || !SUMMED_KEYS.contains(&first) => {
             Some((Remote::new("status", "get"), arguments.clone()))
         }
         ("groups", "get" | "put" | "add" | "rem" | "del") | ("routes", "get" | "put" | "rem") => {
@@ -180,10 +189,8 @@ pub(crate) async fn print_each(
             Ok(value) => {
                 for sid in target.sids {
                     if json {
-                        print_value(
-                            &Object::from_iter([("sid", Value::from(sid)), ("value", value.clone())]).into(),
-                            true,
-                        )?;
+                        let record = Object::from_iter([("sid", Value::from(sid)), ("value", value.clone())]);
+                        print(&one_line(&record.into())?)?;
                     } else {
                         let key = escape::json(&serde_json::to_string(&sid).unwrap_or_default());
                         let before = if done == 0 { "{" } else { "," };
@@ -312,7 +319,11 @@ pub(crate) fn written(value: &Value, is_one_line: bool) -> Result<String, Failur
         .map_err(|why| Failure::Refused(format!("the answer cannot be written as JSON: {why}")))
 }
 
-fn pretty(value: &Value) -> Result<String, Failure> {
+pub(crate) fn one_line(value: &Value) -> Result<String, Failure> {
+    written(value, true)
+}
+
+pub(crate) fn pretty(value: &Value) -> Result<String, Failure> {
     written(value, false)
 }
 
@@ -401,19 +412,20 @@ mod tests {
 
     #[test]
     fn members_are_called_one_by_one_where_the_group_would_do_the_same() {
-        let each = |gid: &str, service: &str, method: &str, arguments: serde_json::Value, is_filtered| {
+        let each = |gid: &str, service: &str, method: &str, arguments: serde_json::Value, summed_keys| {
             let arguments = Value::from_json(arguments).as_array().unwrap().clone().into_values();
-            for_each_member(&Call::new(gid.parse().unwrap(), service, method, arguments), is_filtered)
+            for_each_member(&Call::new(gid.parse().unwrap(), service, method, arguments), summed_keys)
         };
-        assert!(each("town", "status", "get", serde_json::json!(["sid"]), false).is_some());
-        assert!(each("town", "groups", "del", serde_json::json!(["lunch"]), false).is_some());
+        assert!(each("town", "status", "get", serde_json::json!(["sid"]), SummedKeys::Total).is_some());
+        assert!(each("town", "groups", "del", serde_json::json!(["lunch"]), SummedKeys::Total).is_some());
         let remote = serde_json::json!({"service": "math", "method": "double"});
-        let (remote, message) = each("town", "comm", "send", serde_json::json!([[21], remote]), false).unwrap();
+        let (remote, message) =
+            each("town", "comm", "send", serde_json::json!([[21], remote]), SummedKeys::Total).unwrap();
         assert_eq!((remote.service.as_str(), message), ("math", vec![21.into()]));
         // a sum, a service of one node, and what only the group itself does
-        assert!(each("town", "status", "get", serde_json::json!(["heapTotal"]), false).is_none());
-        assert!(each("town", "status", "get", serde_json::json!(["heapTotal"]), true).is_some());
-        assert!(each("local", "status", "get", serde_json::json!(["sid"]), false).is_none());
-        assert!(each("town", "status", "stop", serde_json::json!([]), false).is_none());
+        assert!(each("town", "status", "get", serde_json::json!(["heapTotal"]), SummedKeys::Total).is_none());
+        assert!(each("town", "status", "get", serde_json::json!(["heapTotal"]), SummedKeys::PerMember).is_some());
+        assert!(each("local", "status", "get", serde_json::json!(["sid"]), SummedKeys::Total).is_none());
+        assert!(each("town", "status", "stop", serde_json::json!([]), SummedKeys::Total).is_none());
     }
 }

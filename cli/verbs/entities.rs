@@ -12,7 +12,7 @@ use crate::{
         listing::{Listing, Tone, age, print_json},
     },
     verbs::{
-        call::{print_value, written},
+        call::{one_line, pretty},
         client::{Client, ConnectArgs, Failure, print, write},
     },
 };
@@ -214,9 +214,9 @@ impl Hosts {
         let answer = self.ask("@inspect", json!({"key": key})).await?;
         let state = answer.get("state").ok_or_else(|| self.missing(key))?;
         if self.is_json {
-            return print_value(&answer, true);
+            return print(&one_line(&answer)?);
         }
-        let state = written(state, false)?;
+        let state = pretty(state)?;
         let Inspection { now, alarm, version, unreadable, messages, omitted } = read(answer)?;
         let due = |time: f64| {
             if time > now { format!("due in {}", age(time - now)) } else { format!("overdue by {}", age(now - time)) }

@@ -10,7 +10,7 @@ use chinwag::{ErrorKind, Gid, RemoteEvents, Value};
 use crate::{
     system::ending::note,
     verbs::{
-        call::written,
+        call::one_line,
         client::{Client, Failure, named},
     },
 };
@@ -81,5 +81,5 @@ pub(super) fn text<'a>(event: &'a Value, key: &str) -> &'a str {
 
 /// Returns a value as one line of JSON that is safe for a terminal.
 pub(super) fn json(value: Option<&Value>) -> String {
-    written(value.unwrap_or(&Value::Null), true).unwrap_or_default()
+    one_line(value.unwrap_or(&Value::Null)).unwrap_or_default()
 }

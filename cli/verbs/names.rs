@@ -47,7 +47,7 @@ pub(super) fn print<const N: usize>(
         let fields = |entry: &Value| {
             columns.iter().filter_map(|(_, key)| Some((*key, entry.get(key)?.clone()))).collect::<Object>()
         };
-        return entries.iter().try_for_each(|entry| print_value(&fields(entry).into(), true));
+        return entries.iter().try_for_each(|entry| print_value(&fields(entry).into(), is_json));
     }
     let mut listing = Listing::new(&columns.map(|(title, _)| (title, 0)));
     for entry in entries {

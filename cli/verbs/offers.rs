@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use chinwag::{ErrorKind, Remote, Value, protocol::value::Object};
 use clap::{Args, Subcommand};
 
-use super::routes::{self, PutArgs, RemArgs};
+use super::routes::{self, PutArgs, RemArgs, ServiceKind};
 use crate::{
     output::{
         escape::plain,
@@ -67,7 +67,7 @@ pub(super) async fn run(args: OffersArgs) -> Result<(), Failure> {
     match args.verb {
         OffersVerb::Ls { connect } => list(connect).await,
         OffersVerb::Get { actor, connect } => get(&actor, connect).await,
-        OffersVerb::Put(args) => routes::put(args, true).await,
+        OffersVerb::Put(args) => routes::put(args, ServiceKind::Offered).await,
         OffersVerb::Rem(args) => routes::remove(args).await,
     }
 }

@@ -47,7 +47,7 @@ pub(super) fn check(text: &str, mut needs_seal: bool) -> Result<Vec<Record<'_>>,
         let value = record.read()?;
         let line = record.line;
         let object = value.as_object().ok_or_else(|| (line, FORMS.to_owned()))?;
-        let only = |key| value.get(key).filter(|_| object.len() == 1);
+        let only = |key| if object.len() == 1 { value.get(key) } else { None };
         if only(SEALED).is_some() {
             needs_seal = false;
             seal.replace((line, records.len())).map_or(Ok(()), |open| Err(cut_off(open)))?;

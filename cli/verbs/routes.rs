@@ -96,7 +96,7 @@ pub(super) async fn run(args: RoutesArgs) -> Result<(), Failure> {
             let json = connect.json;
             print_functions(&Client::new(connect)?.ask("routes", "get", vec![service.into()]).await?, json)
         }
-        RoutesVerb::Put(args) => put(args, false).await,
+        RoutesVerb::Put(args) => put(args, ServiceKind::Plain).await,
         RoutesVerb::Rem(args) => remove(args).await,
     }
 }
@@ -114,11 +114,19 @@ pub(super) fn print_functions(service: &Value, json: bool) -> Result<(), Failure
     print_value(&Value::Object(methods.map(|(name, method)| (name, source(method))).collect()), json)
 }
 
-/// Puts a service on nodes, which offer it to the other members if `offered`.
-pub(super) async fn put(args: PutArgs, offered: bool) -> Result<(), Failure> {
+/// Whether the nodes that have a service offer it to the other members.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum ServiceKind {
+    Plain,
+    Offered,
+}
+
+/// Puts a service on nodes.
+pub(super) async fn put(args: PutArgs, kind: ServiceKind) -> Result<(), Failure> {
     let PutArgs { service, methods, group, permanent, connect } = args;
     let functions = methods.iter().map(|(name, source)| (name.as_str(), Function::new(source.as_str())));
     let functions = Value::Object(functions.collect());
+    let offered = kind == ServiceKind::Offered;
     let name = if permanent || offered {
         Value::Object(Object::from_iter([
             ("service", Value::from(service.as_str())),
@@ -128,8 +136,8 @@ pub(super) async fn put(args: PutArgs, offered: bool) -> Result<(), Failure> {
     } else {
         service.as_str().into()
     };
-    let kind = if offered { "offered service" } else { "service" };
-    change("put", vec![functions, name], &format!("have the {kind} {service}"), group, connect).await
+    let noun = if offered { "offered service" } else { "service" };
+    change("put", vec![functions, name], &format!("have the {noun} {service}"), group, connect).await
 }
 
 /// Removes a service from nodes.

@@ -79,9 +79,14 @@ struct Progress {
 }
 
 impl Exchange {
-    /// An exchange over any connection, or, if `fresh`, over one that is opened for it.
-    pub(super) fn new(fresh: bool) -> Exchange {
-        Exchange(Rc::new(Progress { fresh, over: RefCell::default() }))
+    /// Returns an exchange that may use an idle connection.
+    pub(super) fn over_any_connection() -> Exchange {
+        Exchange(Rc::new(Progress { fresh: false, over: RefCell::default() }))
+    }
+
+    /// Returns an exchange over a connection that is opened for it.
+    pub(super) fn over_fresh_connection() -> Exchange {
+        Exchange(Rc::new(Progress { fresh: true, over: RefCell::default() }))
     }
 
     /// Runs a part of the exchange. The sockets that it reads and writes then know the exchange.

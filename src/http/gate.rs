@@ -259,11 +259,12 @@ impl Gate {
         Credentials {
             key: admitted.known,
             #[cfg(feature = "dashboard")]
-            session: self
-                .dashboard
-                .as_ref()
-                .filter(|_| !request.headers().contains_key("authorization"))
-                .and_then(|dashboard| dashboard.session(request).map(|session| session.hash)),
+            session: match &self.dashboard {
+                Some(dashboard) if !request.headers().contains_key("authorization") => {
+                    dashboard.session(request).map(|session| session.hash)
+                }
+                _ => None,
+            },
             identity: request.identity().cloned(),
         }
     }

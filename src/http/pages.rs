@@ -30,7 +30,10 @@ impl Origins {
             let is_usual = |port: &u16| matches!((scheme, port), ("http", 80) | ("https", 443));
             let port = url.port_u16().filter(|port| !is_usual(port)).map(|port| format!(":{port}")).unwrap_or_default();
             let is_origin = matches!(url.path(), "" | "/") && url.query().is_none() && !text.contains(['*', '@']);
-            HeaderValue::from_str(&format!("{scheme}://{host}{port}")).ok().filter(|_| is_origin)
+            if !is_origin {
+                return None;
+            }
+            HeaderValue::from_str(&format!("{scheme}://{host}{port}")).ok()
         };
         texts.iter().map(|text| read(text).ok_or_else(|| text.clone())).collect::<Result<_, _>>().map(Origins)
     }

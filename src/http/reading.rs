@@ -367,7 +367,7 @@ fn context(stated: &Stated<'_>, longest: Duration) -> Result<CallContext, CallEr
     let time_left = number(stated.deadline, &DEADLINE)?.map_or(DEFAULT_DEADLINE, Duration::from_millis);
     let depth = number(stated.depth, &DEPTH)?.unwrap_or(0);
     // more than one trace counts as none
-    let trace = stated.trace.text().filter(|_| !stated.trace.repeated);
+    let trace = if stated.trace.repeated { None } else { stated.trace.text() };
     CallContext::stated(time_left.min(longest), depth, stated.request.text(), trace)
 }
 

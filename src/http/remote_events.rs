@@ -130,7 +130,7 @@ impl HttpTransport {
         let head = head.insert_header((VERSION.clone(), THIS_VERSION.clone())).freeze();
         let head = head.map_err(|why| unreachable(of, &why))?;
         let limits = Limits::default();
-        let exchange = Exchange::new(true);
+        let exchange = Exchange::over_fresh_connection();
         let nothing = Bytes::new();
         let signer = self.signer().map(|signer| &**signer);
         let sending = signer::send(signer, &exchange, of, &head, HeaderMap::new, &nothing, limits.bytes);

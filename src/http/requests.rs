@@ -158,7 +158,7 @@ impl Requests {
         deadline: Instant,
         is_chinwag: &mut bool,
     ) -> Reply {
-        let exchange = Exchange::new(false);
+        let exchange = Exchange::over_any_connection();
         let reply = exchange.run(self.attempt(&exchange, to, call, request, deadline, is_chinwag)).await;
         match reply {
             Err(why) if exchange.is_unanswered_after_idle() && call.is_repeatable() => {
@@ -167,7 +167,7 @@ impl Requests {
                     target: "chinwag::http", request = id, peer:% = to, cause:% = why;
                     "{id}: {call} is sent again to {to}: {why}"
                 );
-                let again = Exchange::new(true);
+                let again = Exchange::over_fresh_connection();
                 again.run(self.attempt(&again, to, call, request, deadline, is_chinwag)).await
             }
             reply => reply,

@@ -56,7 +56,7 @@ pub(super) fn refuse(status: StatusCode, error: CallError, form: Form) -> HttpRe
     log::debug!(target: "chinwag::http", cause:% = error; "refused: {error}");
     let ends = error.kind == ErrorKind::Stopping;
     // these errors quote little, and their lengths are bounded
-    let mut response = respond(status, Err(error), form, false, &Limits::default());
+    let mut response = respond(status, Err(error), form, &Limits::default());
     let required = match status {
         StatusCode::SERVICE_UNAVAILABLE => Some(RETRY_SOON),
         StatusCode::UPGRADE_REQUIRED => Some((header::UPGRADE, UPGRADE)),
@@ -83,10 +83,10 @@ pub(super) fn encode(reply: Reply, form: Form, limits: &Limits) -> Vec<u8> {
     })
 }
 
-/// Answers a request. The connection is then closed if the request's body or the answer was large.
-pub(super) fn respond(status: StatusCode, reply: Reply, form: Form, large: bool, limits: &Limits) -> HttpResponse {
+/// Answers a request. The connection is then closed if the answer was large.
+pub(super) fn respond(status: StatusCode, reply: Reply, form: Form, limits: &Limits) -> HttpResponse {
     let body = encode(reply, form, limits);
-    let closes = large || body.len() > LARGE;
+    let closes = body.len() > LARGE;
     let mut response = HttpResponse::with_body(status, BoxBody::new(body));
     response.headers_mut().insert(header::CONTENT_TYPE, JSON.clone());
     response.headers_mut().insert(VERSION.clone(), THIS_VERSION.clone());

@@ -239,6 +239,7 @@ pub(super) struct Performed<'a> {
     /// The peer that keeps the connection open.
     keeper: Option<NodeAddr>,
     form: Form,
+    /// Whether the request's body was large. The connection is then closed after the answer.
     large: bool,
     /// Dropped when the call is answered.
     _held: (UnderWay<'a>, Option<RequestGuard>, Option<Charge>),
@@ -252,16 +253,19 @@ impl Performed<'_> {
     pub(super) fn respond(self, reply: Reply, request: Head<'_>, served: &Served) -> HttpResponse {
         // a client that keeps its connection has to ask the load balancer again before this node ends
         let sends_away = self.keeper.is_none() && served.node.phase() == Phase::Draining;
-        if let Some((peer, connection)) = self.keeper.filter(|_| reply.is_ok()).zip(request.connection()) {
+        if let Some(peer) = self.keeper
+            && reply.is_ok()
+            && let Some(connection) = request.connection()
+        {
             connection.keeper().keep_for(&served.node, peer);
         }
         let is_unknown = |why: &CallError| matches!(why.kind, ErrorKind::UnknownGroup | ErrorKind::UnknownService);
         let is_unrouted = reply.as_ref().is_err_and(|why| is_unknown(why) && why.performed() == Ran::No);
-        let mut response = respond(StatusCode::OK, reply, self.form, self.large, &served.state.limits);
+        let mut response = respond(StatusCode::OK, reply, self.form, &served.state.limits);
         if is_unrouted {
             response.extensions_mut().insert(Unrouted);
         }
-        if sends_away {
+        if sends_away || self.large {
             response.head_mut().set_connection_type(actix_web::http::ConnectionType::Close);
         }
         response
@@ -305,7 +309,7 @@ pub(super) async fn answer_other(
     }
     let prefix = prefix.unwrap_or_default();
     let stated = Stated::of(request.headers());
-    let path = request.path().strip_prefix(prefix).filter(|_| request.is_read());
+    let path = if request.is_read() { request.path().strip_prefix(prefix) } else { None };
     let source = path.and_then(Source::of);
     let is_of_page = state.hosts.origins.of(request).is_some();
     if let Some(response) = is_of_page.then(|| pages::preflight(request)).flatten() {

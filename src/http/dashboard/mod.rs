@@ -117,7 +117,7 @@ pub(super) async fn answer(
             context.peer = request.peer_addr();
             context.rights = rights;
             let reply = relay(&call, context, body, node, limits).await;
-            respond(StatusCode::OK, reply, Form::Plain, false, limits)
+            respond(StatusCode::OK, reply, Form::Plain, limits)
         }
     };
     Some(response)

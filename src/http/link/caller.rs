@@ -113,7 +113,10 @@ impl Caller {
         if let Some((identity, from)) = self.identity.as_ref().zip(request.0.from.as_ref()) {
             check_node(identity, &from.node).map_err(|why| CallError::new(ErrorKind::BadCall, why))?;
         }
-        let watcher = request.0.from.as_ref().filter(|_| request.0.keeps_connection()).map(|from| from.node.clone());
+        let watcher = match &request.0.from {
+            Some(from) if request.0.keeps_connection() => Some(from.node.clone()),
+            _ => None,
+        };
         Ok(self.keep_for(watcher, self.crossing.answer_on_link(call, request, self.version)))
     }
 

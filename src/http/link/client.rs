@@ -162,7 +162,7 @@ async fn upgrade(requests: Requests, to: NodeAddr, url: &Uri, wire: Box<dyn Wire
     };
     let socket = WebSocket {
         stream,
-        reader: Reader::new(false, &arrived[length..]),
+        reader: Reader::for_client(&arrived[length..]),
         messages: Messages::new(host.as_bytes(), nonce.to_be_bytes()),
         opened: Instant::now(),
         keys: requests.signer.map(|signer| signer.keys().clone()),

@@ -39,9 +39,13 @@ impl End {
 }
 
 impl Reader {
-    /// Begins with what has arrived behind the request or the response that opened the WebSocket.
-    pub(super) fn new(is_server: bool, arrived: &[u8]) -> Reader {
-        Reader { is_server, arrived: arrived.into(), fragments: None, ping: None }
+    pub(super) fn for_server() -> Reader {
+        Reader { is_server: true, arrived: BytesMut::new(), fragments: None, ping: None }
+    }
+
+    /// Begins with what has arrived behind the response that opened the WebSocket.
+    pub(super) fn for_client(arrived: &[u8]) -> Reader {
+        Reader { is_server: false, arrived: arrived.into(), fragments: None, ping: None }
     }
 
     /// Returns the next message, or an empty one if only a part of it has arrived.

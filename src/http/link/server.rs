@@ -85,7 +85,7 @@ impl Link {
         }
         let socket = WebSocket {
             caller: Rc::new(Caller::new(request, node, crossing, state, version)),
-            reader: Reader::new(true, &[]),
+            reader: Reader::for_server(),
             messages: Messages::new(request.headers().get(HOST).map_or(&b""[..], HeaderValue::as_bytes), nonce),
             opened: Instant::now(),
             rights: Ok(Rights::READ),

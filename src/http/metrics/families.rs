@@ -215,12 +215,11 @@ impl Families {
         let parts = || load.iter().filter(|(part, _)| ![UNAUTHORIZED, CERTIFICATE].contains(&part.as_str()));
         let label = |part: &str| vec![("part", part.to_owned())];
         let is_bytes = |part: &str| part.ends_with("Bytes");
-        let held = |bytes| {
-            parts().filter(move |(part, _)| is_bytes(part) == bytes).map(move |(part, fill)| (label(part), fill.held))
-        };
-        gauge(to, "chinwag_load_entries", "How much each bounded part of the node holds.", None, held(false))?;
+        let entries = parts().filter(|(part, _)| !is_bytes(part)).map(|(part, fill)| (label(part), fill.held));
+        let bytes = parts().filter(|(part, _)| is_bytes(part)).map(|(part, fill)| (label(part), fill.held));
+        gauge(to, "chinwag_load_entries", "How much each bounded part of the node holds.", None, entries)?;
         let help = "The memory of each part of the node whose memory is bounded.";
-        gauge(to, "chinwag_load", help, Some(Unit::Bytes), held(true))?;
+        gauge(to, "chinwag_load", help, Some(Unit::Bytes), bytes)?;
         let bounded = parts().filter(|(part, _)| !self.metrics.not_limits.contains(*part));
         let shares = bounded.map(|(part, fill)| (label(part), fill.share()));
         let help = "How near the node is to each of its limits. At 1, it refuses more. Caches are left out.";

@@ -78,7 +78,10 @@ pub(super) fn unread_by_peer(socket: &SockRef<'_>, peer: SocketAddr) -> Option<u
     // the system has answered when `send` returns: with `nlmsghdr` and `inet_diag_msg`, up to its `idiag_rqueue`, or with an error
     let mut answer = [0; 76];
     let is_found = system.read(&mut answer).ok()? == answer.len() && answer[4..6] == SOCK_DIAG_BY_FAMILY.to_ne_bytes();
-    answer.last_chunk().filter(|_| is_found).copied().map(u32::from_ne_bytes)
+    if !is_found {
+        return None;
+    }
+    answer.last_chunk().copied().map(u32::from_ne_bytes)
 }
 
 #[cfg(test)]

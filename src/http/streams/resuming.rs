@@ -197,12 +197,12 @@ impl Drop for Following {
             subscription.messages.set_away(true);
         }
         drop(subscription);
-        match Handle::try_current().ok().filter(|_| lock(&all.0).len() <= MAX_LINGERING) {
-            None => all.end(&name, connection),
-            Some(runtime) => drop(runtime.spawn(async move {
+        match Handle::try_current() {
+            Ok(runtime) if lock(&all.0).len() <= MAX_LINGERING => drop(runtime.spawn(async move {
                 tokio::time::sleep(LINGER).await;
                 all.end(&name, connection);
             })),
+            _ => all.end(&name, connection),
         }
     }
 }
