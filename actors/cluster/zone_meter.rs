@@ -39,7 +39,7 @@ impl ZoneMeter {
         let zone = zones.of(peer).cloned();
         let mut bytes = self.lock();
         let has_room = bytes.len() < MAX_ZONES || bytes.contains_key(&zone);
-        let bytes = bytes.entry(zone.filter(|_| has_room)).or_default();
+        let bytes = bytes.entry(if has_room { zone } else { None }).or_default();
         bytes.sent += sent as u64;
         bytes.received += received as u64;
     }

@@ -503,8 +503,10 @@ impl Inbox {
     /// it offers everywhere.
     fn names_of(&self, Accepted { call, rumor_of, .. }: &Accepted) -> Call {
         let offers = &self.pipeline.caller.wiring().offers;
-        let group = rumor_of.as_ref().filter(|_| call.gid.is_local() && !offers.is_empty());
-        let offered = group.and_then(|gid| offers.find(&name_in(gid, &call.service)));
+        let offered = match rumor_of {
+            Some(gid) if call.gid.is_local() && !offers.is_empty() => offers.find(&name_in(gid, &call.service)),
+            _ => None,
+        };
         let service = offered.map_or_else(|| call.service.clone(), |offered| offered.name.clone());
         Call::new(call.gid.clone(), service, call.method.clone(), Vec::new())
     }

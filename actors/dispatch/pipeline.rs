@@ -105,7 +105,9 @@ impl Pipeline {
         }
         let state = self.state.clone();
         self.answer(request, form, move || {
-            if let Some(permit) = permit.filter(|_| source == Source::Server) {
+            if let Some(permit) = permit
+                && source == Source::Server
+            {
                 state.admission.answered(permit);
             }
         })
@@ -233,7 +235,10 @@ impl Pipeline {
             reply
         };
         match response.unwrap_or_else(|_| Response::Now(Err(crashed(&name)))) {
-            Response::Now(reply) => Response::Now(finish(&name, reply, true)),
+            Response::Now(reply) => {
+                let without_pause = true;
+                Response::Now(finish(&name, reply, without_pause))
+            }
             Response::Later(reply) => Response::Later(Box::pin(async move {
                 let waited = wait(deadline.map(TimeLimit::At), AssertUnwindSafe(reply).catch_unwind()).await;
                 let reply = match waited.result {

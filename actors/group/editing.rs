@@ -125,7 +125,10 @@ impl Editing {
         let mut replies = self.make(&caller).await?;
         let newcomer = self.newcomer(&before, &replies);
         let informant = self.informant(&replies);
-        let sid = newcomer.as_ref().filter(|_| self.is_of_operator).map(|node| self.sid_for(node));
+        let sid = match &newcomer {
+            Some(node) if self.is_of_operator => Some(self.sid_for(node)),
+            _ => None,
+        };
         let patience = caller.wiring().time.clock.after(caller.wiring().traffic.paths.patience(None).timeout());
         let completing = outlasting(self.complete(newcomer, informant));
         if let Some(sid) = sid {
@@ -179,8 +182,11 @@ impl Editing {
         };
         let answers = or_else_directly(answers, nodes, CallError::lacks_method, |reply| reply, plainly).take_while(
             |(_, reply)| {
-                *objection =
-                    reply.as_ref().err().filter(|_| !self.order.is_late).and_then(objection_in).max(*objection);
+                if let Err(why) = reply
+                    && !self.order.is_late
+                {
+                    *objection = objection_in(why).max(*objection);
+                }
                 ready(objection.is_none())
             },
         );

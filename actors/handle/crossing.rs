@@ -118,11 +118,13 @@ impl Crossing {
             .unwrap_or_else(PoisonError::into_inner)
             .as_ref()
             .and_then(ThreadBound::get);
-        let answer = match here.filter(|_| request.request.method().is_gossip()) {
+        let answer = match here {
             // a panic ends this request, and not the link
-            Some(gossip) => catch_unwind(AssertUnwindSafe(|| gossip.answer(request)))
-                .unwrap_or_else(|_| Response::Now(Err(crashed(&"gossip")))),
-            None => Response::delivered(wiring.actors.answer(request)),
+            Some(gossip) if request.request.method().is_gossip() => {
+                catch_unwind(AssertUnwindSafe(|| gossip.answer(request)))
+                    .unwrap_or_else(|_| Response::Now(Err(crashed(&"gossip"))))
+            }
+            _ => Response::delivered(wiring.actors.answer(request)),
         };
         answer.map(move |answer| answer?.pack_for(version, &gid, &wiring.me))
     }

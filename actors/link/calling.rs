@@ -200,7 +200,7 @@ impl<N: Network> Links<N> {
 
     /// Begins to open a link unless there is one.
     pub fn open(&self, to: &NodeAddr) {
-        self.0.link(to, false);
+        self.0.link(to, Sequencing::Unordered);
     }
 
     /// Makes the next call to a peer open another link. The present one closes when its calls have ended.
@@ -219,7 +219,7 @@ impl<N: Network> Links<N> {
 
     /// Opens a link unless there is one, and keeps it open. If there are too many, it takes the place of one that is needed less.
     pub fn keep(&self, to: &NodeAddr) {
-        let Some(link) = self.0.link(to, false) else { return };
+        let Some(link) = self.0.link(to, Sequencing::Unordered) else { return };
         let (_, life) = self.0.kept;
         link.needed.set(Some(Instant::now()));
         if link.idle.get() != life {
@@ -235,7 +235,8 @@ impl<N: Network> Links<N> {
 
     /// Notes that a peer has answered as one that knows no links.
     pub fn note_unsupported(&self, to: &NodeAddr) {
-        self.0.note_refusal(to, true);
+        let is_lasting = true;
+        self.0.note_refusal(to, is_lasting);
     }
 
     /// Makes a call that needs no order over a link, which this opens now if necessary. `write` returns the call for a version of the link.
@@ -245,7 +246,7 @@ impl<N: Network> Links<N> {
         (deadline, manner): (Instant, Manner),
         write: W,
     ) -> impl Future<Output = Result<Carried<N::Identity>, CallError>> + use<N, W> {
-        let link = self.0.link(to, false);
+        let link = self.0.link(to, Sequencing::Unordered);
         let pool = self.0.clone();
         async move {
             let mut link = link;
@@ -255,12 +256,14 @@ impl<N: Network> Links<N> {
                     return Ok(Carried::NoLink);
                 };
                 let peer = first.peer.borrow().clone();
-                let admits = |_: &_| match manner {
+                let admits = || match manner {
                     Manner::Notice => true,
                     Manner::Handover => first.end.borrow_mut().admits_on_trust(now),
-                    Manner::Once | Manner::Repeatable => first.admits(now, manner == Manner::Repeatable),
+                    Manner::Once | Manner::Repeatable => first.admits(now, manner),
                 };
-                if let Some(peer) = peer.filter(admits) {
+                if let Some(peer) = peer
+                    && admits()
+                {
                     break (first, peer);
                 }
                 let (replier, turn) = Replier::new();
@@ -294,7 +297,7 @@ impl<N: Network> Links<N> {
 
     /// Sends a typed message, over a link if the peer takes one.
     pub fn send(&self, to: &NodeAddr, typed: Typed, replier: Replier) {
-        match self.0.link(to, true) {
+        match self.0.link(to, Sequencing::Ordered) {
             Some(link) => {
                 let time_left = typed.call.context.time_left;
                 link.send(Unsent::Message(typed), time_left, replier);
@@ -312,6 +315,13 @@ impl<N: Network> Links<N> {
     }
 }
 
+/// Whether the messages that need a link must keep their order.
+#[derive(Clone, Copy, PartialEq)]
+enum Sequencing {
+    Ordered,
+    Unordered,
+}
+
 impl<N: Network> Pool<N> {
     fn find(&self, to: &NodeAddr) -> Option<Rc<Link<N::Identity>>> {
         let is_same = |link: &Rc<Link<_>>| {
@@ -324,7 +334,7 @@ impl<N: Network> Pool<N> {
     }
 
     /// Returns the link to a peer, which may have yet to open. Returns `None` if the peer takes none, or all links have calls under way.
-    fn link(self: &Rc<Self>, to: &NodeAddr, is_ordered: bool) -> Option<Rc<Link<N::Identity>>> {
+    fn link(self: &Rc<Self>, to: &NodeAddr, sequencing: Sequencing) -> Option<Rc<Link<N::Identity>>> {
         if let Some(link) = self.find(to) {
             if link.peer.borrow().as_ref().is_some_and(|peer| self.network.is_outdated(&peer.identity)) {
                 link.end.borrow_mut().renew();
@@ -333,7 +343,9 @@ impl<N: Network> Pool<N> {
         }
         let key = key(to);
         let mut links = self.links.borrow_mut();
-        let refuses = |(until, for_all): &(Instant, bool)| (*for_all || !is_ordered) && Instant::now() < *until;
+        let refuses = |(until, for_all): &(Instant, bool)| {
+            (*for_all || sequencing == Sequencing::Unordered) && Instant::now() < *until
+        };
         if self.refusals.borrow().get(&key).is_some_and(refuses) {
             return None;
         }
@@ -424,7 +436,7 @@ impl<N: Network> Running<N> {
         self.remove();
         let Some(pool) = self.pool.upgrade() else { return };
         for waiting in self.link.take_waiting() {
-            match pool.link(&self.link.to, true) {
+            match pool.link(&self.link.to, Sequencing::Ordered) {
                 Some(next) => next.waiting.borrow_mut().push(waiting),
                 None => pool.without_link(&self.link.to, waiting),
             }

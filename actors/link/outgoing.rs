@@ -17,7 +17,10 @@ use chinwag_protocol::{
 use futures_util::task::AtomicWaker;
 use tokio::time::{Instant, Sleep, sleep, sleep_until};
 
-use super::socket::{Dialled, Network, Peer, Socket};
+use super::{
+    calling::Manner,
+    socket::{Dialled, Network, Peer, Socket},
+};
 use crate::platform::transport::{Replier, Typed};
 
 /// How long one attempt to open a link may take, and after what time it is doubted. TCP waits longer and longer between its own attempts,
@@ -78,7 +81,7 @@ impl<I> Link<I> {
     /// Sends something after all that waits.
     pub(super) fn send(&self, what: Unsent, time_left: Duration, replier: Replier) {
         let now = self.began.elapsed();
-        if self.waiting.borrow().is_empty() && self.admits(now, false) {
+        if self.waiting.borrow().is_empty() && self.admits(now, Manner::Once) {
             self.write(now, what, time_left, replier);
         } else {
             self.waiting.borrow_mut().push(Waiting { what, deadline: self.began + now + time_left, replier });
@@ -86,7 +89,8 @@ impl<I> Link<I> {
         self.task.wake();
     }
 
-    pub(super) fn admits(&self, now: Duration, is_repeatable: bool) -> bool {
+    pub(super) fn admits(&self, now: Duration, manner: Manner) -> bool {
+        let is_repeatable = manner != Manner::Once;
         self.peer.borrow().is_some() && self.end.borrow_mut().admits(now, is_repeatable)
     }
 
@@ -193,7 +197,7 @@ impl<I> Link<I> {
             }
             self.expire_waiting();
         }
-        let has_waited = !self.waiting.borrow().is_empty() && self.admits(now, false);
+        let has_waited = !self.waiting.borrow().is_empty() && self.admits(now, Manner::Once);
         for Waiting { what, deadline, replier } in has_waited.then(|| self.take_waiting()).into_iter().flatten() {
             self.write(now, what, deadline.saturating_duration_since(self.began + now), replier);
         }

@@ -196,7 +196,8 @@ impl Serving {
         }
         // answers that were there at once leave with those of the actors
         if self.fresh.is_empty() {
-            self.answers.write_receipts(false, task);
+            let is_last_write = false;
+            self.answers.write_receipts(is_last_write, task);
             if let Some(batch) = self.answers.frames.next_batch() {
                 return Poll::Ready(Some(batch));
             }

@@ -15,7 +15,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 pub(super) async fn acknowledge(wiring: Arc<NodeWiring>, request: Bytes) -> Reply {
     let (_, member, asked) = envelope::open::<Acknowledgement>(&request)?;
     if asked == Acknowledgement::Answered {
-        let calls = wiring.traffic.calls.on(wiring.time.now(), member, false);
+        let despite_drain = false;
+        let calls = wiring.traffic.calls.on(wiring.time.now(), member, despite_drain);
         while calls.under_way() > 0 {
             wiring.time.clock.sleep(POLL_INTERVAL).await;
         }

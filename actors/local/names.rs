@@ -94,7 +94,7 @@ pub(super) async fn values(caller: Caller, page: Value) -> Reply {
         let named = |Listed { name, sum, entries, bytes, .. }| Named {
             name,
             kind: if sum.is_some() { "counter" } else { "map" },
-            sum: sum.filter(|_| may_read && !partial),
+            sum: if may_read && !partial { sum } else { None },
             entries,
             bytes,
             partial,

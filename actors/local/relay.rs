@@ -116,7 +116,10 @@ impl Relay {
             }
             all.extend(part);
         }
-        match task.reduce.filter(|_| all.reduced.len() > 1) {
+        if all.reduced.len() <= 1 {
+            return Ok(all);
+        }
+        match task.reduce {
             None => {}
             Some(Reduce::Own) => {
                 // without the method, the next node reduces them

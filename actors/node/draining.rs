@@ -69,8 +69,10 @@ pub(super) async fn announce(
         return log::warn!(target: "chinwag::node", cause:% = why; "the other members do not hear that this node drains: {why}");
     }
     // facts spread only through the membership
-    let all =
-        state.groups.borrow().get(&Gid::all()).ok().filter(|_| wiring.actors.membership.is_some()).unwrap_or_default();
+    let all = match state.groups.borrow().get(&Gid::all()) {
+        Ok(all) if wiring.actors.membership.is_some() => all,
+        _ => Arc::default(),
+    };
     let unheard = Caller::new(wiring.clone()).unreachable().await;
     let members = all.iter().filter(|(_, member)| member.nid != state.nid && !unheard.contains(&member.nid));
     let members = members.map(|(_, member)| member.node.bare()).collect();

@@ -60,7 +60,8 @@ pub(super) fn restore(
     }
     let groups = memory.groups_of(&me.key()).cloned().collect();
     for stored in stored.values_mut().filter(|stored| stored.roster.is_restricted) {
-        stored.roster.restrict(|config| usable_options(config, false));
+        let takes_code = false;
+        stored.roster.restrict(|config| usable_options(config, takes_code));
     }
     let stored =
         StoredGroups { views: memory.groups, rosters: stored, left: &memory.left, lives: &memory.lives, written_at };

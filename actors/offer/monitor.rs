@@ -144,8 +144,10 @@ impl Destination {
 impl Watch {
     fn new(caller: Caller, to: Arc<Destination>) -> Watch {
         let wiring = caller.wiring();
-        let here = wiring.offers.find(to.service()).filter(|_| to.node().is_same_node(&wiring.me));
-        let here = here.map(|offered| (offered.clone(), offered.restarts()));
+        let here = match wiring.offers.find(to.service()) {
+            Some(offered) if to.node().is_same_node(&wiring.me) => Some((offered.clone(), offered.restarts())),
+            _ => None,
+        };
         let mut watch = Watch { caller, to, here, seen: None, was_listed: false };
         let (is_listed, endings) = watch.read_facts();
         watch.was_listed = is_listed;

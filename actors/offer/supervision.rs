@@ -49,9 +49,10 @@ impl Supervision {
     }
 
     fn end<A: Actor>(self, actor: Withdrawn<A>, node: &Weak<NodeWiring>) {
-        let Some(wiring) = node.upgrade().filter(|_| !self.ends_at_once && actor.0.work.unfinished() > 0) else {
+        let Some(wiring) = node.upgrade() else { return };
+        if self.ends_at_once || actor.0.work.unfinished() == 0 {
             return;
-        };
+        }
         let end = wiring.time.clock.after(FINISHING_TIME);
         // A node that ends drops the task.
         let _ = wiring.post(Box::pin(async move {

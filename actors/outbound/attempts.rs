@@ -11,7 +11,7 @@ use chinwag_protocol::{
 use tokio::time::Instant;
 
 use super::{
-    balancer::Timing,
+    balancer::{SendMode, Timing},
     choice::{Choice, Offering},
     gauges::Gauges,
     keyed,
@@ -114,7 +114,7 @@ impl<'a, A> Attempts<'a, A> {
         self.earlier.extend(self.last.take());
         let most = if choice == Choice::Any && self.retry == Retry::IfRefused { MAX_REFUSALS } else { MAX_TRIES };
         let may_try = self.earlier.len() < most as usize;
-        let member = match may_try.then(|| offering.choose(gauges, choice, false, &self.earlier)).flatten() {
+        let member = match may_try.then(|| offering.choose(gauges, choice, SendMode::Call, &self.earlier)).flatten() {
             Some(member) if member.has_method => member,
             owner => {
                 let refusal = || owner.map_or_else(|| offering.no_offer(), |owner| offering.lacks_method(owner));

@@ -30,6 +30,13 @@ use crate::{
     wiring::{node_time::NodeTime, outboxes::Key},
 };
 
+/// Whether the sender of a message waits for a reply.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum SendMode {
+    Call,
+    OneWay,
+}
+
 /// The zone of a caller, and the times of the method that it calls.
 pub(super) struct Balancer {
     zone: Option<Zone>,
@@ -52,7 +59,7 @@ impl Balancer {
         &self,
         gauges: Gauges<'_>,
         count: usize,
-        is_one_way: bool,
+        mode: SendMode,
         member: &dyn Fn(usize) -> Candidate<'a>,
     ) -> Option<usize> {
         if count < 2 {
@@ -60,14 +67,14 @@ impl Balancer {
         }
         let times = &mut *locked(&self.times);
         if !times.outliers.has_ejected() {
-            return self.choose_by_load(gauges, times, count, is_one_way, member);
+            return self.choose_by_load(gauges, times, count, mode, member);
         }
         let eligible = times.outliers.eligible(gauges.time.now(), count, |index| member(index).provider.key);
         let count = eligible.members.len();
         let place = if eligible.has_failing {
             (gauges.random.draw() % count as u64) as usize
         } else {
-            self.choose_by_load(gauges, times, count, is_one_way, &|place| member(eligible.members[place]))?
+            self.choose_by_load(gauges, times, count, mode, &|place| member(eligible.members[place]))?
         };
         eligible.members.get(place).copied()
     }
@@ -77,7 +84,7 @@ impl Balancer {
         gauges: Gauges<'_>,
         MethodTimes { spilling, outliers }: &mut MethodTimes,
         count: usize,
-        is_one_way: bool,
+        mode: SendMode,
         member: &dyn Fn(usize) -> Candidate<'a>,
     ) -> Option<usize> {
         if self.zone.is_none() {
@@ -95,11 +102,13 @@ impl Balancer {
             };
             Some(among[least_loaded(among.len(), load, gauges.random.draw())?])
         };
-        let Some(near) = best(true) else { return best(false) };
+        let best_near = || best(true);
+        let best_far = || best(false);
+        let Some(near) = best_near() else { return best_far() };
         let distance = |index: usize| gauges.traffic.paths.patience(Some(*key(index))).distance;
         let any_far = || (0..count).find(|index| !self.is_near(member(*index).provider)).map(distance);
-        if !is_one_way && outliers.explores(key(near), any_far) {
-            return best(false).filter(|far| !is_shunned(*far)).or(Some(near));
+        if mode == SendMode::Call && outliers.explores(key(near), any_far) {
+            return best_far().filter(|far| !is_shunned(*far)).or(Some(near));
         }
         let Candidate { provider, calls } = member(near);
         let near_load = gauges.load_of(member(near));
@@ -111,7 +120,7 @@ impl Balancer {
         let spills = |there: (u64, Duration)| {
             is_shunned(near)
                 || spilling.spills((near_load, silence.max(posted)), there)
-                || is_one_way && is_backed_up(near_load, there.0)
+                || mode == SendMode::OneWay && is_backed_up(near_load, there.0)
         };
         // most messages would not even go to an idle member next door
         if !spills((0, Duration::ZERO)) {
@@ -119,7 +128,7 @@ impl Balancer {
         }
         let is_quicker =
             |far: &usize| spills((gauges.load_of(member(*far)), distance(*far).max(lag(member(*far).provider))));
-        best(false).filter(|far| !is_shunned(*far)).filter(is_quicker).or(Some(near))
+        best_far().filter(|far| !is_shunned(*far)).filter(is_quicker).or(Some(near))
     }
 
     /// Notes that a one-way message goes to `member`, one of `members` candidates.

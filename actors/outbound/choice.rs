@@ -17,7 +17,7 @@ use chinwag_protocol::{
 use serde::Serialize;
 
 use super::{
-    balancer::Balancer,
+    balancer::{Balancer, SendMode},
     gauges::{Candidate, Gauges},
 };
 use crate::{
@@ -184,7 +184,7 @@ impl<A> Offering<A> {
     /// Chooses the member for a one-way message, which is sent once.
     pub(crate) fn one(&self, gauges: Gauges<'_>, choice: Choice, excluded: &[Nid]) -> Result<&Offerer<A>, CallError> {
         self.check_choice(choice)?;
-        let member = self.choose(gauges, choice, true, excluded).ok_or_else(|| self.no_offer())?;
+        let member = self.choose(gauges, choice, SendMode::OneWay, excluded).ok_or_else(|| self.no_offer())?;
         if let Some(balancer) = self.balancer(choice) {
             balancer.count(&member.provider, self.members.len());
         }
@@ -196,7 +196,7 @@ impl<A> Offering<A> {
         &self,
         gauges: Gauges<'_>,
         choice: Choice,
-        is_one_way: bool,
+        mode: SendMode,
         tried: &[Nid],
     ) -> Option<&Offerer<A>> {
         let fits = |member: &&Offerer<A>| {
@@ -205,7 +205,7 @@ impl<A> Offering<A> {
         let may_be_held_up =
             choice == Choice::Any && (gauges.traffic.outboxes.has_stuck() || gauges.traffic.paths.stalled().is_some());
         if !may_be_held_up && self.members.iter().all(|member| fits(&member)) {
-            return self.choose_among(gauges, choice, is_one_way, &self.members);
+            return self.choose_among(gauges, choice, mode, &self.members);
         }
         let mut members = Vec::from_iter(self.members.iter().filter(fits));
         if may_be_held_up {
@@ -215,21 +215,21 @@ impl<A> Offering<A> {
             let mut ranks = ranks.iter();
             members.retain(|_| ranks.next() == least);
         }
-        self.choose_among(gauges, choice, is_one_way, &members).copied()
+        self.choose_among(gauges, choice, mode, &members).copied()
     }
 
     fn choose_among<'a, T: std::borrow::Borrow<Offerer<A>>>(
         &self,
         gauges: Gauges<'_>,
         choice: Choice,
-        is_one_way: bool,
+        mode: SendMode,
         members: &'a [T],
     ) -> Option<&'a T> {
         let members = open(members, |member| member.borrow().provider.draining);
         let member = |index: usize| members[index].borrow().candidate();
         members.get(match choice {
             Choice::Owner(hash) => of_key(hash, members.iter().map(|member| &member.borrow().provider.key)),
-            Choice::Any => self.balancer.choose(gauges, members.len(), is_one_way, &member),
+            Choice::Any => self.balancer.choose(gauges, members.len(), mode, &member),
         }?)
     }
 }

@@ -101,9 +101,9 @@ where
     /// A guess: few enough that their arguments take little memory.
     const MAX_CONCURRENT_CALLS: usize = 64;
     let settle = move |(sid, reply): (Sid, Reply)| {
-        let settled = match members.get(sid.as_str()).filter(|_| reply.as_ref().is_err_and(lacks)) {
-            Some(member) => Either::Left(directly(member.clone())),
-            None => Either::Right(std::future::ready(read(reply))),
+        let settled = match members.get(sid.as_str()) {
+            Some(member) if reply.as_ref().is_err_and(lacks) => Either::Left(directly(member.clone())),
+            _ => Either::Right(std::future::ready(read(reply))),
         };
         settled.map(move |result| (sid, result))
     };
@@ -177,12 +177,14 @@ async fn bring(
     let latest_life = wiring.actors.ask_membership(LatestLife).await.unwrap_or_default();
     let id = call_id(&wiring.me.sid(), &name, wiring.time.time_of_day(), latest_life);
     let group = group.clone();
-    let parts = Branches { caller: caller.clone(), id, task, members, end }.gather(0, false).map(move |gathered| {
-        let replies = gathered.replies.into_iter();
-        let replies = replies.filter_map(|(place, reply)| Some(Brought::Reply(sids.get(place)?.clone(), reply)));
-        let brought: Vec<Brought> = replies.chain(gathered.reduced.into_iter().map(Brought::Reduced)).collect();
-        let unable = group.among(gathered.unable.iter().filter_map(|place| sids.get(*place)));
-        stream::iter(brought).chain(stream::iter((!unable.is_empty()).then(|| directly(unable))).flatten()).boxed()
-    });
+    let is_repeated = false;
+    let parts =
+        Branches { caller: caller.clone(), id, task, members, end }.gather(0, is_repeated).map(move |gathered| {
+            let replies = gathered.replies.into_iter();
+            let replies = replies.filter_map(|(place, reply)| Some(Brought::Reply(sids.get(place)?.clone(), reply)));
+            let brought: Vec<Brought> = replies.chain(gathered.reduced.into_iter().map(Brought::Reduced)).collect();
+            let unable = group.among(gathered.unable.iter().filter_map(|place| sids.get(*place)));
+            stream::iter(brought).chain(stream::iter((!unable.is_empty()).then(|| directly(unable))).flatten()).boxed()
+        });
     Ok(stream::iter(unheard).chain(parts).flatten_unordered(MOST_DIRECT).boxed())
 }

@@ -167,9 +167,10 @@ impl Lane {
         let busy = |why: String| CallError::new(ErrorKind::Busy, why);
         let full = |why| busy(format!("too many calls to {to} are waiting: {why}"));
         let _waits = self.waiting.take(client, 1).map_err(full)?;
-        let taken = timeout_at(deadline, self.under_way.turn(client)).await.ok();
-        let in_time = taken.filter(|_| Instant::now() < deadline);
-        in_time.ok_or_else(|| busy(format!("no call to {to} finished within the deadline to make room for this one")))
+        match timeout_at(deadline, self.under_way.turn(client)).await {
+            Ok(permit) if Instant::now() < deadline => Ok(permit),
+            _ => Err(busy(format!("no call to {to} finished within the deadline to make room for this one"))),
+        }
     }
 }
 

@@ -100,6 +100,13 @@ pub(super) struct Posting<'a, E, K> {
     pub keeps_order: K,
 }
 
+/// What happens to the first batch of a stream that ends, if that batch was not delivered.
+#[derive(Clone, Copy, PartialEq)]
+enum FirstBatch {
+    Retry,
+    ReportLost,
+}
+
 /// The first request of several that has failed.
 struct Setback {
     why: CallError,
@@ -134,10 +141,10 @@ where
             };
             let is_refused = why.is_answer() || why.kind == ErrorKind::Unauthorized;
             match why.kind {
-                ErrorKind::Stale if self.has_stream(|_| true) => return self.end_stream(&why, false),
+                ErrorKind::Stale if self.has_stream(|_| true) => return self.end_stream(&why, FirstBatch::Retry),
                 // the node may have been restarted with an earlier release, which cannot read these posts
                 ErrorKind::BadArgument if !follows_taken && self.has_stream(|stream| !stream.window.is_new()) => {
-                    return self.end_stream(&why, false);
+                    return self.end_stream(&why, FirstBatch::Retry);
                 }
                 ErrorKind::Busy => (heard, backoff) = (Instant::now(), SILENCE_BACKOFF),
                 _ if why.lacks_method() => return self.send_calls(&why).await,
@@ -197,8 +204,10 @@ where
 
     /// Opens a stream, unless there is one.
     async fn open(&self) -> Result<(), CallError> {
-        let first =
-            |queue: &mut Queue| Some(call_for(&queue.first_letter().filter(|_| queue.stream.is_none())?.context));
+        let first = |queue: &mut Queue| match queue.first_letter() {
+            Some(letter) if queue.stream.is_none() => Some(call_for(&letter.context)),
+            _ => None,
+        };
         let Some(call) = self.with(first) else { return Ok(()) };
         let post = Post { stream: None, first: WINDOWED, actor: self.target.key.actor.clone(), letters: Vec::new() };
         let (id, update) = self.post(call, post.pack()).await?;
@@ -290,8 +299,8 @@ where
         Setback { why, follows_taken }
     }
 
-    /// Reports the letters that may have arrived, and leaves the others to the next stream. `is_final` also reports the first batch.
-    fn end_stream(&self, why: &CallError, is_final: bool) {
+    /// Reports the letters that may have arrived, and leaves the others to the next stream, unless `first` says otherwise.
+    fn end_stream(&self, why: &CallError, first: FirstBatch) {
         let unknown = match why.kind {
             _ if why.performed() == Performed::Unknown => why.clone(),
             ErrorKind::Stale => {
@@ -309,7 +318,7 @@ where
                 self.report(&batch.letters, &unknown);
                 continue;
             }
-            if is_final && index == 0 {
+            if first == FirstBatch::ReportLost && index == 0 {
                 self.report(&std::mem::take(&mut batch.letters), why);
             }
             undelivered.push(batch);
@@ -324,7 +333,7 @@ where
     /// Reports the first letters as lost, or all if their node does not answer or their actor has ended for good.
     fn give_up(&self, why: &CallError) {
         let has_stream = self.has_stream(|_| true);
-        self.end_stream(why, true);
+        self.end_stream(why, FirstBatch::ReportLost);
         let has_ended = why.is_refused_as(&ErrorKind::NoOffer) && is_unlisted(&self.target.key.actor);
         if has_ended {
             self.queue.0.closing.close();
@@ -354,7 +363,7 @@ where
 
     /// Sends the letters as calls, because their node has refused a post for this reason.
     async fn send_calls(&self, refusal: &CallError) {
-        self.end_stream(refusal, false);
+        self.end_stream(refusal, FirstBatch::Retry);
         // a letter stays in the queue until its call has ended, because this thread can end first
         let first = |queue: &mut Queue| {
             queue.first_letter().map(|first| (first.letters.first().clone(), first.context.clone()))

@@ -59,12 +59,11 @@ impl Here {
         if let Some(transport) = wiring.shortcuts.transport.get() {
             return Here::Node(transport);
         }
-        let threads = wiring
-            .shortcuts
-            .comm_here
-            .as_ref()
-            .filter(|_| !target.is_of(&wiring.me) && forwarding() != Some(Author::OtherThread));
-        threads.and_then(|threads| threads.transport(wiring)).map_or(Here::None, Here::Own)
+        let Some(threads) = &wiring.shortcuts.comm_here else { return Here::None };
+        if target.is_of(&wiring.me) || forwarding() == Some(Author::OtherThread) {
+            return Here::None;
+        }
+        threads.transport(wiring).map_or(Here::None, Here::Own)
     }
 
     fn carrier(&self) -> Option<usize> {
@@ -223,7 +222,7 @@ impl Drop for Pump {
 
 impl Pump {
     fn start((wiring, target, outbox): Destination<'_>, index: usize, here: Option<&Rc<dyn Transport>>) {
-        let own = here.filter(|_| index != OF_NODE).cloned().map(ThreadBound::new);
+        let own = if index == OF_NODE { None } else { here.cloned().map(ThreadBound::new) };
         let arbiter = own.as_ref().and_then(|_| Arbiter::try_current());
         let node = wiring.clone();
         let target = target.clone();

@@ -69,10 +69,12 @@ struct Locator {
 impl Wake for Locator {
     fn wake(self: Arc<Locator>) {
         let home = self.home.0.clone();
-        match Arbiter::try_current().filter(|_| thread::current().id() != self.sender) {
+        match Arbiter::try_current() {
             // a thread can have an arbiter that it does not run
-            Some(arbiter) => _ = arbiter.clone().spawn_fn(move || _ = home.thread.set(Some(arbiter))),
-            None => _ = home.thread.set(None),
+            Some(arbiter) if thread::current().id() != self.sender => {
+                _ = arbiter.clone().spawn_fn(move || _ = home.thread.set(Some(arbiter)));
+            }
+            _ => _ = home.thread.set(None),
         }
         self.task.wake_by_ref();
     }

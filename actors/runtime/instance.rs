@@ -98,9 +98,11 @@ impl<A: Actor<Context = Context<A>>> Future for ActorInstance<A> {
     type Output = InstanceEnd<A>;
 
     fn poll(mut self: Pin<&mut Self>, task: &mut task::Context<'_>) -> Poll<InstanceEnd<A>> {
-        self.run(task).map(|has_panicked| match self.end().filter(|_| has_panicked) {
-            Some(lent) => InstanceEnd::Panicked { mailbox: lent.messages.into_inner(), taken: lent.taken.get() },
-            None => InstanceEnd::Stopped,
+        self.run(task).map(|has_panicked| match self.end() {
+            Some(lent) if has_panicked => {
+                InstanceEnd::Panicked { mailbox: lent.messages.into_inner(), taken: lent.taken.get() }
+            }
+            _ => InstanceEnd::Stopped,
         })
     }
 }

@@ -25,7 +25,8 @@ pub(crate) struct Scripts {
 impl Scripts {
     pub(crate) fn new(make: Option<MakeInterpreter>, setup: Setup) -> Scripts {
         let directory = setup.directory.clone();
-        Scripts { interpreter: make.filter(|_| setup.settings.enabled).map(|make| make(setup)), directory }
+        let interpreter = if setup.settings.enabled { make.map(|make| make(setup)) } else { None };
+        Scripts { interpreter, directory }
     }
 
     /// Returns whether this node runs shipped code.

@@ -177,7 +177,11 @@ impl Seed {
     /// Looks the host up, or returns `None` if that is left to the transport.
     pub(crate) async fn look_up(&self) -> Option<Result<Vec<NodeAddr>, CallError>> {
         let Seed { host, port, .. } = self;
-        let found = self.resolver.as_ref().filter(|_| host.parse::<IpAddr>().is_err())?.call(host).await;
+        let resolver = self.resolver.as_ref()?;
+        if host.parse::<IpAddr>().is_ok() {
+            return None;
+        }
+        let found = resolver.call(host).await;
         Some(match found {
             Ok(found) if found.is_empty() => Err(CallError::refused(format!("the name {host} stands for no address"))),
             Ok(found) => Ok(found.into_iter().map(|ip| NodeAddr::new(ip, *port)).collect()),

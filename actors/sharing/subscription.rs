@@ -97,7 +97,7 @@ impl Subscription {
             worked: Duration::ZERO,
             work: None,
         };
-        let thread = actix::Arbiter::try_current().filter(|_| wiring.settings.has_threads);
+        let thread = if wiring.settings.has_threads { actix::Arbiter::try_current() } else { None };
         wiring.post(Box::pin(Abortable::new(forwarder.run(thread), registration).map(drop)))?;
         Ok(Subscription { forwarding, gaps })
     }
@@ -147,7 +147,8 @@ impl<M: Message<Result: Send> + DeserializeOwned + Send + 'static> Forwarder<M> 
             if !home.is_known() {
                 self.pace = Pace::new();
             }
-            if !self.forward(true).await {
+            let may_move = true;
+            if !self.forward(may_move).await {
                 return;
             }
             if let Some(thread) = subscribing.as_ref()
@@ -170,7 +171,8 @@ impl<M: Message<Result: Send> + DeserializeOwned + Send + 'static> Forwarder<M> 
     }
 
     async fn forward_all(&mut self) {
-        while self.forward(false).await {}
+        let may_move = false;
+        while self.forward(may_move).await {}
     }
 
     /// Waits until the actor has answered, or a thread runs its tasks. A full mailbox would keep the forwarder from moving there.

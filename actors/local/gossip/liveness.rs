@@ -162,7 +162,9 @@ impl LivenessObserver {
     /// Returns the address of a peer that has failed. One that has left may have saved its last rumors for its next start.
     pub(super) fn last_address(&self, peer: &Nid) -> Option<NodeAddr> {
         let membership = self.read()?;
-        membership.address(peer).filter(|_| membership.swim().status(peer) == Some(Status::Failed)).cloned()
+        let address = membership.address(peer)?;
+        let has_failed = membership.swim().status(peer) == Some(Status::Failed);
+        has_failed.then(|| address.clone())
     }
 
     /// Returns whether another node than this peer is suspected, or has failed since that time. It may be behind a partition.

@@ -4,6 +4,8 @@
 //! rumor from a peer. If it crashes later, the next process counts the rumor as skipped, and does not perform it again. A node that stops
 //! leaves what has not begun in its [file](crate::persistence::backlog).
 
+use std::rc::Rc;
+
 use chinwag_protocol::{
     PeerId as _,
     call::{Call, CallError, Client, ErrorKind, Reply, Rights},
@@ -24,6 +26,7 @@ use super::{
 };
 use crate::{
     dispatch::inbox::Accepted,
+    persistence::backlog::Backlog,
     request::{Source, arguments, value},
     telemetry::reports::MessageKind,
 };
@@ -39,8 +42,7 @@ impl Gossip {
                 return self.refuse(&message, why, outcome);
             }
         };
-        // news of membership can be performed twice, and need not be stored first
-        let backlog = self.shared.backlog.get().filter(|_| !call.is_protocol());
+        let backlog = self.backlog_for(&call);
         if backlog.is_some() {
             group.postpone(&id);
         }
@@ -59,6 +61,13 @@ impl Gossip {
             .add(accepted, backlog.map(|backlog| backlog.accept(gid, id, message, None)), |reply| tell(outcome, reply));
     }
 
+    /// Returns the backlog that stores a rumor with this call, if any.
+    fn backlog_for(&self, call: &Call) -> Option<&Rc<Backlog>> {
+        let backlog = self.shared.backlog.get()?;
+        // news of membership can be performed twice, and need not be stored first
+        if call.is_protocol() { None } else { Some(backlog) }
+    }
+
     /// Performs a message that this node has sent, which makes this call. A node that stops does so, too, because the other members do.
     pub(super) fn perform_own(
         &self,
@@ -75,7 +84,7 @@ impl Gossip {
             let why = "the actors of this node have made no progress with its own rumors";
             self.refuse(message, CallError::new(ErrorKind::Busy, why), outcome);
         } else {
-            let backlog = self.shared.backlog.get().filter(|_| !call.is_protocol());
+            let backlog = self.backlog_for(&call);
             let accepted = accepted(Client::NODE, sender(&id), gid, message, call, letters);
             let receipt = backlog.map(|backlog| {
                 // no peer gives this rumor to the next process, so its count goes to the disk at once

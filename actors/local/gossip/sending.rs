@@ -150,7 +150,8 @@ impl Gossip {
     /// node's view of the group.
     fn origin_address(&self, to: Nid, request: &rumor::Request<Nid, Shared>) -> Option<NodeAddr> {
         let rumor::Request::Pull(ids) = request else { return None };
-        self.address_in_cluster(to).filter(|_| ids.iter().all(|id| id.origin() == Some(to)))
+        let address = self.address_in_cluster(to)?;
+        ids.iter().all(|id| id.origin() == Some(to)).then_some(address)
     }
 
     pub(super) fn address_in_cluster(&self, node: Nid) -> Option<NodeAddr> {

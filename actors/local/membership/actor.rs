@@ -97,6 +97,13 @@ pub(crate) fn create_state(state: &NodeState, owned: Owned) -> Option<SharedMemb
     }
 }
 
+/// The kind of message in which a peer has sent an entry.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum EntrySource {
+    Request,
+    Answer,
+}
+
 impl Membership {
     pub(crate) fn new(
         state: Rc<NodeState>,
@@ -133,7 +140,8 @@ impl Membership {
             let outputs = self.state.chance(|chance| membership.swim.handle(now, input, chance));
             self.carry_out_all(membership, outputs);
         }
-        self.correct_life(membership, false);
+        let is_refused = false;
+        self.correct_life(membership, is_refused);
     }
 
     /// Tells the state machine the time of day, which may have been set since the last input.
@@ -342,11 +350,14 @@ impl Membership {
         &mut self,
         inputs: Vec<Input<Nid>>,
         about: Option<Box<Entry>>,
-        is_answer: bool,
+        source: EntrySource,
         context: &mut Context<Membership>,
     ) {
         // anybody can send a request in the name of a member
-        let own = about.as_ref().map(|entry| entry.update).filter(|update| is_answer && update.by == update.peer);
+        let own = about
+            .as_ref()
+            .map(|entry| entry.update)
+            .filter(|update| source == EntrySource::Answer && update.by == update.peer);
         let (updates, addresses) = wire::parts(about.into_iter().map(|entry| *entry).collect());
         let shared = self.membership.clone();
         let mut membership = shared.borrow_mut();
@@ -377,7 +388,9 @@ impl Actor for Membership {
         self.drive((!started).then_some(Input::Start), context);
         let joins =
             self.membership.borrow().joining.steps().is_active() || !self.state.settings.membership.groups.is_empty();
-        if let Some(created) = created.filter(|_| joins) {
+        if let Some(created) = created
+            && joins
+        {
             self.begin_joining(created);
         } else if !joins {
             self.membership.borrow_mut().advance(Joining::skip_steps);
@@ -461,7 +474,7 @@ impl Handler<Inputs> for Membership {
     type Result = ();
 
     fn handle(&mut self, Inputs { inputs, about }: Inputs, context: &mut Context<Membership>) {
-        self.take_entry(inputs, about, true, context);
+        self.take_entry(inputs, about, EntrySource::Answer, context);
     }
 }
 

@@ -17,7 +17,7 @@ use futures_util::future::LocalBoxFuture;
 use tokio::sync::oneshot;
 
 use super::{
-    actor::Membership,
+    actor::{EntrySource, Membership},
     admitting::AddNewcomer,
     comparing::AnswerSync,
     facts::CompareFacts,
@@ -202,7 +202,7 @@ impl Membership {
         };
         self.note_probed(context);
         if ping.about.is_some() {
-            self.take_entry(Vec::new(), ping.about, false, context);
+            self.take_entry(Vec::new(), ping.about, EntrySource::Request, context);
         }
         let stated = self.stated(&self.membership.borrow());
         let asks_itself = ping.inquire.as_ref().is_some_and(|node| node.is_same_node(&self.state.me));

@@ -36,7 +36,10 @@ impl Membership {
     ) -> T {
         let swim = &membership.swim;
         let is_member = |nid: &Nid| swim.status(nid).is_some_and(Status::is_known);
-        let life_of = |nid: &Nid| Some(swim.incarnation_of(nid).filter(|_| is_member(nid))?.life);
+        let life_of = |nid: &Nid| {
+            let incarnation = swim.incarnation_of(nid)?;
+            is_member(nid).then_some(incarnation.life)
+        };
         let latest_life = swim.life_limits(self.state.now()).claimed;
         let view = View { life_of: &life_of, members: swim.size(), hash: swim.view_hash(), latest_life };
         membership.owned.facts.update(|store| work(store, view))
@@ -317,7 +320,8 @@ impl Handler<TakeFacts> for Membership {
         let shared = self.membership.clone();
         let mut membership = shared.borrow_mut();
         let checked = answer.and_then(|(stated, compared)| {
-            membership.check_sender(&self.state, &stated.statement, &stated.name, false)?;
+            let merge = false;
+            membership.check_sender(&self.state, &stated.statement, &stated.name, merge)?;
             Ok((stated, compared))
         });
         let (stated, compared) = match checked {

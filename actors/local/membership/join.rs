@@ -47,7 +47,8 @@ impl Membership {
             let _ = created.await;
             driver.run().await;
         });
-        self.begin_settling(false);
+        let has_joined = false;
+        self.begin_settling(has_joined);
         self.watch_seeds();
     }
 

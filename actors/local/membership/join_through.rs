@@ -216,7 +216,8 @@ impl Handler<LifeRefused> for Membership {
         let mut membership = shared.borrow_mut();
         let refused = membership.swim.incarnation().life;
         self.apply_inputs(&mut membership, []);
-        self.correct_life(&mut membership, true);
+        let is_refused = true;
+        self.correct_life(&mut membership, is_refused);
         self.finish(&mut membership, context);
         membership.swim.incarnation().life < refused
     }

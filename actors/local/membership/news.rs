@@ -41,6 +41,13 @@ const MIN_ROSTER_MEMBERS: usize = 4;
 /// The number of suspicions and verdicts from which they are written as a roster.
 const MIN_ROSTER_ACCUSATIONS: usize = 8;
 
+/// When news is sent.
+#[derive(Clone, Copy, PartialEq)]
+enum NewsTiming {
+    AtOnce,
+    WhenDue,
+}
+
 impl Membership {
     /// Queues an update that gossip brings to every node. This node's own farewell is sent at once.
     pub(super) fn queue_news(&self, membership: &mut MembershipState, update: Update<Nid>) {
@@ -54,7 +61,7 @@ impl Membership {
         let passive =
             self.passive_calls(membership, self.seats_of(&self.state.nid), |sid| ("rem", Value::from(sid.as_str())));
         let mut broadcasts = Vec::new();
-        for news in self.take_due_news(membership, true) {
+        for news in self.take_due_news(membership, NewsTiming::AtOnce) {
             let news = wire::with_retirement(news, self.state.nid, membership.retirement);
             broadcasts.push(self.broadcast("news", news, FAREWELL));
         }
@@ -81,7 +88,8 @@ impl Membership {
     }
 
     /// Takes all news if any is due. Returns the arguments of each rumor that carries it.
-    fn take_due_news(&self, membership: &mut MembershipState, urgent: bool) -> Vec<Vec<Value>> {
+    fn take_due_news(&self, membership: &mut MembershipState, timing: NewsTiming) -> Vec<Vec<Value>> {
+        let urgent = timing == NewsTiming::AtOnce;
         let now = self.state.now();
         let Some(first) = membership.news.take(now, urgent) else { return Vec::new() };
         // The node that introduces others is asked by nobody, so it introduces itself.
@@ -131,7 +139,7 @@ impl Membership {
 
     /// Broadcasts the news that is due.
     pub(super) fn publish(&self, membership: &mut MembershipState) {
-        for news in self.take_due_news(membership, false) {
+        for news in self.take_due_news(membership, NewsTiming::WhenDue) {
             let broadcast = self.broadcast("news", news, self.state.paths.patience(None).long_timeout());
             let state = self.state.clone();
             let shared = self.membership.clone();

@@ -60,10 +60,13 @@ impl Membership {
         while let Some((peer, purpose)) = membership.comparisons.begin() {
             let swim = &membership.swim;
             let may_run = !matches!(swim.status(&peer), Some(Status::Failed | Status::Left | Status::Unreachable));
-            let Some(node) = membership.address(&peer).filter(|_| may_run && !swim.has_left()).cloned() else {
-                membership.comparisons.end(peer, None);
-                membership.comparisons.note_silence(peer, false);
-                continue;
+            let node = match membership.address(&peer) {
+                Some(node) if may_run && !swim.has_left() => node.clone(),
+                _ => {
+                    membership.comparisons.end(peer, None);
+                    membership.comparisons.note_silence(peer, false);
+                    continue;
+                }
             };
             if self.state.rosters.borrow().lacks_declaration(&peer) {
                 let ping = Ping { inquire: Some(node.bare()), ..Ping::default() };
@@ -102,7 +105,7 @@ pub(super) async fn fetch_rosters(
         let call = handle.ask(BeginQuery { peer: from.key(), purpose, after: after.clone() }).await??;
         let answer = state.call(from, call, state.patience(from).long_timeout()).await?;
         let page = RosterPage::from_value(&answer.into_value(), state.time_of_day())?;
-        let next = page.rosters.last().filter(|_| page.has_more).map(|last| last.gid.clone());
+        let next = if page.has_more { page.rosters.last().map(|last| last.gid.clone()) } else { None };
         handle.ask(TakeRosters { page, purpose, from: from.clone() }).await??;
         // A page that does not advance would cause an endless loop.
         if next <= after {
@@ -154,7 +157,8 @@ impl Handler<TakeRosters> for Membership {
             roster.restrict(|config| usable_options(config, takes_code));
         }
         let joins = purpose == Purpose::Join;
-        let joined = page.rosters.iter().filter(|_| joins).map(|roster| roster.gid.clone()).collect();
+        let joined =
+            if joins { page.rosters.iter().map(|roster| roster.gid.clone()).collect() } else { BTreeSet::new() };
         let now = self.state.now();
         let taken = self.membership.borrow_mut().change_groups(|rosters, views, swim| {
             if rosters.awaits_answer(&from.key()) {

@@ -36,6 +36,14 @@ impl Membership {
     }
 }
 
+/// Which addresses of the seeds are asked.
+#[derive(Clone, Copy, PartialEq)]
+enum SeedScope {
+    ExceptMembers,
+    /// A seed that this node has lost may still count as a member.
+    IncludingMembers,
+}
+
 struct SeedWatch {
     state: Rc<NodeState>,
     handle: ActorHandle,
@@ -56,7 +64,7 @@ impl SeedWatch {
                 continue;
             }
             looks = looks.saturating_add(1);
-            for (address, stated) in self.ask_all(false).await {
+            for (address, stated) in self.ask_all(SeedScope::ExceptMembers).await {
                 self.take_answer(&address, stated).await;
             }
         }
@@ -80,7 +88,7 @@ impl SeedWatch {
         if self.membership.borrow().joining.seeds_lost().is_none() {
             return;
         }
-        for (address, stated) in self.ask_all(true).await {
+        for (address, stated) in self.ask_all(SeedScope::IncludingMembers).await {
             // a seed that states this cluster remembers it, and returns by itself
             if stated.cluster.is_none() || stated.cluster != self.membership.borrow().swim.cluster() {
                 self.take_answer(&address, stated).await;
@@ -88,16 +96,17 @@ impl SeedWatch {
         }
     }
 
-    async fn ask_all(&self, are_lost: bool) -> impl Iterator<Item = (NodeAddr, Statement)> + use<> {
+    async fn ask_all(&self, scope: SeedScope) -> impl Iterator<Item = (NodeAddr, Statement)> + use<> {
         let samples = (0..self.state.seeds.given().len()).map(|place| sample(&self.state, &self.membership, place));
         let seeds: Vec<Seed> = join_all(samples).await.into_iter().flat_map(|(seeds, _)| seeds).collect();
-        join_all(seeds.iter().map(|seed| self.ask(seed, are_lost))).await.into_iter().flatten()
+        join_all(seeds.iter().map(|seed| self.ask(seed, scope))).await.into_iter().flatten()
     }
 
-    /// Asks the addresses of a seed that are not those of members, in random order, until one answers. A seed that `is_lost`
-    /// may still count as a member.
-    async fn ask(&self, seed: &Seed, is_lost: bool) -> Option<(NodeAddr, Statement)> {
-        let is_open = |address: &NodeAddr| is_lost || self.membership.borrow().swim.asks_seed(&address.key());
+    /// Asks the addresses of a seed that are in `scope`, in random order, until one answers.
+    async fn ask(&self, seed: &Seed, scope: SeedScope) -> Option<(NodeAddr, Statement)> {
+        let is_open = |address: &NodeAddr| {
+            scope == SeedScope::IncludingMembers || self.membership.borrow().swim.asks_seed(&address.key())
+        };
         // a member that states the name of the seed needs no lookup
         if !is_open(&NodeAddr::new(seed.host(), seed.port())) {
             return None;

@@ -93,16 +93,17 @@ impl Invoke for RouteMethods {
 impl RouteMethods {
     /// Iterates over the methods that a call puts as text, which no engine of this node has compiled.
     fn texts<'a>(&self, call: &'a Call) -> impl Iterator<Item = (&'a str, &'a str)> + use<'a> {
-        let service = call.arguments.first().filter(|_| call.method == "put" && self.state.scripts.enabled());
-        service.and_then(Value::as_object).into_iter().flat_map(Object::iter).filter_map(
-            |(name, method)| match method {
-                // JavaScript gives that text for a function that is bound or built in
-                Value::Function(function) if needs_engine(method) && !function.source().contains("[native code]") => {
-                    function.original::<Original>().is_none().then(|| (name, function.source()))
-                }
-                _ => None,
-            },
-        )
+        let service = match call.arguments.first() {
+            Some(service) if call.method == "put" && self.state.scripts.enabled() => service.as_object(),
+            _ => None,
+        };
+        service.into_iter().flat_map(Object::iter).filter_map(|(name, method)| match method {
+            // JavaScript gives that text for a function that is bound or built in
+            Value::Function(function) if needs_engine(method) && !function.source().contains("[native code]") => {
+                function.original::<Original>().is_none().then(|| (name, function.source()))
+            }
+            _ => None,
+        })
     }
 
     /// Refuses a service with a syntax error. One that the engine cannot check in half of the call's time is taken, because it may be
@@ -159,8 +160,10 @@ impl RouteMethods {
     fn answer(&self, call: &Call) -> Response {
         let reply = self.answer_itself(call);
         let is_put = call.method == "put" && PutOptions::of(call).permanent;
-        let saving = self.state.saving.as_ref().filter(|_| is_put && reply.is_ok());
-        let Some(saving) = saving.cloned() else { return Response::Now(reply) };
+        let saving = match &self.state.saving {
+            Some(saving) if is_put && reply.is_ok() => saving.clone(),
+            _ => return Response::Now(reply),
+        };
         let saved = saving.saved();
         Response::Later(Box::pin(async move {
             saved.await;

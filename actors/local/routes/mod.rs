@@ -174,7 +174,9 @@ impl Handler<AddCallback> for Routes {
         let is_once = message.lasting == Lasting::Once;
         let table = Rc::downgrade(&self.routes.table);
         let callback = move |Request { call, .. }| {
-            if let Some(table) = table.upgrade().filter(|_| is_once) {
+            if let Some(table) = table.upgrade()
+                && is_once
+            {
                 table.borrow_mut().remove(&call.service);
             }
             let answer = (message.callback)(call.arguments);

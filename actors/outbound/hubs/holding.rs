@@ -163,7 +163,9 @@ async fn confirm(
     let question = Question::everything();
     let mut backoff = Backoff::new(PAUSE[0], PAUSE[1]);
     loop {
-        match ask(wiring, gid, member, &target, (&question, Purpose::HandOver), true, false).await {
+        let is_first = true;
+        let has_substitute = false;
+        match ask(wiring, gid, member, &target, (&question, Purpose::HandOver), is_first, has_substitute).await {
             Ok((answer, _, true)) if answer.covers(writes) => return Ok(()),
             Ok((.., true)) => wiring.time.clock.sleep(backoff.pause()).await,
             Err(why) if Outcome::of_error(&why).may_pass() => return Err(Failure::Silent),

@@ -73,7 +73,8 @@ pub(super) fn send<P: Fn() + Send + Sync>(
         // the time of a transfer counts from its last progress
         let around =
             || request.go_around(&wiring, moved().map_or(began, |stalled| began.max(Instant::now() - stalled)));
-        race(sent, stalls, around, true).await
+        let goes_around_on_failure = true;
+        race(sent, stalls, around, goes_around_on_failure).await
     }
 }
 

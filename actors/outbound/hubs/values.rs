@@ -153,7 +153,9 @@ async fn run(mut view: View<Values>) {
             hub.with(|values| values.replica.forget_past_removals(now, removal_time, view.wiring.time.time_of_day()));
             swept = now;
         }
-        if let Some(members) = view.members.clone().filter(|_| hub.with(|values| values.member_since.is_some())) {
+        if let Some(members) = view.members.clone()
+            && hub.with(|values| values.member_since.is_some())
+        {
             if !hub.with(|values| values.schedule.has_caught_up()) {
                 let near = view.near_member();
                 hub.with(|values| values.schedule.set_near(near));
@@ -328,7 +330,8 @@ impl Pulling<'_> {
     /// Pulls the pages of a part. Returns false if the comparison is dropped.
     async fn pull_part(&self, mut part: Comparison, mut question: Question) -> Result<bool, CallError> {
         loop {
-            let (answer, _) = self.ask(&question, false).await?;
+            let is_first = false;
+            let (answer, _) = self.ask(&question, is_first).await?;
             match self.take(&mut part, answer)? {
                 Some(Step::Ask(next)) => question = next,
                 step => return Ok(step.is_some()),

@@ -147,8 +147,9 @@ impl<M: Machine> View<M> {
     }
 
     pub(super) fn keys(&self) -> impl Iterator<Item = Nid> {
-        let members = self.members.iter().filter(|_| !self.standing.1);
-        members.flat_map(|members| members.iter()).map(|(_, member)| member.nid)
+        let (_, is_gone) = self.standing;
+        let members = if is_gone { None } else { self.members.as_ref() };
+        members.into_iter().flat_map(|members| members.iter()).map(|(_, member)| member.nid)
     }
 
     /// Draws another member of this node's zone.
