@@ -216,8 +216,14 @@ impl<T> CallerEnd<T> {
 
     /// Asks for an empty answer, which shows that the earlier calls of a lane have begun.
     pub fn flush(&mut self, now: Duration, lane: Lane, time_left: Duration, caller: T) {
-        let (id, lane) =
-            self.begin(now, Some(lane), time_left, false, Ended { caller, names: ["link".into(), "ping".into()] });
+        let is_transfer = false;
+        let (id, lane) = self.begin(
+            now,
+            Some(lane),
+            time_left,
+            is_transfer,
+            Ended { caller, names: ["link".into(), "ping".into()] },
+        );
         self.frames.push(lane, id, &Head::Ping { id }, Bytes::new());
     }
 
@@ -328,7 +334,10 @@ impl<T> CallerEnd<T> {
             self.renewal = Renewal::Asked(id);
         }
         let deadlines = self.pending.iter().map(|pending| pending.deadline);
-        let proof = self.silent_since.filter(|_| self.is_unproven).map(|since| since + self.grace + self.proof_time);
+        let proof = match self.silent_since {
+            Some(since) if self.is_unproven => Some(since + self.grace + self.proof_time),
+            _ => None,
+        };
         self.next_sweep = deadlines.chain(proof).chain(self.silent_since.map(|_| now + SWEEP_INTERVAL)).min();
         over.into_iter().map(|pending| pending.ended).collect()
     }

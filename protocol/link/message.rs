@@ -145,8 +145,10 @@ pub fn read_request(Received { bytes, is_too_long }: &Received, longest: Duratio
                 let mut context =
                     CallContext::stated(Duration::from_millis(time_left).min(longest), depth.into(), request, trace)?;
                 context.rights = Rights::from_bits(rights);
-                context.trace_state =
-                    trace_state.filter(|_| context.trace.is_some()).and_then(|state| TraceState::of_headers([state]));
+                context.trace_state = match trace_state {
+                    Some(state) if context.trace.is_some() => TraceState::of_headers([state]),
+                    _ => None,
+                };
                 let call = Call { gid, service: service.into(), method: method.into(), arguments: Vec::new(), context };
                 Ok(Parcel { call, body: bytes.slice_ref(body), is_packed })
             };

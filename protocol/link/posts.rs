@@ -263,7 +263,10 @@ impl Cause {
     fn from_form((depth, request, trace, state): CauseForm<'_>) -> Result<Cause, Malformed> {
         let stated = CallContext::stated(Duration::ZERO, depth.into(), request, None).map_err(|_| Malformed)?;
         let trace = trace.and_then(|(trace, parent, flags)| TraceParent::from_parts(trace, parent, flags));
-        let trace_state = state.filter(|_| trace.is_some()).and_then(|state| TraceState::of_headers([state]));
+        let trace_state = match state {
+            Some(state) if trace.is_some() => TraceState::of_headers([state]),
+            _ => None,
+        };
         Ok(Cause { depth, request: stated.request, trace, trace_state })
     }
 

@@ -20,7 +20,7 @@ use super::{
         arcs::Handover,
         traffic::{Queue, QueuedRumor, Traffic},
     },
-    repair::schedule::ComparisonSchedule,
+    repair::{schedule::ComparisonSchedule, wants::Discovery},
     turn::Turn,
 };
 use crate::{life::MOST, path::Paths, peer_id::PeerId};
@@ -171,10 +171,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.sequence = 0;
     }
 
-    /// Continues in a life after `known`, which peers know of this node. `same` means that this node has not used its
+    /// Continues in a life after `known`, which peers know of this node. `includes_present` means that this node has not used its
     /// present life, so that an earlier process must have had the same life if peers know it.
-    pub(super) fn make_room_above(&mut self, turn: &Turn<'_, P, M>, known: u64, same: bool) {
-        if (known > self.incarnation || (same && known == self.incarnation))
+    pub(super) fn make_room_above(&mut self, turn: &Turn<'_, P, M>, known: u64, includes_present: bool) {
+        if (known > self.incarnation || (includes_present && known == self.incarnation))
             && let Some(life) = turn.view.limits().above(known)
         {
             self.raise(turn.now, life);
@@ -186,7 +186,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// therefore continues after that number, or in a later life.
     pub(super) fn note_own(&mut self, turn: &Turn<'_, P, M>, life: u64, sequence: u64) {
         if life > self.incarnation {
-            return self.make_room_above(turn, life, false);
+            let includes_present = false;
+            return self.make_room_above(turn, life, includes_present);
         }
         // No member believes a number that is further ahead.
         let believed = sequence.saturating_sub(self.sequence) <= 2 * SEQUENCES_AHEAD;
@@ -196,7 +197,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.sequence = sequence;
         if sequence >= SEQUENCES_AHEAD / 2 {
             // Members that do not know this life yet would soon reject its numbers.
-            self.make_room_above(turn, life, true);
+            let includes_present = true;
+            self.make_room_above(turn, life, includes_present);
         }
     }
 
@@ -507,7 +509,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         out: &mut Vec<Output<P, M>>,
     ) -> bool {
         let turn = &mut context.turn(out);
-        let lacks = id.origin().is_some_and(|origin| self.note(turn, id, origin, true));
+        let lacks = id.origin().is_some_and(|origin| self.note(turn, id, origin, Discovery::Compared));
         if lacks {
             self.wake(turn);
             self.work(turn);

@@ -22,7 +22,7 @@ use super::{
     },
     repair::{
         arriving::LONG_PUSH,
-        wants::{Expected, Unanswered},
+        wants::{Discovery, Expected, Unanswered},
     },
     turn::Turn,
 };
@@ -172,7 +172,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Notes that a peer holds a rumor, if this node lacks it. Returns whether it does. A node that has not entered
     /// wants only what is pushed: comparison brings the rest later.
-    pub(super) fn note(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, from: P, compared: bool) -> bool {
+    pub(super) fn note(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, from: P, discovery: Discovery) -> bool {
         self.note_if_own(turn, id);
         let lacking = self.has_entered()
             && from != self.me
@@ -180,15 +180,15 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             && self.disbelieves(turn.view, id).is_none();
         if lacking && !turn.view.is_over_share(id) {
             let limit = self.config.wanted;
-            self.traffic_mut().wants.note(id, from, compared, limit);
+            self.traffic_mut().wants.note(id, from, discovery, limit);
         }
         lacking
     }
 
     /// Notes that `peers` hold a rumor, if this node lacks it. They are asked in this order.
-    pub(super) fn note_all(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, peers: &[P], compared: bool) {
+    pub(super) fn note_all(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, peers: &[P], discovery: Discovery) {
         for peer in peers {
-            if !self.note(turn, id, *peer, compared) {
+            if !self.note(turn, id, *peer, discovery) {
                 break;
             }
         }
@@ -213,9 +213,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 && (self.lacks_again(id) || self.histories().any(|history| history.covers(id, None)))
             {
                 let sources = sources.get_or_insert_with(|| self.sources(turn, from));
-                self.note_all(turn, id, sources, false);
+                self.note_all(turn, id, sources, Discovery::Offered);
             } else {
-                self.note(turn, id, from, false);
+                self.note(turn, id, from, Discovery::Offered);
             }
             if id.origin() == Some(from) {
                 stale = stale.max(self.superseding(id));
@@ -270,7 +270,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if known < life || !self.has_room(size) {
             return;
         }
-        self.make_room_above(turn, known, true);
+        let includes_present = true;
+        self.make_room_above(turn, known, includes_present);
         // there may be no later life
         if self.incarnation > known {
             self.reissue_earlier(turn);
@@ -402,7 +403,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         for rumor in rumors {
             // Accept only what was asked for, so that an answer cannot bypass a full queue.
             if ids.contains(&rumor.id) {
-                self.accept(turn, Some(sent.to), rumor, false);
+                let is_covered = false;
+                self.accept(turn, Some(sent.to), rumor, is_covered);
             }
         }
         let outcome = if more && progress { Unanswered::LeftOver } else { Unanswered::NotHeld };

@@ -82,7 +82,7 @@ impl<P: PeerId> Swim<P> {
     /// Probes a peer that another node accuses, unless this node leads a case of its own, to which the other node has just contributed.
     pub(super) fn bear_witness(&mut self, now: Duration, peer: P) {
         if self.is_member(&peer) && !self.suspicions.get(&peer).is_some_and(|suspicion| suspicion.leads) {
-            self.probe(now, peer, false);
+            self.probe(now, peer);
         }
     }
 
@@ -143,7 +143,7 @@ impl<P: PeerId> Swim<P> {
         suspicion.retry_due = None;
         if suspicion.mine || suspicion.refused_since.is_some() {
             let under_way = self.flights.values().any(|flight| flight.peer == peer);
-            self.probe(now, peer, false);
+            self.probe(now, peer);
             if under_way {
                 self.arm_retry(now, peer);
             }
@@ -202,7 +202,7 @@ impl<P: PeerId> Swim<P> {
     /// Probes an accuser that has never answered this node.
     fn verify(&mut self, now: Duration, accuser: P) {
         if self.is_member(&accuser) {
-            self.probe(now, accuser, false);
+            self.probe(now, accuser);
         }
     }
 

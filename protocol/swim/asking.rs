@@ -131,7 +131,7 @@ impl<P: PeerId> Swim<P> {
         let put = (self.asking.most as f64 / PUT_IN_A_PERIOD).powi(2).min(LONGEST_PUT);
         let steps = libm::log2(1.0 + rank as f64) / 2.0;
         // Only a node that asks in its turn probes a member of which nobody has had news.
-        let asked = self.asking.first_probed.filter(|_| !self.introducing.is_introduced);
+        let asked = if self.introducing.is_introduced { None } else { self.asking.first_probed };
         let since = self
             .asking
             .quiet_since
@@ -200,7 +200,7 @@ impl<P: PeerId> Swim<P> {
                 continue;
             }
             self.asking.budget.1 += 1;
-            self.probe(now, peer, false);
+            self.probe(now, peer);
             for flight in self.flights.values_mut().filter(|flight| flight.peer == peer) {
                 flight.introduces = true;
             }

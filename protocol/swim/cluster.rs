@@ -82,13 +82,19 @@ impl<P: PeerId> Swim<P> {
         if is_member { Relation::Member } else { Relation::Stranger }
     }
 
+    /// Returns whether the node that made a statement counts as a member without a merge.
+    pub(super) fn is_related(&self, stated: &Statement) -> bool {
+        let merge = false;
+        self.relation(stated, merge) == Relation::Member
+    }
+
     /// Returns whether [`relate`](Self::relate) without a merge would change anything. It usually would not, and the caller can skip it.
     pub fn learns_cluster(&self, stated: &Statement) -> bool {
         !stated.is_passive()
             && stated
                 .cluster
                 .is_some_and(|theirs| self.cluster.id.is_none_or(|mine| theirs < mine) || !self.cluster.has(theirs))
-            && self.relation(stated, false) == Relation::Member
+            && self.is_related(stated)
     }
 
     /// Compares clusters with the node that made a statement, and merges with its cluster if that was requested. Call

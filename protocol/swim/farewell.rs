@@ -94,7 +94,7 @@ impl<P: PeerId> Swim<P> {
             if lacking == 0 {
                 self.accept_farewell(now, &peer);
             } else if checks().count() < SAMPLE && checks().filter(|check| !check.asked).count() < lacking {
-                self.probe(now, peer, false);
+                self.probe(now, peer);
             }
         }
     }

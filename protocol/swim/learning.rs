@@ -17,6 +17,15 @@ use crate::{Chance, peer_id::PeerId, tree::MOST_DIRECT};
 /// peer takes in that time, and few enough that no claim comes near the last turn, which a peer could not contradict.
 pub(super) const TURNS_AHEAD: u32 = 1_000;
 
+/// How the statement of a peer has reached this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Hearing {
+    /// It came in a request, which anybody can send in the name of the peer.
+    Request,
+    /// It came in the answer to a request of this node.
+    Answer,
+}
+
 impl<P: PeerId> Swim<P> {
     /// Merges a piece of news into the view. Returns whether it was new.
     pub(super) fn learn(&mut self, now: Duration, update: Update<P>, chance: &mut Chance) -> bool {
@@ -92,7 +101,7 @@ impl<P: PeerId> Swim<P> {
     /// Probes a peer at most once a second, because every claim would otherwise make each node send it a request.
     fn probe_for_claim(&mut self, now: Duration, at: usize) {
         if self.members[at].nudge(second(now)) {
-            self.probe(now, self.members[at].peer, false);
+            self.probe(now, self.members[at].peer);
         }
     }
 
@@ -333,8 +342,9 @@ impl<P: PeerId> Swim<P> {
         }
     }
 
-    /// Handles a request from `peer`, or, if `answers`, an answer to a request of this node.
-    pub(super) fn heard(&mut self, now: Duration, peer: P, stated: &Statement, answers: bool) {
+    /// Handles a request from `peer`, or an answer to a request of this node.
+    pub(super) fn heard(&mut self, now: Duration, peer: P, stated: &Statement, hearing: Hearing) {
+        let answers = hearing == Hearing::Answer;
         let Ok(at) = self.position(&peer) else {
             return;
         };
@@ -406,7 +416,7 @@ impl<P: PeerId> Swim<P> {
             }
             // The peer may have joined by itself, and then needs no welcome.
             if news && self.find(&peer).is_some_and(|member| member.errands.welcome) {
-                self.probe(now, peer, false);
+                self.probe(now, peer);
             }
         }
         if answers {
@@ -456,7 +466,10 @@ impl<P: PeerId> Swim<P> {
             Some(Status::Pending) if self.asking.most > MOST_DIRECT => {}
             // A probe shows whether the peer is passive.
             Some(Status::Pending | Status::Unreachable) => self.ask_soon(now, peer, chance),
-            Some(_) => self.heard_without_statement(now, peer, true),
+            Some(_) => {
+                let is_direct = true;
+                self.heard_without_statement(now, peer, is_direct);
+            }
             None => {}
         }
     }

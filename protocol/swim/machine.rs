@@ -8,6 +8,7 @@ use rand::RngExt;
 use super::config::{SwimConfig, SwimConfigError};
 use super::flight::Flight;
 use super::interface::{Input, Output, Timer};
+use super::learning::Hearing;
 use super::member::Member;
 use super::parts::{Comparing, Introducing, Leaving, Probing, Reachability, Sweeping, Turn, Vouching};
 use super::standing::{Claim, Incarnation, Status, Update, supersedes};
@@ -127,7 +128,7 @@ impl<P: PeerId> Swim<P> {
             },
             Input::Timer(_) => {}
             Input::Outcome { token, outcome } => self.outcome(now, token, outcome, chance),
-            Input::Heard { peer, stated } => self.heard(now, peer, &stated, false),
+            Input::Heard { peer, stated } => self.heard(now, peer, &stated, Hearing::Request),
             Input::Answered(peer) => self.answered(now, peer, chance),
             Input::Closed(peer) => self.closed(now, peer),
             Input::Met(peer, incarnation) => self.meet(now, peer, incarnation),

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use stateright::{Checker, Model, Property};
 
+use super::learning::Hearing;
 use super::{Claim, Incarnation, Input, Output, Statement, Status, Swim, SwimConfig, Update};
 use crate::Chance;
 use crate::form::sized;
@@ -196,7 +197,7 @@ impl Model for Group {
             Action::Reach { at, peer, exchange } => {
                 let stated = state.nodes[peer as usize].incarnation();
                 // There is at most one exchange per second, so let it be another second.
-                state.node(at).heard(LATE, peer, &Statement::of(stated), true);
+                state.node(at).heard(LATE, peer, &Statement::of(stated), Hearing::Answer);
                 state.settle(at, exchange);
             }
             Action::Decide { at, peer } => {

@@ -12,6 +12,7 @@ use rand::seq::SliceRandom;
 
 use super::flight::Flight;
 use super::interface::{Outcome, Output, Timer, Token};
+use super::learning::Hearing;
 use super::machine::Swim;
 use super::member::{Contact, Member, Past};
 use super::standing::{Claim, Status, Update};
@@ -84,7 +85,7 @@ impl<P: PeerId> Swim<P> {
             _ => self.next_in_turn(chance),
         };
         if let Some(peer) = next {
-            self.probe(now, peer, true);
+            self.probe_on_schedule(now, peer);
         }
     }
 
@@ -99,7 +100,7 @@ impl<P: PeerId> Swim<P> {
         let probed = |peer: &P| self.flights.values().any(|flight| flight.peer == *peer);
         let next = self.round().find(|member| !self.accuses(member) && !probed(&member.peer)).map(|member| member.peer);
         if let Some(next) = next {
-            self.probe(now, next, true);
+            self.probe_on_schedule(now, next);
         }
     }
 
@@ -156,12 +157,23 @@ impl<P: PeerId> Swim<P> {
     /// Probes a peer at once whose kept connection to this node has closed, because that happens when a process ends.
     pub(super) fn closed(&mut self, now: Duration, peer: P) {
         if self.is_member(&peer) {
-            self.probe(now, peer, false);
+            self.probe(now, peer);
         }
     }
 
-    /// Begins a probe, unless one of the same peer is under way.
-    pub(super) fn probe(&mut self, now: Duration, peer: P, scheduled: bool) {
+    /// Begins a probe outside the schedule, unless one of the same peer is under way.
+    pub(super) fn probe(&mut self, now: Duration, peer: P) {
+        let scheduled = false;
+        self.begin_probe(now, peer, scheduled);
+    }
+
+    /// Begins a scheduled probe, unless one of the same peer is under way.
+    pub(super) fn probe_on_schedule(&mut self, now: Duration, peer: P) {
+        let scheduled = true;
+        self.begin_probe(now, peer, scheduled);
+    }
+
+    fn begin_probe(&mut self, now: Duration, peer: P, scheduled: bool) {
         let Some(member) = self.find(&peer) else {
             return;
         };
@@ -311,22 +323,24 @@ impl<P: PeerId> Swim<P> {
                 }
                 self.succeed(now, probe, number == 0);
                 self.deny_farewell(now, &peer, asked_about_farewell);
-                self.heard(now, peer, &stated, true);
+                self.heard(now, peer, &stated, Hearing::Answer);
                 self.remind(&peer);
                 self.compare_hashes(now, peer, stated.view);
                 return;
             }
             (Outcome::Answered(stated), Some(via)) => {
-                self.succeed(now, probe, false);
+                let is_first_request = false;
+                self.succeed(now, probe, is_first_request);
                 self.deny_farewell(now, &peer, asked_about_farewell);
-                self.heard(now, via, &stated, true);
-                self.heard_without_statement(now, peer, false);
+                self.heard(now, via, &stated, Hearing::Answer);
+                let is_direct = false;
+                self.heard_without_statement(now, peer, is_direct);
                 if let Ok(at) = self.position(&peer) {
                     self.members[at].indirect = true;
                 }
                 return;
             }
-            (Outcome::Unreachable(stated), Some(via)) => self.heard(now, via, &stated, true),
+            (Outcome::Unreachable(stated), Some(via)) => self.heard(now, via, &stated, Hearing::Answer),
             (Outcome::Unreachable(_), None) | (Outcome::Lost | Outcome::Refused, _) => {}
         }
         if refused && self.leaving.farewells.contains_key(&peer) {
@@ -376,7 +390,9 @@ impl<P: PeerId> Swim<P> {
             return;
         };
         if member.incarnation.is_passive() {
-            self.heard(now, peer, &Statement::default(), direct);
+            // A relayed answer proves no more than a request does.
+            let hearing = if direct { Hearing::Answer } else { Hearing::Request };
+            self.heard(now, peer, &Statement::default(), hearing);
         } else {
             self.withdraw(&peer);
             self.remind(&peer);

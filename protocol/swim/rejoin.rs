@@ -60,7 +60,7 @@ impl<P: PeerId> Swim<P> {
         }
         let is_current = update.claim == Claim::Dead && update.incarnation >= member.incarnation;
         if is_current && chance.random_range(0..self.known as u64) < u64::from(self.config.witnesses) {
-            self.probe(now, update.peer, false);
+            self.probe(now, update.peer);
         }
         true
     }
@@ -94,7 +94,7 @@ impl<P: PeerId> Swim<P> {
             };
         let peers: Vec<P> = draws.iter().filter_map(|draw| take(*draw, &mut failed, chance)).collect();
         for peer in peers {
-            self.probe(now, peer, false);
+            self.probe(now, peer);
         }
         self.keep_reconnecting(now);
     }

@@ -18,7 +18,7 @@ use rand::RngExt as _;
 use super::machine::Swim;
 use super::member::Member;
 use super::standing::Status;
-use super::statement::{Relation, Statement};
+use super::statement::Statement;
 use crate::Chance;
 use crate::peer_id::PeerId;
 
@@ -82,9 +82,9 @@ impl<P: PeerId> Swim<P> {
         let life = stated.incarnation.life;
         let has_life = |member: &&Member<P>| member.incarnation.life == life;
         // A member may state a name, and be reached at an address. Only its life identifies it then.
-        let by_life = || self.members.iter().filter(|_| !stated.is_passive()).find(has_life);
+        let by_life = || if stated.is_passive() { None } else { self.members.iter().find(has_life) };
         let member = self.find(seed).filter(|member| has_life(member) || stated.is_passive()).or_else(by_life);
-        let is_related = self.relation(stated, false) == Relation::Member;
+        let is_related = self.is_related(stated);
         let is_in_cluster = is_related && (stated.cluster.is_some() || stated.view == self.view_hash());
         match member.map(|member| (member.peer, member.status())) {
             Some((_, Status::Left | Status::Expelled)) => SeedStanding::Settled,

@@ -32,7 +32,7 @@ impl<P: PeerId> Swim<P> {
         self.sweeping.periods = periods;
         let count = LEAST_PROBES.max(2 * found).min(self.config.asks as usize);
         for peer in self.draw(count, chance, |_| true) {
-            self.probe(now, peer, true);
+            self.probe_on_schedule(now, peer);
         }
     }
 }

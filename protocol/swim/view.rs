@@ -87,7 +87,8 @@ impl<P: PeerId> Swim<P> {
         if sync.news.len() > MAX_ENTRIES {
             return Err(SyncError::Entries(sync.news.len()));
         }
-        self.take_view(now, from, &sync.news, false, chance);
+        let is_other_cluster = false;
+        self.take_view(now, from, &sync.news, is_other_cluster, chance);
         let mut page = Page { differing: Vec::new(), entries: Vec::new(), next: None, parts: self.parts() };
         if page.parts > parts && sync.first < parts {
             page.next = Some(0);

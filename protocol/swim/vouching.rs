@@ -64,7 +64,7 @@ impl<P: PeerId> Swim<P> {
         if reported > most / 2 {
             let sample = self.draw(SAMPLE.min(self.config.asks as usize), chance, |member| !member.has_answered());
             for peer in &sample {
-                self.probe(now, *peer, false);
+                self.probe(now, *peer);
             }
             self.vouching.sample = (sample, reported);
         }

@@ -121,13 +121,19 @@ impl Directory {
         !self.own.is_empty()
     }
 
-    /// Notes that an own statement has changed, and whether it still exists.
-    pub(super) fn note(&mut self, key: Key, exists: bool) {
-        if exists {
-            self.own.insert(key.clone());
-        } else {
-            self.own.remove(&key);
-        };
+    /// Notes that an own statement is new or has changed.
+    pub(super) fn note_stated(&mut self, key: Key) {
+        self.own.insert(key.clone());
+        self.record_change(key);
+    }
+
+    /// Notes that an own statement no longer exists.
+    pub(super) fn note_withdrawn(&mut self, key: Key) {
+        self.own.remove(&key);
+        self.record_change(key);
+    }
+
+    fn record_change(&mut self, key: Key) {
         self.changes.push_back(key);
         self.version += 1;
     }

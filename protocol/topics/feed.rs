@@ -236,7 +236,7 @@ impl Feed {
         for (item, count) in items.chain(std::mem::take(&mut self.queue).into_iter().map(|item| (item, Some(1)))) {
             match item {
                 Item::Messages(topic, run) => self.lose(topic, count.map(|_| run.count as u64)),
-                Item::Gap(topic, missed) => self.lose(topic, missed.filter(|_| count.is_some())),
+                Item::Gap(topic, missed) => self.lose(topic, if count.is_some() { missed } else { None }),
                 _ => {}
             }
         }
@@ -291,7 +291,10 @@ impl Feed {
             items.push(item);
         }
         self.bytes -= bytes;
-        self.filled = self.filled.filter(|_| self.bytes >= MAX_QUEUED || self.is_thin(now) && !self.queue.is_empty());
+        self.filled = match self.filled {
+            Some(filled) if self.bytes >= MAX_QUEUED || self.is_thin(now) && !self.queue.is_empty() => Some(filled),
+            _ => None,
+        };
         if items.is_empty() {
             self.queue.shrink_to(64);
         }
@@ -339,7 +342,8 @@ impl Feed {
 
     pub(super) fn failed(&mut self, now: Duration, token: u64, failure: Failure) {
         if let Some((ticket, open)) = self.end_request(token).zip(self.open.as_mut()) {
-            open.window.failed(ticket, true);
+            let may_have_arrived = true;
+            open.window.failed(ticket, may_have_arrived);
         }
         // requests that fail together count as one failure
         if !self.has_requests() {

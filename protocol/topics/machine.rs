@@ -45,6 +45,15 @@ const MAX_NAMED: usize = 4_096;
 /// The number of bits in which a node remembers the topics that it has published on. Two topics with one bit can cause a needless gap.
 const PUBLISHED_BITS: usize = 1 << 18;
 
+/// How the feed of a member has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum FeedEnd {
+    /// The member has sent all its messages.
+    Orderly,
+    /// The member may not have sent all its messages.
+    Abrupt,
+}
+
 /// The bounds of the topics in a group.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
@@ -252,7 +261,7 @@ impl Topics {
         }
         self.is_ending &= was_member == self.is_member;
         for gone in self.peers.keys().filter(|peer| !members.contains(peer)).copied().collect::<Vec<_>>() {
-            self.forget(now, gone, true);
+            self.forget(now, gone, FeedEnd::Abrupt);
             self.peers.remove(&gone);
             self.unknown.remove(&gone);
         }
@@ -343,7 +352,7 @@ impl Topics {
             topic.subscribers.len() == 1
         });
         if is_first {
-            self.directory.note((name.clone(), 0), true);
+            self.directory.note_stated((name.clone(), 0));
         }
         Ok((id, self.directory.version))
     }
@@ -386,7 +395,7 @@ impl Topics {
         self.set_stated(self.figures.stated_bytes as usize - bytes);
         self.figures.tracked -= u64::from(withdrawn == Some(id));
         if let Some(id) = withdrawn {
-            self.directory.note((name.clone(), id), false);
+            self.directory.note_withdrawn((name.clone(), id));
         }
     }
 
@@ -420,7 +429,7 @@ impl Topics {
             Some(replaced) => self.set_stated(self.figures.stated_bytes as usize - replaced.bytes(name)),
             None => self.figures.tracked += 1,
         }
-        self.directory.note((name.clone(), entry.1), true);
+        self.directory.note_stated((name.clone(), entry.1));
         Ok((entry.1, self.directory.version))
     }
 
@@ -602,26 +611,33 @@ impl Topics {
         self.busy.0.insert(member);
         if peer.process.replace(process).is_some_and(|former| former != process) {
             peer.feed.reopen();
-            self.forget(now, member, true);
+            self.forget(now, member, FeedEnd::Abrupt);
         }
     }
 
     /// Takes what a member says of itself in a request or an answer.
-    fn meet(&mut self, now: Duration, member: Nid, sender: Sender, is_request: bool) {
+    fn meet(&mut self, now: Duration, member: Nid, sender: Sender) {
         self.note_process(now, member, sender.process);
         let Some(peer) = self.peers.get_mut(&member) else { return };
         peer.feed.heard();
         if !sender.has_statements {
             peer.unknown_since = None;
         }
-        // an answer says it by its outcome
-        if is_request && self.directory.has_statements() && sender.holds != peer.feed.id() {
+    }
+
+    /// Meets the sender of a request, and contacts it if it does not hold the feed of this node. An answer shows that by its outcome.
+    fn meet_requester(&mut self, now: Duration, member: Nid, sender: Sender) {
+        self.meet(now, member, sender);
+        if let Some(peer) = self.peers.get_mut(&member)
+            && self.directory.has_statements()
+            && sender.holds != peer.feed.id()
+        {
             peer.feed.contact();
         }
     }
 
-    /// Drops the feed of a member, and what it has stated. `may_have_lost` says that it may not have sent all its messages.
-    fn forget(&mut self, now: Duration, member: Nid, may_have_lost: bool) {
+    /// Drops the feed of a member, and what it has stated.
+    fn forget(&mut self, now: Duration, member: Nid, end: FeedEnd) {
         let Some(peer) = self.peers.get_mut(&member) else { return };
         self.figures.member_bytes -= std::mem::take(&mut peer.stated_bytes) as u64;
         self.members_of_node.set(self.figures.member_bytes as usize);
@@ -633,7 +649,7 @@ impl Topics {
         }
         let queues = &mut self.queues;
         self.directory.change_all(|topic| {
-            if may_have_lost && topic.publishers.contains(&member) {
+            if end == FeedEnd::Abrupt && topic.publishers.contains(&member) {
                 queues.push_gap(&topic.subscribers, Gap { publisher: Some(member), missed: None });
             }
             topic.publishers.retain(|publisher| *publisher != member);

@@ -260,8 +260,10 @@ impl Comparison {
         let mut asked = Vec::new();
         let mut dots = 0;
         for bucket in &self.buckets {
-            let brought = self.brought.iter().copied().filter(|_| asked.is_empty());
-            let held: Vec<Dot> = replica.entries_of(*bucket).map(|(_, entry)| entry.dot).chain(brought).collect();
+            let mut held: Vec<Dot> = replica.entries_of(*bucket).map(|(_, entry)| entry.dot).collect();
+            if asked.is_empty() {
+                held.extend(&self.brought);
+            }
             dots += held.len() + 1;
             asked.push((*bucket, held));
             if dots >= MAX_DOTS / 8 {

@@ -304,7 +304,11 @@ impl Replica {
         let first = last.map_or(0, Key::bucket);
         let mut counter = None;
         let entries = self.buckets.range(first..).flat_map(move |(index, bucket)| {
-            bucket.entries.range((last.filter(|_| *index == first).map_or(Unbounded, Excluded), Unbounded))
+            let start = match last {
+                Some(last) if *index == first => Excluded(last),
+                _ => Unbounded,
+            };
+            bucket.entries.range((start, Unbounded))
         });
         entries.filter_map(move |(key, (entry, _))| match key.1 {
             Slot::Key(_) => Some((key.clone(), Some(entry.live()?))),

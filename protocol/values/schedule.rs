@@ -145,7 +145,7 @@ impl Schedule {
     pub fn set_members(&mut self, me: &Nid, members: &Group) {
         let successor = members.around(me).map(|[_, next]| next);
         if std::mem::replace(&mut self.successor, successor) != successor {
-            self.preferred = successor.filter(|_| self.has_caught_up());
+            self.preferred = if self.has_caught_up() { successor } else { None };
         }
         // a node that was alone may meet members that are older than it
         if successor.is_some() && !std::mem::replace(&mut self.has_had_company, true) && self.has_caught_up() {

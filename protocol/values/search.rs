@@ -129,18 +129,12 @@ impl Search {
             return None;
         }
         self.credit = self.credit.saturating_sub(1);
-        let after = |member: &Nid| members.around(member).map(|[_, next]| next);
-        let ring = std::iter::successors(after(&Nid::from_bytes([0; 32])), after).take(members.len());
-        let mut others = ring.filter(|member| member != me && !asking.contains(member));
-        let is_behind = |member: &Nid| matches!(self.outcomes.get(member), Some(Outcome::Pulled { .. }));
-        let leader =
-            self.outcomes.keys().find(|member| is_behind(member)).filter(|leader| *leader < me && !self.is_brief);
-        let unasked = others.find(|member| !self.has_asked(member));
-        match leader.filter(|leader| unasked.is_none_or(|unasked| **leader < unasked)) {
-            Some(leader) if is_due && !asking.contains(leader) => {
+        let unasked = self.first_unasked(me, members, asking);
+        match self.leader_to_wait_for(me, unasked) {
+            Some(leader) if is_due && !asking.contains(&leader) => {
                 self.credit = 0;
                 self.doubts_leader = draw.is_multiple_of(4);
-                Some(*leader)
+                Some(leader)
             }
             // the leader may be unable to finish
             Some(_) => {
@@ -148,15 +142,40 @@ impl Search {
                 let other = unasked.or_else(|| self.silent().find(|member| !asking.contains(member)).copied());
                 if is_due || doubts_leader { other } else { None }
             }
-            None if unasked.is_some() => unasked,
-            None => {
-                let may_retry = |member: &&Nid| !asking.contains(member) && is_due;
-                let mut again: Vec<&Nid> = self.silent().filter(may_retry).collect();
-                if again.is_empty() {
-                    again = self.outcomes.keys().filter(|member| is_behind(member)).filter(may_retry).collect();
-                }
-                again.get((draw % again.len().max(1) as u64) as usize).map(|member| **member)
-            }
+            None if is_due && unasked.is_none() => self.draw_retry(asking, draw),
+            None => unasked,
         }
+    }
+
+    /// Returns the lowest other member on the ring that has not been asked, and is not being asked.
+    fn first_unasked(&self, me: &Nid, members: &Group, asking: &BTreeSet<Nid>) -> Option<Nid> {
+        let after = |member: &Nid| members.around(member).map(|[_, next]| next);
+        let mut ring = std::iter::successors(after(&Nid::from_bytes([0; 32])), after).take(members.len());
+        ring.find(|member| member != me && !asking.contains(member) && !self.has_asked(member))
+    }
+
+    /// Returns the leader, if it is lower than this node and the first unasked member. A brief search waits for no leader.
+    fn leader_to_wait_for(&self, me: &Nid, unasked: Option<Nid>) -> Option<Nid> {
+        if self.is_brief {
+            return None;
+        }
+        let leader = *self.pulled().next()?;
+        let is_lowest = leader < *me && unasked.is_none_or(|unasked| leader < unasked);
+        is_lowest.then_some(leader)
+    }
+
+    /// Draws a member to ask again. It prefers those whose last comparison has failed.
+    fn draw_retry(&self, asking: &BTreeSet<Nid>, draw: u64) -> Option<Nid> {
+        let may_retry = |member: &&Nid| !asking.contains(member);
+        let mut again: Vec<&Nid> = self.silent().filter(may_retry).collect();
+        if again.is_empty() {
+            again = self.pulled().filter(may_retry).collect();
+        }
+        again.get((draw % again.len().max(1) as u64) as usize).map(|member| **member)
+    }
+
+    /// Iterates over the members whose values this replica has pulled, lowest first.
+    fn pulled(&self) -> impl Iterator<Item = &Nid> {
+        self.outcomes.iter().filter(|(_, outcome)| matches!(outcome, Outcome::Pulled { .. })).map(|(member, _)| member)
     }
 }

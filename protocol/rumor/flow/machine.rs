@@ -110,7 +110,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
                 self.origin_answered(context, from, asked, reply);
             }
             Input::PeerEntered(_) if self.positions.records().is_empty() => {}
-            Input::PeerEntered(peer) => self.survey().request_question(peer, true),
+            Input::PeerEntered(peer) => self.survey().request_mutual_question(peer),
             Input::Returned => self.survey().note_return(now),
             Input::Timer => {
                 self.timer = None;
@@ -139,7 +139,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
             Question::Positions { digest, .. } if digest == self.positions.digest() => &[],
             Question::Positions { is_mutual, .. } => {
                 if is_mutual {
-                    self.survey().request_question(from, false);
+                    self.survey().request_question(from);
                 }
                 self.positions.records()
             }

@@ -59,7 +59,9 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         }
         context.gossip.postpone(id);
         let is_awaited = || self.order.missing(origin).is_some_and(|(missing, _)| *id <= missing);
-        if let Some(rumor) = arrival.rumor.as_mut().filter(|_| !context.host.is_stopping() || is_awaited()) {
+        if let Some(rumor) = arrival.rumor.as_mut()
+            && (!context.host.is_stopping() || is_awaited())
+        {
             context.host.promise(rumor);
         }
         self.order.add(context.now, origin, sequence, arrival);

@@ -90,9 +90,16 @@ impl<P: PeerId> Survey<P> {
     }
 
     /// Asks a peer soon. One for which there is no room meets a later round.
-    pub(super) fn request_question(&mut self, peer: P, is_mutual: bool) {
+    pub(super) fn request_question(&mut self, peer: P) {
         if self.waiting.len() < MAX_WAITING {
-            *self.waiting.entry(peer).or_default() |= is_mutual;
+            self.waiting.entry(peer).or_default();
+        }
+    }
+
+    /// Like [`request_question`](Self::request_question), but a peer with other positions asks back.
+    pub(super) fn request_mutual_question(&mut self, peer: P) {
+        if self.waiting.len() < MAX_WAITING {
+            self.waiting.insert(peer, true);
         }
     }
 
@@ -107,7 +114,7 @@ impl<P: PeerId> Survey<P> {
             self.retry = Some(retry);
             self.next_round = Some(now + retry);
             for witness in witnesses(now, me, view) {
-                self.request_question(witness, true);
+                self.request_mutual_question(witness);
             }
             self.is_alone = self.waiting.is_empty();
         }

@@ -29,6 +29,7 @@ use crate::{
         message::{Answer, Content, History, Id, Request, Rumor},
         micros,
         push::{choice::following, spreading::rumor},
+        repair::wants::Discovery,
         turn::Turn,
     },
 };
@@ -154,7 +155,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(crate) fn witness_answered(&mut self, turn: &mut Turn<'_, P, M>, from: P, history: &History<P>) {
         let mut lacks = false;
         for id in &history.ids {
-            lacks |= !self.knows(id) && self.note(turn, id, from, true);
+            lacks |= !self.knows(id) && self.note(turn, id, from, Discovery::Compared);
         }
         if lacks {
             self.wake(turn);
@@ -190,10 +191,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let now = micros(turn.now);
         let born = now - micros(age);
         let is_useful = age <= self.config.age_limit(urgency) && self.config.hop_limit.is_none_or(|limit| hop < limit);
-        let Some(before) = self.former.as_deref_mut().and_then(Former::performed_mut).filter(|_| is_useful) else {
+        let Some(before) = self.former.as_deref_mut().and_then(Former::performed_mut) else {
             return Answer::Had;
         };
-        if before.regained.mark(&id, born, now, &self.config) == Mark::New {
+        if is_useful && before.regained.mark(&id, born, now, &self.config) == Mark::New {
             self.hold(&id, Held::new(rumor, born, Source::Regained));
         }
         Answer::Had

@@ -339,8 +339,11 @@ impl<P: Copy + Ord> Seen<P> {
             changes.push(SeenChange::Life { origin, incarnation, seen });
         }
         for (id, born) in std::mem::take(opaque) {
-            let born = born.filter(|_| !postponed.contains_key(&Id::Opaque(id.clone())));
-            changes.push(SeenChange::Opaque { id, born: born.map(|born| shifted(born, epoch)) });
+            let born = match born {
+                Some(born) if !postponed.contains_key(&Id::Opaque(id.clone())) => Some(shifted(born, epoch)),
+                _ => None,
+            };
+            changes.push(SeenChange::Opaque { id, born });
         }
         if std::mem::take(horizons) {
             let numbered = shifted(self.horizon, epoch);

@@ -28,6 +28,15 @@ use crate::{
 /// The most members that an arc leaves out. Further ones get a duplicate.
 const MAX_SKIPPED: usize = 16;
 
+/// What happens to the parts of an arc in which this node has no link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum UnlinkedParts {
+    /// Each goes with a neighbouring part that has a link, because opening a link costs as much as several hops.
+    Joined,
+    /// Each goes to one of its own members.
+    Separate,
+}
+
 /// What a node needs to spread rumors by arcs.
 #[derive(Clone, Copy, Debug)]
 pub struct RingView<'a, P> {
@@ -132,8 +141,6 @@ impl Handover {
     /// Divides the arc into as many parts as the fan-out, and draws a member of each, if possible one with a link. The `unfit` members
     /// are not drawn, and so are served by others. Returns nothing if there are no others.
     ///
-    /// With `joins`, a part without a link goes with a neighbouring one that has one, because opening a link costs as much as several hops.
-    ///
     /// With zones, one part is reserved for the zone of `me`. The other zones share the remaining parts, whole. Parts that are still left
     /// divide the zone of `me`, and never another one.
     pub(crate) fn split<P: PeerId>(
@@ -141,7 +148,7 @@ impl Handover {
         view: &RingView<'_, P>,
         me: P,
         fanout: usize,
-        joins: bool,
+        unlinked: UnlinkedParts,
         unfit: &[P],
         chance: &mut Chance,
     ) -> Vec<Part<P>> {
@@ -149,7 +156,7 @@ impl Handover {
         let linked = view.linked.map(|linked| linked.ordered_like(ring));
         let view = &RingView { linked: linked.as_deref(), ..*view };
         if !ring.has_zones() {
-            return self.divide(view, fanout, joins, unfit, chance);
+            return self.divide(view, fanout, unlinked, unfit, chance);
         }
         let zones = self.zones(ring, me, unfit);
         let others = zones.iter().filter(|(_, is_own)| !is_own).count();
@@ -163,11 +170,11 @@ impl Handover {
             let (first, number) = &sharing[0];
             let (last, _) = &sharing[sharing.len() - 1];
             if number.is_none() {
-                parts.extend(first.divide(view, fanout.saturating_sub(far_parts).max(1), joins, unfit, chance));
+                parts.extend(first.divide(view, fanout.saturating_sub(far_parts).max(1), unlinked, unfit, chance));
                 continue;
             }
             // for a member of the first zone, the further ones are then one range
-            let drawn = first.divide(view, 1, false, unfit, chance);
+            let drawn = first.divide(view, 1, UnlinkedParts::Separate, unfit, chance);
             parts.extend(drawn.into_iter().map(|(peer, _)| (peer, self.part(first.first, last.last))));
         }
         parts
@@ -193,7 +200,7 @@ impl Handover {
         &self,
         view: &RingView<'_, P>,
         fanout: usize,
-        joins: bool,
+        unlinked: UnlinkedParts,
         unfit: &[P],
         chance: &mut Chance,
     ) -> Vec<Part<P>> {
@@ -213,7 +220,7 @@ impl Handover {
             |peer: P| !unfit.contains(&peer) && !self.skipped.contains(&ring.position_of(peer)) && ring.contains(peer);
         let count = places.len() - holes.len();
         let wanted = fanout.min(count);
-        let joins = joins && count > fanout;
+        let joins = unlinked == UnlinkedParts::Joined && count > fanout;
         let mut parts: Vec<(Part<P>, bool)> = Vec::with_capacity(wanted);
         for number in 0..wanted {
             let start = number * count / wanted;
@@ -257,7 +264,8 @@ mod tests {
                 arc.skip(member.bits());
             }
             let view = RingView { members: &ring, linked: linked.as_ref(), silent: &BTreeSet::new() };
-            let parts = arc.split(&view, 0, fanout, joins, &unfit, &mut Chance::new(seed));
+            let unlinked = if joins { UnlinkedParts::Joined } else { UnlinkedParts::Separate };
+            let parts = arc.split(&view, 0, fanout, unlinked, &unfit, &mut Chance::new(seed));
             let fit = arc.members(&ring).filter(|member| !unfit.contains(member)).count();
             prop_assert!(parts.len() == fanout.min(fit) || joins && (1..fanout).contains(&parts.len()));
             for (peer, part) in &parts {
@@ -281,7 +289,7 @@ mod tests {
             let arc = Handover { first: ends.0, last: ends.1, skipped: Vec::new(), view: 0, repeats: 0 };
             let linked = Ring::from_iter(linked);
             let view = RingView { members: &ring, linked: Some(&linked), silent: &BTreeSet::new() };
-            let parts = arc.split(&view, me, fanout, true, &unfit, &mut Chance::new(seed));
+            let parts = arc.split(&view, me, fanout, UnlinkedParts::Joined, &unfit, &mut Chance::new(seed));
             for (peer, part) in &parts {
                 prop_assert!(part.serves(ring.position_of(*peer)) && !unfit.contains(peer));
             }
@@ -303,7 +311,8 @@ mod tests {
             let (mut reached, mut entered) = (vec![origin], vec![origin % zones]);
             while let Some((me, mut arc)) = waiting.pop() {
                 arc.skip(ring.position_of(me));
-                let parts = arc.split(&view, me, fanout, me != origin, &[], &mut chance);
+                let unlinked = if me == origin { UnlinkedParts::Separate } else { UnlinkedParts::Joined };
+                let parts = arc.split(&view, me, fanout, unlinked, &[], &mut chance);
                 prop_assert!(parts.len() <= fanout);
                 reached.extend(parts.iter().map(|(peer, _)| *peer));
                 entered.extend(parts.iter().map(|(peer, _)| peer % zones).filter(|zone| *zone != me % zones));

@@ -16,7 +16,7 @@
 //! It also gets the whole part of a zone that is cut off.
 
 use super::{
-    arcs::{Handover, Part, RingView},
+    arcs::{Handover, Part, RingView, UnlinkedParts},
     choice::choose,
     traffic::{LATE_SHARE, Queue, QueuedRumor, Sending, Sent, Traffic},
 };
@@ -41,6 +41,15 @@ const DETOUR_REPEATS: u8 = TRIES / 2;
 
 /// The most requests under way to a silent member. A guess: enough for the retries of a rumor, and few of a stream.
 const MAX_TO_SILENT: usize = 8;
+
+/// Whether the member that is handed a part has the rumor already.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Possession {
+    /// The member may have the rumor, so a large one is only offered.
+    Possible,
+    /// The rumor is pushed at any size.
+    Unlikely,
+}
 
 impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Returns the arc that goes with a request under way. Pass it to the peer's [`take_over`](Self::take_over).
@@ -83,16 +92,18 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(crate) fn start_arcs(&mut self, turn: &mut Turn<'_, P, M>, ring: &RingView<'_, P>, id: &Id<P>) -> usize {
         let mut whole = Handover::whole(ring.members, self.me, turn.chance);
         whole.skip(ring.members.position_of(self.me));
-        self.note_served(turn, id, Some(&whole), true);
+        let is_first = true;
+        self.note_served(turn, id, Some(&whole), is_first);
         // a node outside the group keeps no links to it, and would always draw those of its first rumor
-        let drawn_from = RingView { linked: ring.linked.filter(|_| ring.members.contains(self.me)), ..*ring };
-        let mut parts = self.split(turn, &drawn_from, id, &whole, &self.unfit(ring), false);
+        let linked = if ring.linked.is_some() && ring.members.contains(self.me) { ring.linked } else { None };
+        let drawn_from = RingView { linked, ..*ring };
+        let mut parts = self.split(turn, &drawn_from, id, &whole, &self.unfit(ring), UnlinkedParts::Separate);
         if parts.is_empty() {
-            parts = whole.split(&drawn_from, self.me, turn.fanout, false, &[], turn.chance);
+            parts = whole.split(&drawn_from, self.me, turn.fanout, UnlinkedParts::Separate, &[], turn.chance);
         }
         let count = parts.len();
         for (peer, part) in parts {
-            if let Some(sent) = self.push(turn, peer, id, true) {
+            if let Some(sent) = self.push_first(turn, peer, id) {
                 sent.arc = Some(part.clone());
             }
             self.watch_last(turn, ring);
@@ -148,7 +159,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let Some(ring) = self.ring_of(turn, &arc) else { return };
         let mut unfit = self.unfit(&ring);
         unfit.extend(failed);
-        let parts = self.split(turn, &ring, id, &arc, &unfit, true);
+        let parts = self.split(turn, &ring, id, &arc, &unfit, UnlinkedParts::Joined);
         if parts.is_empty() {
             return self.serve_unfit(turn, &ring, id, arc, &unfit, failed);
         }
@@ -158,7 +169,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         for (peer, part) in parts {
             // this node is then the first one to try the zone
             let is_detour = arc.repeats == DETOUR_REPEATS && ring.members.separates(self.me, peer);
-            self.give(turn, &ring, id, (peer, part), arc.repeats > 0 && !is_detour && !is_overdue);
+            let may_have = arc.repeats > 0 && !is_detour && !is_overdue;
+            let possession = if may_have { Possession::Possible } else { Possession::Unlikely };
+            self.give(turn, &ring, id, (peer, part), possession);
         }
     }
 
@@ -177,21 +190,27 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         id: &Id<P>,
         arc: &Handover,
         unfit: &[P],
-        joins: bool,
+        unlinked: UnlinkedParts,
     ) -> Vec<Part<P>> {
         let may_detour = arc.repeats < DETOUR_REPEATS && ring.members.has_three_zones();
         let is_cut_off = |gossip: &Self, peer| {
             may_detour && ring.members.separates(gossip.me, peer) && gossip.paths().is_zone_cut_off(peer)
         };
         let passed_over = Vec::from_iter(unfit.iter().copied().filter(|peer| !is_cut_off(self, *peer)));
-        let mut parts = arc.split(ring, self.me, turn.fanout, joins, &passed_over, turn.chance);
+        let mut parts = arc.split(ring, self.me, turn.fanout, unlinked, &passed_over, turn.chance);
         if arc.repeats == 0 && !parts.is_empty() {
             self.probe_silent(turn, ring, id, arc);
         }
         parts.retain(|(peer, part)| {
             let helper = is_cut_off(self, *peer).then(|| self.helper(turn, ring, *peer, unfit)).flatten();
             if let Some(helper) = helper {
-                self.give(turn, ring, id, (helper, Handover { repeats: DETOUR_REPEATS, ..part.clone() }), false);
+                self.give(
+                    turn,
+                    ring,
+                    id,
+                    (helper, Handover { repeats: DETOUR_REPEATS, ..part.clone() }),
+                    Possession::Unlikely,
+                );
                 self.probe(turn, *peer);
             }
             helper.is_none()
@@ -218,13 +237,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             && let Some(helper) = self.helper(turn, ring, first, unfit)
         {
             arc.repeats = arc.repeats.max(DETOUR_REPEATS);
-            self.give(turn, ring, id, (helper, arc.clone()), true);
+            self.give(turn, ring, id, (helper, arc.clone()), Possession::Possible);
         }
         arc.repeats = arc.repeats.max(1);
         for member in members.into_iter().filter(|member| Some(*member) != failed) {
             if self.may_try(ring, id, member) {
                 let position = ring.members.position_of(member);
-                let sent = self.give(turn, ring, id, (member, arc.part(position, position)), true);
+                let sent = self.give(turn, ring, id, (member, arc.part(position, position)), Possession::Possible);
                 if let Some(sent) = sent {
                     sent.excused = None;
                 }
@@ -276,19 +295,19 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
-    /// Hands a part to a member, and begins to wait for the receipt. A member that `may_have` the rumor is only offered a large one.
+    /// Hands a part to a member, and begins to wait for the receipt.
     fn give(
         &mut self,
         turn: &mut Turn<'_, P, M>,
         ring: &RingView<'_, P>,
         id: &Id<P>,
         (to, arc): Part<P>,
-        may_have: bool,
+        possession: Possession,
     ) -> Option<&mut Sent<P>> {
-        let sent = if may_have && self.store.get(id)?.size.wire > self.config.eager_bytes {
+        let sent = if possession == Possession::Possible && self.store.get(id)?.size.wire > self.config.eager_bytes {
             self.offer_one(turn, to, id)
         } else {
-            self.push(turn, to, id, false)
+            self.push(turn, to, id)
         };
         sent?.arc = Some(arc);
         self.watch_last(turn, ring);
@@ -325,7 +344,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         // comparisons make up for what finds no room
         if arc.repeats < TRIES && self.has_room(size) {
             let tries_again = why == Missing::Lost && ring.linked.is_none();
-            self.enqueue_arc(id, size, arc, Some(to).filter(|_| !tries_again));
+            self.enqueue_arc(id, size, arc, if tries_again { None } else { Some(to) });
         }
     }
 }

@@ -39,7 +39,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 let is_notice = !turn.view.is_reference(peer);
                 if has_room && !turn.view.is_silent(peer) {
                     for (id, _) in &young {
-                        if let Some(sent) = self.push(turn, peer, id, false) {
+                        if let Some(sent) = self.push(turn, peer, id) {
                             sent.is_notice = is_notice;
                         }
                     }

@@ -53,7 +53,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 && let Some((to, ids)) = traffic.wants.next(self.number + 1, self.config.batch)
             {
                 let has_room = traffic.sent.len() + 1 < limit && traffic.pulls() + 1 < self.config.pulls;
-                let second = traffic.wants.second_offerer(&ids[0]).filter(|_| has_room).map(|to| (to, ids[0].clone()));
+                let second = match traffic.wants.second_offerer(&ids[0]) {
+                    Some(to) if has_room => Some((to, ids[0].clone())),
+                    _ => None,
+                };
                 let has_arc = ids.iter().any(|id| traffic.wants.has_arc(id));
                 self.send(turn, to, Sending::Pull(ids.into()));
                 // a member of the own zone is often asked on a guess, and must not hold up the one that has the rumor
@@ -210,13 +213,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Pushes an own rumor to its first peers, which are all random.
     fn start(&mut self, turn: &mut Turn<'_, P, M>, id: &Id<P>, calm: bool) {
-        let pushes = match self.ring(turn).filter(|_| !calm) {
-            Some(ring) => self.start_arcs(turn, &ring, id),
-            None => {
+        let pushes = match self.ring(turn) {
+            Some(ring) if !calm => self.start_arcs(turn, &ring, id),
+            _ => {
                 let count = if calm { self.calm_count(turn.fanout) } else { turn.fanout.max(1) };
                 let drawn = choose(turn.view, self.me, count, None, turn.chance);
-                let peers = self.pass_over_silent(turn, id, drawn, true);
-                peers.into_iter().filter(|peer| self.push(turn, *peer, id, true).is_some()).count()
+                let peers = self.pass_over_silent(turn, id, drawn, Source::Own);
+                peers.into_iter().filter(|peer| self.push_first(turn, *peer, id).is_some()).count()
             }
         };
         if let Id::Numbered { incarnation, sequence, .. } = id {
@@ -241,8 +244,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             choose_around(turn.view, self.me, neighbours_among(count), count, from, turn.chance)
         };
         if is_small {
-            for peer in self.pass_over_silent(turn, &ids[0], peers, false) {
-                self.push(turn, peer, &ids[0], false);
+            for peer in self.pass_over_silent(turn, &ids[0], peers, Source::Relay) {
+                self.push(turn, peer, &ids[0]);
             }
         } else if calm {
             for peer in peers {
@@ -257,12 +260,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Offers a rumor to the silent ones among its peers, and returns those to push it to. An origin draws others in their place, and keeps
     /// the silent ones if it finds nobody else.
-    fn pass_over_silent(&mut self, turn: &mut Turn<'_, P, M>, id: &Id<P>, drawn: Vec<P>, own: bool) -> Vec<P> {
+    fn pass_over_silent(&mut self, turn: &mut Turn<'_, P, M>, id: &Id<P>, drawn: Vec<P>, source: Source) -> Vec<P> {
         let (silent, mut peers): (Vec<P>, Vec<P>) = drawn.iter().partition(|peer| turn.view.is_silent(**peer));
         if silent.is_empty() {
             return drawn;
         }
-        if own {
+        if source == Source::Own {
             let further = choose(turn.view, self.me, 4 * drawn.len(), None, turn.chance).into_iter();
             let further = further.filter(|peer| !drawn.contains(peer) && !turn.view.is_silent(*peer));
             peers.extend(further.take(silent.len()));
@@ -293,12 +296,23 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             held.waiting = false;
             ids.push(next.id);
         }
-        let from = from.filter(|_| ids.len() == 1);
+        let from = if ids.len() == 1 { from } else { None };
         (ids.into(), from)
     }
 
     /// Pushes a rumor, unless it is not held or a reference node has had it. Returns the request.
-    pub(crate) fn push(&mut self, turn: &mut Turn<'_, P, M>, to: P, id: &Id<P>, first: bool) -> Option<&mut Sent<P>> {
+    pub(crate) fn push(&mut self, turn: &mut Turn<'_, P, M>, to: P, id: &Id<P>) -> Option<&mut Sent<P>> {
+        let first = false;
+        self.send_push(turn, to, id, first)
+    }
+
+    /// Like [`push`](Self::push), for an own rumor and one of its first peers.
+    pub(crate) fn push_first(&mut self, turn: &mut Turn<'_, P, M>, to: P, id: &Id<P>) -> Option<&mut Sent<P>> {
+        let first = true;
+        self.send_push(turn, to, id, first)
+    }
+
+    fn send_push(&mut self, turn: &mut Turn<'_, P, M>, to: P, id: &Id<P>, first: bool) -> Option<&mut Sent<P>> {
         let held = self.store.get_mut(id)?;
         if turn.view.is_reference(to) {
             if held.pushed_to.contains(&to) {
@@ -314,7 +328,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(crate) fn offer(&mut self, turn: &mut Turn<'_, P, M>, to: P, ids: &Arc<[Id<P>]>, replacements: u8) {
         if turn.view.is_reference(to) {
             for id in ids.iter() {
-                self.push(turn, to, id, false);
+                self.push(turn, to, id);
             }
         } else if !turn.view.is_silent(to) || !self.traffic_mut().is_offering_to(to) {
             self.send(turn, to, Sending::Offer { ids: ids.clone(), replacements });

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 
+use super::wants::Discovery;
 use crate::{
     peer_id::PeerId,
     rumor::{
@@ -199,7 +200,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let sources = self.sources(turn, from);
         for stretch in held {
             match stretch {
-                Stretch::Opaque(text) => self.note_all(turn, &Id::Opaque(text), &sources, true),
+                Stretch::Opaque(text) => self.note_all(turn, &Id::Opaque(text), &sources, Discovery::Compared),
                 Stretch::Numbered { origin, incarnation, first, last } => {
                     for sequence in first..=last {
                         // A stretch of any length takes a few bytes, so handling it is bounded separately.
@@ -207,7 +208,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                             break;
                         }
                         room -= 1;
-                        self.note_all(turn, &Id::Numbered { origin, incarnation, sequence }, &sources, true);
+                        self.note_all(
+                            turn,
+                            &Id::Numbered { origin, incarnation, sequence },
+                            &sources,
+                            Discovery::Compared,
+                        );
                     }
                 }
             }
@@ -233,7 +239,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             let Some(held) = self.store.get(&id).filter(|held| held.born >= oldest) else { continue };
             young = true;
             if !held.waiting {
-                self.push(turn, peer, &id, false);
+                self.push(turn, peer, &id);
             }
         }
         young

@@ -15,6 +15,15 @@ const MAX_PULL_ATTEMPTS: u8 = 16;
 /// they decide when the last one has a rumor.
 const SINGLE_ATTEMPTS: u8 = 3;
 
+/// How this node has learned that it lacks a rumor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Discovery {
+    /// A peer has offered the rumor.
+    Offered,
+    /// A comparison, or another form of repair, has shown the gap.
+    Compared,
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct Wants<P> {
     /// The values are boxed, because a map of one entry has room for eleven.
@@ -77,7 +86,7 @@ impl<P: Copy + Ord> Wants<P> {
     }
 
     /// Notes that `from` holds a rumor that this node lacks, for at most `limit` rumors.
-    pub(crate) fn note(&mut self, id: &Id<P>, from: P, compared: bool, limit: usize) {
+    pub(crate) fn note(&mut self, id: &Id<P>, from: P, discovery: Discovery, limit: usize) {
         if self.wanted.is_empty() {
             self.fitting = None;
         }
@@ -86,6 +95,7 @@ impl<P: Copy + Ord> Wants<P> {
                 want.offerers.push(from);
             }
         } else if self.wanted.len() < limit.max(1) {
+            let compared = discovery == Discovery::Compared;
             let want = Want { offerers: vec![from], pull: None, attempts: 0, compared, arcs: Vec::new() };
             self.wanted.insert(id.clone(), Box::new(want));
             self.ready.push_back(id.clone());
@@ -202,7 +212,7 @@ mod tests {
         let mut wants = Wants::default();
         let [lost, held] = [1, 2].map(|sequence| Id::Numbered { origin: 1, incarnation: 1, sequence });
         for (id, from) in [(&lost, 1), (&held, 1), (&held, 2)] {
-            wants.note(id, from, false, 100);
+            wants.note(id, from, Discovery::Offered, 100);
         }
         let (_, asked) = wants.next(1, 64).unwrap();
         wants.forget_offerer(1);
@@ -216,7 +226,7 @@ mod tests {
     fn pulls_shrink_after_a_full_answer_and_grow_again() {
         let mut wants = Wants::default();
         for sequence in 1..=100 {
-            wants.note(&Id::Numbered { origin: 1, incarnation: 1, sequence }, 1, true, 100);
+            wants.note(&Id::Numbered { origin: 1, incarnation: 1, sequence }, 1, Discovery::Compared, 100);
         }
         wants.note_answer(1, true);
         let asked = [1, 2, 3, 4].map(|number| {

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use super::{MAX_NAMED, Peer, Topics};
+use super::{FeedEnd, MAX_NAMED, Peer, Topics};
 use crate::{
     identity::Nid,
     routing::mix,
@@ -18,7 +18,7 @@ use crate::{
 impl Topics {
     /// Answers a request of a member.
     pub fn receive(&mut self, now: Duration, from: Nid, request: Request) -> Answer {
-        self.meet(now, from, request.sender, true);
+        self.meet_requester(now, from, request.sender);
         let mut last = None;
         let topics = request.runs().map(|(name, _)| name).filter(|name| last.replace(*name) != Some(name));
         let takes_gaps = |name: &&Text| {
@@ -45,7 +45,7 @@ impl Topics {
             return Some(FeedReply::Opened(*peer.offered.get_or_insert(id)));
         };
         if peer.offered.take_if(|offered| *offered == feed).is_some() {
-            self.forget(now, from, true);
+            self.forget(now, from, FeedEnd::Abrupt);
             self.peers.get_mut(&from)?.incoming = Some((feed, ReceiveWindow::default()));
         }
         let peer = self.peers.get_mut(&from)?;
@@ -110,7 +110,7 @@ impl Topics {
             Item::Complete => self.peers.get_mut(&from)?.unknown_since = None,
             Item::End => {
                 let incoming = self.peers.get(&from)?.incoming;
-                self.forget(now, from, false);
+                self.forget(now, from, FeedEnd::Orderly);
                 let peer = self.peers.get_mut(&from)?;
                 peer.incoming = incoming;
                 peer.unknown_since = None;

@@ -80,12 +80,14 @@ impl Topics {
 
     /// Takes the outcome of a request.
     pub fn answered(&mut self, now: Duration, member: Nid, token: u64, mut answer: Result<Answer, Failure>) {
-        let is_current = |topics: &Topics| topics.peers.get(&member).is_some_and(|peer| peer.feed.awaits(token));
-        match answer.as_ref().ok().filter(|_| is_current(self)) {
-            // a member that has restarted with another view may refuse this node permanently
-            Some(Answer { sender, outcome: FeedReply::Refused, .. }) => self.note_process(now, member, sender.process),
-            Some(answer) => self.meet(now, member, answer.sender, false),
-            None => {}
+        if let Ok(answer) = &answer
+            && self.peers.get(&member).is_some_and(|peer| peer.feed.awaits(token))
+        {
+            match answer.outcome {
+                // a member that has restarted with another view may refuse this node permanently
+                FeedReply::Refused => self.note_process(now, member, answer.sender.process),
+                _ => self.meet(now, member, answer.sender),
+            }
         }
         let Some(Peer { feed, .. }) = self.peers.get_mut(&member).filter(|peer| peer.feed.awaits(token)) else {
             return;
