@@ -16,7 +16,7 @@ use crate::{
     group::{Group, GroupConfig, Groups, is_named_by},
     identity::{Gid, Nid, NodeAddr, Sid},
     member_list::handoff::{Delivery, GroupChange, Handoff, Membership, MissedEdit},
-    peer::{MAX_GROUPS, known::Known},
+    peer::{MAX_LISTED_GROUPS, known::Known},
     swim::{Incarnation, Input, Status, Swim},
 };
 
@@ -154,8 +154,8 @@ impl MemberList {
             self.noted.push(nid);
             let Some(groups) = groups else { continue };
             let before = self.declared.get(&nid).filter(|before| before.life == life || !self.is_too_late(before.life));
-            if groups.len() == MAX_GROUPS
-                && before.is_some_and(|said| said.life == life && said.groups.len() > MAX_GROUPS)
+            if groups.len() == MAX_LISTED_GROUPS
+                && before.is_some_and(|said| said.life == life && said.groups.len() > MAX_LISTED_GROUPS)
             {
                 continue;
             }
@@ -224,7 +224,9 @@ impl MemberList {
     /// Returns whether a peer has said which groups it was started in, in this life. A list that an earlier release may have
     /// shortened does not count.
     pub fn has_declared(&self, nid: &Nid, life: u64) -> bool {
-        self.declared.get(nid).is_some_and(|declared| declared.life == life && declared.groups.len() != MAX_GROUPS)
+        self.declared
+            .get(nid)
+            .is_some_and(|declared| declared.life == life && declared.groups.len() != MAX_LISTED_GROUPS)
     }
 
     /// Returns whether a peer was started in a group only because it remembers the group.

@@ -19,7 +19,7 @@
 //! Messages identify a node by its address, from which its NID follows, because SIDs can differ between the views of
 //! two nodes. The source of an entry, `by`, is a NID, because no node connects to it. `groups` are the groups that
 //! the peer was started in. A peer that continues an earlier life, whose state it has stored, has `remembered`: those of `groups` that
-//! it only remembers. Both lists go on in `moreGroups` and `moreRemembered` after [`MAX_GROUPS`] names.
+//! it only remembers. Both lists go on in `moreGroups` and `moreRemembered` after [`MAX_LISTED_GROUPS`] names.
 //! Hashes (`view`, `facts`) and the ids of clusters are hexadecimal text. A message of news has at most
 //! [`MOST_NEWS`] entries, and can have a [roster](super::write_roster) of further members, and a like text of accusations. A node that
 //! does not read these obtains the members and the verdicts by comparisons.
@@ -40,14 +40,14 @@ use crate::{
 };
 
 /// The most groups in one list of a message. The further groups of a member are in a second list, which earlier releases do not read.
-pub const MAX_GROUPS: usize = 256;
+pub const MAX_LISTED_GROUPS: usize = 256;
 
 /// The most groups in that second list.
-pub(super) const MORE_GROUPS: usize = crate::group::MAX_GROUPS - MAX_GROUPS;
+pub(super) const MORE_GROUPS: usize = crate::group::MAX_GROUPS - MAX_LISTED_GROUPS;
 
 /// Divides groups into the two lists.
 pub(super) fn divide(mut groups: Option<Vec<Gid>>) -> (Option<Vec<Gid>>, Vec<Gid>) {
-    let more = groups.as_mut().map(|groups| groups.split_off(groups.len().min(MAX_GROUPS)));
+    let more = groups.as_mut().map(|groups| groups.split_off(groups.len().min(MAX_LISTED_GROUPS)));
     (groups, more.unwrap_or_default())
 }
 
@@ -80,10 +80,10 @@ struct EntryForm {
     claim: Claim,
     by: Nid,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(deserialize_with = "fields::some_bounded::<_, _, MAX_GROUPS>")]
+    #[serde(deserialize_with = "fields::some_bounded::<_, _, MAX_LISTED_GROUPS>")]
     groups: Option<Vec<Gid>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(deserialize_with = "fields::some_bounded::<_, _, MAX_GROUPS>")]
+    #[serde(deserialize_with = "fields::some_bounded::<_, _, MAX_LISTED_GROUPS>")]
     remembered: Option<Vec<Gid>>,
     #[serde(rename = "moreGroups", default, skip_serializing_if = "Vec::is_empty")]
     #[serde(deserialize_with = "fields::bounded::<_, _, MORE_GROUPS>")]
@@ -115,9 +115,9 @@ impl From<EntryForm> for Entry {
 }
 
 impl Entry {
-    /// Returns whether it has more than [`MAX_GROUPS`] groups. Such an entry is too large for a roster or a page of a view.
+    /// Returns whether it has more than [`MAX_LISTED_GROUPS`] groups. Such an entry is too large for a roster or a page of a view.
     pub fn has_many_groups(&self) -> bool {
-        self.groups.as_ref().is_some_and(|groups| groups.len() > MAX_GROUPS)
+        self.groups.as_ref().is_some_and(|groups| groups.len() > MAX_LISTED_GROUPS)
     }
 
     /// Returns the form on the wire.
@@ -152,7 +152,7 @@ pub struct Ping {
     pub heard: Vec<(Gid, u64)>,
     /// The groups that contain the receiver, if it was restarted and may not know that it is a member.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[serde(deserialize_with = "fields::some_bounded::<_, _, MAX_GROUPS>")]
+    #[serde(deserialize_with = "fields::some_bounded::<_, _, MAX_LISTED_GROUPS>")]
     pub welcome: Option<Vec<Gid>>,
     /// Whether the sender keeps the connection open.
     #[serde(skip_serializing_if = "is_false", deserialize_with = "fields::flag")]
@@ -231,10 +231,10 @@ struct SyncForm {
     #[serde(default, skip_serializing_if = "is_false", deserialize_with = "fields::flag")]
     joining: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(deserialize_with = "fields::some_bounded::<_, _, MAX_GROUPS>")]
+    #[serde(deserialize_with = "fields::some_bounded::<_, _, MAX_LISTED_GROUPS>")]
     groups: Option<Vec<Gid>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(deserialize_with = "fields::some_bounded::<_, _, MAX_GROUPS>")]
+    #[serde(deserialize_with = "fields::some_bounded::<_, _, MAX_LISTED_GROUPS>")]
     remembered: Option<Vec<Gid>>,
     #[serde(rename = "moreGroups", default, skip_serializing_if = "Vec::is_empty")]
     #[serde(deserialize_with = "fields::bounded::<_, _, MORE_GROUPS>")]

@@ -46,7 +46,7 @@ pub use gossip::{Gossip, Message, Shared, answer_of_failure, failed};
 pub(crate) use gossip::{read_whole, write_whole};
 pub use handover::read_handover;
 pub use membership::{
-    Compared, Entry, Listed, Listing, MAX_GROUPS, Part, Ping, Place, Pong, Relay, Relayed, Sync, read_news,
+    Compared, Entry, Listed, Listing, MAX_LISTED_GROUPS, Part, Ping, Place, Pong, Relay, Relayed, Sync, read_news,
 };
 pub use method::Method;
 pub use request::{Answer, Body, Outgoing, Reply, Request};
@@ -55,3 +55,7 @@ pub use roster::{MAX_ROSTER, read_roster, write_roster};
 pub use roster::{read_accusations, write_accusations};
 pub use sender::{answerer, sender};
 pub use stated::Stated;
+
+/// The most groups in one list of a message.
+#[deprecated(since = "0.1.4", note = "use `MAX_LISTED_GROUPS`; `group::MAX_GROUPS` is the most groups of a node")]
+pub const MAX_GROUPS: usize = MAX_LISTED_GROUPS;

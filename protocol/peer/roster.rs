@@ -14,7 +14,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::fields::{self, Whole};
-use super::membership::{Entry, MAX_GROUPS};
+use super::membership::{Entry, MAX_LISTED_GROUPS};
 use crate::facts::{Changes, Version};
 use crate::identity::{Gid, Nid, NodeAddr};
 use crate::swim::{Claim, Incarnation, Update};
@@ -39,7 +39,7 @@ struct Row<'a>(
 );
 
 #[derive(Deserialize)]
-struct Groups(#[serde(deserialize_with = "fields::bounded::<_, _, MAX_GROUPS>")] Vec<Gid>);
+struct Groups(#[serde(deserialize_with = "fields::bounded::<_, _, MAX_LISTED_GROUPS>")] Vec<Gid>);
 
 /// Writes at most [`MAX_ROSTER`] members that are alive, each with all its facts in that life if these are known. Facts that plain
 /// JSON would change, and those past a megabyte, are left out: their node then sends them itself.

@@ -434,7 +434,7 @@ fn malformed_requests_are_rejected_naming_the_method() {
         ("sync", sync(many(1), json!(-1), json!([])), "usize"),
         ("sync", sync(many(1), json!(0), many(MAX_ENTRIES + 1)), "at most 2048 elements are accepted, not 2049"),
         ("sync", sync(many(1), json!(0), json!(null)), "news"),
-        ("ping", json!({"from": node, "welcome": vec!["x"; MAX_GROUPS + 1]}), "at most 256"),
+        ("ping", json!({"from": node, "welcome": vec!["x"; MAX_LISTED_GROUPS + 1]}), "at most 256"),
         ("ping", json!({"from": node, "welcome": [""]}), "group name"),
     ] {
         let named = Method::of_name(method).unwrap();
@@ -461,7 +461,7 @@ fn malformed_entries_are_rejected() {
         ("life", Value::from(0.5)),
         ("turn", Value::from(5e9)),
         ("claim", Value::from("undead")),
-        ("groups", Value::from(vec![Value::from("x"); MAX_GROUPS + 1])),
+        ("groups", Value::from(vec![Value::from("x"); MAX_LISTED_GROUPS + 1])),
     ] {
         let Value::Object(mut object) = whole.clone() else { panic!("an object") };
         object.insert(key, nonsense);

@@ -81,10 +81,12 @@ impl Declaration {
         self.remembered.as_ref().is_some_and(|remembered| remembered.binary_search(gid).is_ok())
     }
 
-    /// Returns whether the node has certainly started without a group. A list of exactly `peer::MAX_GROUPS` names proves
+    /// Returns whether the node has certainly started without a group. A list of exactly `peer::MAX_LISTED_GROUPS` names proves
     /// nothing, because earlier releases cut longer lists to that length.
     pub(super) fn lacks(&self, gid: &Gid) -> bool {
-        !self.is_partial && self.groups.len() != crate::peer::MAX_GROUPS && self.groups.binary_search(gid).is_err()
+        !self.is_partial
+            && self.groups.len() != crate::peer::MAX_LISTED_GROUPS
+            && self.groups.binary_search(gid).is_err()
     }
 
     /// Adds another report of the same life. A shortened list, or a false one, then takes the node out of no group.

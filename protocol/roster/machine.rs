@@ -180,7 +180,8 @@ impl Rosters {
     /// Returns whether a peer has said in this life which groups it was started in. A list that an earlier release may have shortened
     /// does not count.
     pub fn has_declared(&self, nid: &Nid, life: u64) -> bool {
-        self.whole_declaration(nid).is_some_and(|said| said.life == life && said.groups.len() != peer::MAX_GROUPS)
+        self.whole_declaration(nid)
+            .is_some_and(|said| said.life == life && said.groups.len() != peer::MAX_LISTED_GROUPS)
     }
 
     /// Returns whether a peer says that it continues an earlier life in this one.

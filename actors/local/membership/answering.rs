@@ -9,7 +9,9 @@ use chinwag_protocol::{
     identity::{Gid, Nid, NodeAddr},
     join::{self, Host},
     member_list::Known,
-    peer::{self, Answer, Body, Differences, Entry, Listed, MAX_GROUPS, Part, Ping, Place, Pong, Relayed, Stated},
+    peer::{
+        self, Answer, Body, Differences, Entry, Listed, MAX_LISTED_GROUPS, Part, Ping, Place, Pong, Relayed, Stated,
+    },
     swim::{Claim, Input, Outcome, PAGE, Relation, Statement, Update},
     value::Value,
 };
@@ -288,7 +290,7 @@ impl Membership {
     pub(super) fn listed_in(&self, nid: &Nid) -> Vec<Gid> {
         let groups = self.state.groups.borrow();
         let names = groups.listing(nid).map(|(gid, _)| gid).filter(|gid| !gid.is_all());
-        names.take(MAX_GROUPS).cloned().collect()
+        names.take(MAX_LISTED_GROUPS).cloned().collect()
     }
 
     /// Returns all groups that list a node, as far as they differ from what their members have declared.

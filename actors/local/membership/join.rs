@@ -23,7 +23,7 @@ use chinwag_protocol::{
     call::CallError,
     identity::{Gid, NodeAddr},
     join::{Failure, Lead, Outcome, Reason, Step},
-    peer::MAX_GROUPS,
+    peer::MAX_LISTED_GROUPS,
     value::Value,
 };
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
@@ -65,8 +65,8 @@ impl Membership {
     /// Handles a welcome: the member `by` has noticed that this node was restarted, and knows groups that list it. `groups`
     /// names some of them.
     pub(super) fn welcomed(&self, by: NodeAddr, groups: &[Gid]) {
-        let lacks_groups =
-            groups.len() >= MAX_GROUPS || groups.iter().any(|gid| self.state.groups.borrow().entry(gid).is_err());
+        let lacks_groups = groups.len() >= MAX_LISTED_GROUPS
+            || groups.iter().any(|gid| self.state.groups.borrow().entry(gid).is_err());
         let mut membership = self.membership.borrow_mut();
         if membership.swim.has_left() {
             return;

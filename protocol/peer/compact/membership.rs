@@ -11,14 +11,14 @@ use crate::{
     identity::{Gid, Nid},
     packed::Packed,
     peer::{
-        Answer, Body, Compared, Entry, MAX_GROUPS, MAX_HEARD, Method, Ping, Pong, Relay, Relayed, Reply, Request,
-        Stated, Sync, fields,
+        Answer, Body, Compared, Entry, MAX_HEARD, MAX_LISTED_GROUPS, Method, Ping, Pong, Relay, Relayed, Reply,
+        Request, Stated, Sync, fields,
         membership::{MORE_GROUPS, divide, unite},
     },
     swim::{Claim, Incarnation, MAX_ENTRIES, MAX_PARTS, Update},
 };
 
-type Groups = Option<List<Gid, MAX_GROUPS>>;
+type Groups = Option<List<Gid, MAX_LISTED_GROUPS>>;
 
 /// The further groups of the entry in a pong. They follow the answer, where earlier releases do not look.
 type MoreGroups = [List<Gid, MORE_GROUPS>; 2];
@@ -103,7 +103,7 @@ pub(super) fn write_request(Request { from, stated, body }: &Request) -> Option<
     let form = match body {
         // these are written as values
         Body::Ping(Ping { about: Some(entry), .. }) if entry.has_many_groups() => return None,
-        Body::Sync(Sync { groups: Some(groups), .. }) if groups.len() > MAX_GROUPS => return None,
+        Body::Sync(Sync { groups: Some(groups), .. }) if groups.len() > MAX_LISTED_GROUPS => return None,
         Body::Ping(Ping { about, inquire, heard, welcome, kept, merge }) => RequestForm::Ping {
             about: about.as_deref().map(EntryForm::of),
             inquire: inquire.as_ref().map(Address::of),
