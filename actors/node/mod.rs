@@ -45,7 +45,7 @@ use crate::{
     lifecycle::part::Parts,
     local::{
         comm,
-        gossip::{self, Gossip, GossipPart, GossipState, LivenessObserver},
+        gossip::{self, Gossip, GossipPart, GossipState, KnownLives, LivenessObserver},
         groups::{self, map::GroupMap},
         load_sources::LoadSources,
         membership::{self, Membership, MembershipPart, Owned},
@@ -304,12 +304,9 @@ pub fn start(environment: Environment) -> NodeHandle {
     let own_services = RefCell::new(own_services);
     routes.start(move || Routes::new(owner.methods(), starters.clone(), own_services.take()));
     let keeping = keep_saving(&state, &gossip_state, &published_membership, &caller);
-    let liveness = LivenessObserver {
-        membership: published_membership,
-        address: wiring.actors.membership.clone(),
-        standing: state.standing.clone(),
-        stage: wiring.stage.clone(),
-    };
+    let lives =
+        KnownLives { membership: published_membership, standing: state.standing.clone(), stage: wiring.stage.clone() };
+    let liveness = LivenessObserver { lives, address: wiring.actors.membership.clone() };
     gossip.start({
         let state = state.clone();
         let caller = caller.clone();

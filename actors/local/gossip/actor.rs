@@ -96,7 +96,7 @@ impl Gossip {
         let mut groups = shared.groups.borrow_mut();
         if !groups.contains_key(gid) {
             let options = Options::of_node(&entry.config, &self.state.settings)?;
-            let lives = self.liveness.lives();
+            let lives = self.liveness.lives.clone();
             let mut group = self.shared.create_group(gid, &self.state, options, lives);
             group.input(&entry, &self.state, Input::Start, &mut outputs);
             if !group.has_entered() {

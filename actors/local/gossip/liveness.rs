@@ -31,10 +31,11 @@ use crate::{
 };
 
 /// What membership knows of the lives of nodes, for gossip, whose messages are numbered by life.
+#[derive(Clone)]
 pub(crate) struct KnownLives {
-    membership: Option<PublishedMembership>,
-    standing: Arc<Standing>,
-    stage: Arc<Stage>,
+    pub membership: Option<PublishedMembership>,
+    pub standing: Arc<Standing>,
+    pub stage: Arc<Stage>,
 }
 
 impl KnownLives {
@@ -59,15 +60,13 @@ impl KnownLives {
 /// Reports signs of life to the membership actor. Does nothing if membership is off.
 #[derive(Clone)]
 pub(crate) struct LivenessObserver {
-    pub membership: Option<PublishedMembership>,
+    pub lives: KnownLives,
     pub address: Option<Arc<dyn MembershipAddress>>,
-    pub standing: Arc<Standing>,
-    pub stage: Arc<Stage>,
 }
 
 impl LivenessObserver {
     fn read(&self) -> Option<Ref<'_, MembershipState>> {
-        self.membership.as_ref().map(|membership| membership.borrow())
+        self.lives.membership.as_ref().map(|membership| membership.borrow())
     }
 
     fn report(&self, observed: Observed) {
@@ -85,11 +84,6 @@ impl LivenessObserver {
     /// Tells the subscribers of an event of gossip.
     pub(super) fn notify(&self, event: Event) {
         self.report(Observed::Event(event));
-    }
-
-    /// Returns what membership knows of the lives of nodes.
-    pub(super) fn lives(&self) -> KnownLives {
-        KnownLives { membership: self.membership.clone(), standing: self.standing.clone(), stage: self.stage.clone() }
     }
 
     /// Makes membership state the later life that gossip has taken.

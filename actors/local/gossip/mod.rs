@@ -63,7 +63,7 @@ pub(crate) use self::actor::Gossip;
 pub(crate) use self::{
     fanout::compute_fanout,
     heard::Heard,
-    liveness::LivenessObserver,
+    liveness::{KnownLives, LivenessObserver},
     options::Options,
     part::GossipPart,
     receiving::METHODS,
