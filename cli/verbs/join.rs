@@ -52,6 +52,9 @@ pub(super) async fn run(args: JoinArgs) -> Result<(), Failure> {
     }
     readmit(&client, &me, &other).await;
     readmit(&client, &other, &me).await;
+    // Earlier releases lack this method, and a reference node is no seed for it. They meet by the `add`. If the two nodes cannot meet
+    // at all, the loop below reports that.
+    let _ = client.ask("membership", "join", vec![other.to_value()]).await;
     client.ask("groups", "add", vec!["all".into(), other.to_value()]).await?;
     let _shown = waiting(format!("waiting until {} and {other} know each other", client.node));
     loop {

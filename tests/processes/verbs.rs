@@ -283,6 +283,7 @@ fn changes() {
     let mut third = Process::start(&["--port", "8082"]);
     let joined = "127.0.0.1:8082 and 127.0.0.1:8080 are in one cluster; 2 members are alive";
     says("join 127.0.0.1:8080 --connect 127.0.0.1:8082", joined);
+    prints("members --status left --connect 127.0.0.1:8082", 30, "SID  ADDRESS  STATUS\nd3272  127.0.0.1:8081  left");
     let doctor = typed("doctor", 120).out;
     assert!(doctor.contains("ok  2 of 3 members are alive"), "{doctor}");
     assert!(doctor.contains("ok  other members reach the node at 127.0.0.1:8080"), "{doctor}");

@@ -2,7 +2,7 @@
 
 use std::{rc::Rc, time::Duration};
 
-use chinwag::{CallError, NodeAddr, NodeHandle, Value, membership::Settings};
+use chinwag::{CallError, Gid, NodeAddr, NodeHandle, Value, membership::Settings, protocol::swim::Status};
 use chinwag_actors::launcher::{Launched, Launcher};
 use chinwag_simulation::{
     kinds::Kind,
@@ -86,6 +86,30 @@ fn children_that_end_right_after_their_spawn_are_forgotten() {
         let is_alone = async || parent.groups().get("all").await.unwrap().len() == 1;
         until_within(Duration::from_secs(60), "the parent is alone", is_alone).await;
     });
+}
+
+#[test]
+fn a_node_that_is_spawned_or_told_to_join_reports_no_member_that_had_left() {
+    for is_spawned in [true, false] {
+        with_team(async |nursery, [first, _, gone]| {
+            gone.call(Gid::local(), "membership", "leave", ()).await.unwrap();
+            let has_left = async || !sees(&first, "all", gone.nid()).await;
+            until_within(Duration::from_secs(10), "the member has left", has_left).await;
+            if is_spawned {
+                first.status().spawn(at(4)).await.unwrap();
+            } else {
+                let newcomer = nursery.start(&at(4));
+                newcomer.call(Gid::local(), "membership", "join", vec![at(1).to_value()]).await.unwrap();
+            }
+            let newcomer = nursery.1.borrow()[3].clone();
+            assert_eq!(status(&newcomer, gone.nid()).await, Some(Status::Left));
+            let mut events = newcomer.events().await.unwrap();
+            while let Ok(Some(event)) = tokio::time::timeout(Duration::from_secs(10), events.next()).await {
+                assert!(event.peer().is_none_or(|peer| !peer.node.is_same_node(gone.addr())), "{event:?}");
+            }
+            assert_eq!(newcomer.groups().get("all").await.unwrap().len(), 3);
+        });
+    }
 }
 
 /// Keeps edits from a member, and lets nobody compare rosters.

@@ -399,8 +399,20 @@ impl Actor for Membership {
 }
 
 /// The methods of the service.
-pub(crate) const METHODS: [&str; 11] =
-    ["declared", "defer", "inherit", "leave", "list", "look", "rejoin", "remove", "subscribe", "tag", "unsubscribe"];
+pub(crate) const METHODS: [&str; 12] = [
+    "declared",
+    "defer",
+    "inherit",
+    "join",
+    "leave",
+    "list",
+    "look",
+    "rejoin",
+    "remove",
+    "subscribe",
+    "tag",
+    "unsubscribe",
+];
 
 impl Handler<FromPeer> for Membership {
     type Result = Response<peer::Answer>;
@@ -454,6 +466,7 @@ impl Handler<Request> for Membership {
                 deferred.unwrap_or_else(|why| Response::Now(Err(why)))
             }
             "remove" => Response::Now(self.remove(argument, context).and_then(|()| value(Value::Null))),
+            "join" => self.join_once(argument).unwrap_or_else(|why| Response::Now(Err(why))),
             "rejoin" => {
                 self.rejoin(context);
                 Response::Now(value(Value::Null))

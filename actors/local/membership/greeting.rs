@@ -1,8 +1,8 @@
 //! Makes this node and one that it has spawned know each other's lives, so that the child's farewell is heard however soon it stops.
 //!
 //! ```text
-//! parent -- ping ---------> child    the child takes the cluster's id, and states its life and its groups
-//! parent -- news(parent) -> child
+//! parent -- ping --> child    the child takes the cluster's id, and states its life and its groups
+//! parent -- news --> child    the parent's life, and the members that have recently gone, whose arrivals gossip still holds
 //! ```
 
 use actix::{Context, Handler, ResponseFuture};
@@ -11,6 +11,7 @@ use chinwag_protocol::{
     identity::Gid,
     member_list::Known,
     peer::{Answer, Body, Ping},
+    swim::MOST_NEWS,
 };
 
 use super::{actor::Membership, admitting::AddNewcomer, wire};
@@ -28,7 +29,12 @@ impl Handler<Greet> for Membership {
         let ping = Ping { inquire: Some(child.bare()), merge: Some(0), ..Ping::default() };
         let ping = self.state.ask(&child, self.request(&membership, Body::Ping(ping)), timeout);
         let reply = self.with_facts(&membership, &child, ping, timeout);
-        let news = vec![wire::entries(self.own_entry(&membership).as_slice())];
+        let mut departures = membership.swim.departures(self.state.now());
+        departures.retain(|departure| departure.peer != child.key());
+        let mut entries = Vec::from_iter(self.own_entry(&membership));
+        entries.extend(self.entries(&membership, &departures));
+        entries.truncate(MOST_NEWS);
+        let news = vec![wire::entries(&entries)];
         let state = self.state.clone();
         let handle = self.handle.clone();
         let end = state.now() + timeout;

@@ -36,7 +36,10 @@ use super::{
     state::{SharedMembership, Task, pause},
     wire,
 };
-use crate::wiring::state::NodeState;
+use crate::{
+    request::{Response, value},
+    wiring::state::NodeState,
+};
 
 impl Membership {
     /// Joins the cluster, once the groups that the node starts in are `created`.
@@ -60,6 +63,20 @@ impl Membership {
         self.begin_settling(has_joined);
         self.compare_with_expelled();
         self.watch_seeds();
+    }
+
+    /// Performs `join(node)`.
+    pub(super) fn join_once(&self, node: &Value) -> Result<Response, CallError> {
+        let seed = NodeAddr::from_value(node).map_err(|why| CallError::argument("membership.join", 1, "node", why))?;
+        if self.membership.borrow().swim.has_left() {
+            return Err(CallError::other("this node has left its cluster; call membership.rejoin first"));
+        }
+        let state = self.state.clone();
+        let handle = self.handle.clone();
+        Ok(Response::Later(Box::pin(async move {
+            join_through_member(&state, &handle, &seed, Through::SeedAgain).await?;
+            value(Value::Null)
+        })))
     }
 
     /// Handles a welcome: the member `by` has noticed that this node was restarted, and knows groups that list it. `groups`

@@ -8,6 +8,7 @@
 //! | `subscribe(function)` | an id; the function is then called with each [`Event`], one at a time, in order |
 //! | `unsubscribe(id)` | the id |
 //! | `leave()` | null, once the first peers have the farewell; the node then takes no further part, and is not ready |
+//! | `join(node)` | null, once this node has joined the cluster of that one, as through a seed; it tries once |
 //! | `rejoin()` | null; a node that has left takes part again |
 //! | `remove(node or nodes)` | null; this node treats those as if they had left |
 //! | `look()` | null; the node reads its seeds again, and asks those that are no members |
