@@ -21,7 +21,6 @@ use chinwag_protocol::{
     call::{CallError, ErrorKind},
     identity::{Nid, NodeAddr},
     link::{Health, Lane, Parcel, Succession},
-    peer::Outgoing,
     routing::hash_key,
     rumor::Ring,
     value::Text,
@@ -29,6 +28,7 @@ use chinwag_protocol::{
 use tokio::time::Instant;
 
 use super::{
+    manner::Manner,
     outgoing::{Link, Unsent, Waiting},
     socket::{Dialled, Network, Peer},
 };
@@ -51,26 +51,6 @@ const PAUSE_IF_REFUSED: Duration = Duration::from_secs(1);
 
 /// The deadline of a flush: the longest that a node grants by default.
 const FLUSH_DEADLINE: Duration = Duration::from_secs(60);
-
-/// What a call that needs no order allows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Manner {
-    /// It is made at most once.
-    Once,
-    /// It can be made again.
-    Repeatable,
-    /// It can be made again, and its caller goes another way by itself if the answer is late.
-    Handover,
-    /// It can be made again, can be lost, and needs no answer.
-    Notice,
-}
-
-impl Manner {
-    /// Returns what a request of gossip or membership allows whose answer is needed.
-    pub fn of(request: &Outgoing) -> Manner {
-        if request.handover().is_some() { Manner::Handover } else { Manner::Repeatable }
-    }
-}
 
 /// What has become of a call that needs no order.
 #[derive(Debug)]

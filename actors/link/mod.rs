@@ -2,6 +2,7 @@
 //! in the simulator.
 
 mod calling;
+mod manner;
 mod outgoing;
 mod serving;
 mod socket;
@@ -11,7 +12,8 @@ mod tests;
 pub use bytes::Bytes;
 
 pub use self::{
-    calling::{Carried, KEPT_LINKS, Links, MOST_LINKS, Manner},
+    calling::{Carried, KEPT_LINKS, Links, MOST_LINKS},
+    manner::Manner,
     serving::{Callers, Host, Serving},
     socket::{Dialled, Network, Peer, Socket},
 };

@@ -18,7 +18,7 @@ use futures_util::task::AtomicWaker;
 use tokio::time::{Instant, Sleep, sleep, sleep_until};
 
 use super::{
-    calling::Manner,
+    manner::Manner,
     socket::{Dialled, Network, Peer, Socket},
 };
 use crate::platform::transport::{Replier, Typed};

@@ -8,7 +8,7 @@ use super::{
     member::{Contact, Introduction, Member},
     rejoin::RETURNING,
     standing::{Claim, Incarnation, Status, Update},
-    statement::{Relation, Statement},
+    statement::{Hearing, Relation, Statement},
     sync::entry_hash,
 };
 use crate::{Chance, peer_id::PeerId, tree::MOST_DIRECT};
@@ -16,15 +16,6 @@ use crate::{Chance, peer_id::PeerId, tree::MOST_DIRECT};
 /// How many turns of a peer this node believes from others, since it last heard from the peer itself. A guess: more than a
 /// peer takes in that time, and few enough that no claim comes near the last turn, which a peer could not contradict.
 pub(super) const TURNS_AHEAD: u32 = 1_000;
-
-/// How the statement of a peer has reached this node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Hearing {
-    /// It came in a request, which anybody can send in the name of the peer.
-    Request,
-    /// It came in the answer to a request of this node.
-    Answer,
-}
 
 impl<P: PeerId> Swim<P> {
     /// Merges a piece of news into the view. Returns whether it was new.

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use stateright::{Checker, Model, Property};
 
-use super::learning::Hearing;
+use super::statement::Hearing;
 use super::{Claim, Incarnation, Input, Output, Statement, Status, Swim, SwimConfig, Update};
 use crate::Chance;
 use crate::form::sized;

@@ -12,11 +12,10 @@ use rand::seq::SliceRandom;
 
 use super::flight::Flight;
 use super::interface::{Outcome, Output, Timer, Token};
-use super::learning::Hearing;
 use super::machine::Swim;
 use super::member::{Contact, Member, Past};
 use super::standing::{Claim, Status, Update};
-use super::statement::{Relation, Statement};
+use super::statement::{Hearing, Relation, Statement};
 use crate::Chance;
 use crate::peer_id::PeerId;
 

@@ -9,6 +9,15 @@ use crate::peer_id::mix;
 /// rare.
 pub const FORMER_IDS: usize = 4;
 
+/// How the statement of a peer has reached this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Hearing {
+    /// It came in a request, which anybody can send in the name of the peer.
+    Request,
+    /// It came in the answer to a request of this node.
+    Answer,
+}
+
 /// The id of a cluster, drawn at random.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterId(pub(super) NonZeroU64);
