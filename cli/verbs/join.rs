@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use chinwag::{Gid, NodeAddr, Remote, Value, protocol::group::Group};
+use chinwag::{
+    Gid, NodeAddr, Remote, Value,
+    protocol::{group::Group, join::STRANGER},
+};
 use clap::Args;
 use tokio::time::{Instant, sleep};
 
@@ -50,11 +53,15 @@ pub(super) async fn run(args: JoinArgs) -> Result<(), Failure> {
     if cluster::members(&client).await?.iter().any(|member| member.node.is_same_node(&me) && member.status == "left") {
         client.ask("membership", "rejoin", Vec::new()).await?;
     }
-    readmit(&client, &me, &other).await;
-    readmit(&client, &other, &me).await;
-    // Earlier releases lack this method, and a reference node is no seed for it. They meet by the `add`. If the two nodes cannot meet
-    // at all, the loop below reports that.
-    let _ = client.ask("membership", "join", vec![other.to_value()]).await;
+    let known_here = known_nodes(&client, &me).await;
+    let known_there = known_nodes(&client, &other).await;
+    readmit(&client, &me, &known_here, &other).await;
+    readmit(&client, &other, &known_there, &me).await;
+    if !known_there.is_empty() {
+        // A seed tells the newcomer who has recently gone, so the node that knows more is the seed.
+        let (newcomer, seed) = if known_there.len() < known_here.len() { (&other, &me) } else { (&me, &other) };
+        join_through(&client, newcomer, seed).await?;
+    }
     client.ask("groups", "add", vec!["all".into(), other.to_value()]).await?;
     let _shown = waiting(format!("waiting until {} and {other} know each other", client.node));
     loop {
@@ -86,18 +93,32 @@ async fn knows(client: &Client, node: &NodeAddr, other: &NodeAddr) -> bool {
     view.and_then(|view| Group::from_peer(&view)).is_ok_and(|group| group.contains(&other.key()))
 }
 
-/// Adds a node to `all` on every member of another one's cluster, if an operator has removed it there.
-async fn readmit(client: &Client, on: &NodeAddr, node: &NodeAddr) {
+/// Returns the entries of a node's `membership.list`, or none if it has no such list.
+async fn known_nodes(client: &Client, on: &NodeAddr) -> Vec<Value> {
     // a reference node exits if it is asked for a service that it lacks, and does not know this key
     if client.ask_member(on, &Remote::new("status", "get"), vec!["about".into()]).await.is_err() {
-        return;
+        return Vec::new();
     }
     let list = client.ask_member(on, &Remote::new("membership", "list"), Vec::new()).await.unwrap_or_default();
+    list.as_object().map(|list| list.values().cloned().collect()).unwrap_or_default()
+}
+
+/// Makes a node join as through a seed. Fails only if the two clusters can never merge. After other errors, such as that of an earlier
+/// release without this method, the nodes may still meet by `groups.add`.
+async fn join_through(client: &Client, newcomer: &NodeAddr, seed: &NodeAddr) -> Result<(), Failure> {
+    match client.ask_member(newcomer, &Remote::new("membership", "join"), vec![seed.to_value()]).await {
+        Err(why) if why.kind.name() == STRANGER => Err(Failure::Refused(named(&why))),
+        _ => Ok(()),
+    }
+}
+
+/// Adds a node to `all` on every member of another one's cluster, if an operator has removed it there. `known` is that one's list.
+async fn readmit(client: &Client, on: &NodeAddr, known: &[Value], node: &NodeAddr) {
     let is_removed = |entry: &Value| {
         entry.get("status").and_then(Value::as_str) == Some("expelled")
             && NodeAddr::from_value(entry).is_ok_and(|at| at.is_same_node(node))
     };
-    if list.as_object().is_some_and(|list| list.values().any(is_removed)) {
+    if known.iter().any(is_removed) {
         let mut add = Remote::new("groups", "add");
         add.gid = Gid::all();
         // If this fails, the command reports that the two have not met.

@@ -299,6 +299,29 @@ fn changes() {
 }
 
 #[test]
+fn a_join_with_a_cluster_of_another_name_says_so_and_adds_nobody() {
+    let node = Process::start(&["--port", "0"]);
+    let other = Process::start(&["--port", "0", "--cluster", "elsewhere"]);
+    let refused = typed(&format!("join {} --connect {}", other.node, node.node), 120);
+    assert!(refused.code == Some(1) && refused.err.contains("elsewhere"), "{}", refused.err);
+    let all = succeeds(&format!("groups get all --connect {}", node.node));
+    assert!(!all.contains(&other.node.to_string()), "{all}");
+}
+
+#[test]
+fn a_lone_node_that_a_member_joins_learns_who_has_left() {
+    let [member, gone, lone] = [(); 3].map(|()| Process::start(&["--port", "0"]));
+    succeeds(&format!("join {} --connect {}", member.node, gone.node));
+    succeeds(&format!("leave --connect {}", gone.node));
+    let knows_it = |node: &Process| {
+        succeeds(&format!("members --status left --connect {}", node.node)).contains(&gone.node.to_string())
+    };
+    wait_for(|| knows_it(&member).then_some(()).ok_or_else(|| "the farewell".to_owned()));
+    succeeds(&format!("join {} --connect {}", lone.node, member.node));
+    assert!(knows_it(&lone));
+}
+
+#[test]
 fn the_exit_code_says_whether_a_node_was_reached() {
     let nobody = free().to_string();
     let node = Process::start(&["--port", "0"]);
