@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use chinwag_actors::durable::{Durable, Storage};
+use chinwag_actors::durable::{Durable, Storage, StoredHistory};
 use chinwag_protocol::{
     durable::{
         Change, Entries, LeftRumor, Memory, append, create, read, read_first_life, read_rosters, read_rumors,
@@ -134,9 +134,6 @@ impl Contents {
             durable: Durable {
                 memory,
                 values: read_values(&entries).unwrap_or_default(),
-                rosters: read_rosters(&entries).unwrap_or_else(|why| panic!("{me} cannot use its rosters: {why}")),
-                first_life: read_first_life(&entries),
-                written_at: None,
                 epoch,
                 storage: Arc::new(self.clone()),
             },
@@ -147,6 +144,15 @@ impl Contents {
 impl Storage for Contents {
     fn take_rumors(&self) -> Vec<LeftRumor> {
         read(&self.lock().file).ok().and_then(|contents| read_rumors(&contents.entries).ok()).unwrap_or_default()
+    }
+
+    /// Panics if the node cannot read what an earlier process has written, which is a fault.
+    #[allow(clippy::panic)]
+    fn take_history(&self) -> StoredHistory {
+        let entries =
+            read(&self.lock().file).unwrap_or_else(|why| panic!("a node cannot read its state: {why}")).entries;
+        let rosters = read_rosters(&entries).unwrap_or_else(|why| panic!("a node cannot use its rosters: {why}"));
+        StoredHistory { rosters, first_life: read_first_life(&entries), written_at: None }
     }
 
     fn write(&self, changes: Arc<[Change]>) -> BoxFuture<'static, io::Result<()>> {

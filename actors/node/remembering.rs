@@ -20,7 +20,7 @@ use crate::{
         membership::PublishedMembership,
     },
     persistence::saving::Saving,
-    platform::durable::Durable,
+    platform::durable::{Durable, StoredHistory},
     runtime::clock::Clock,
     wiring::{
         caller::Caller,
@@ -44,10 +44,11 @@ pub(super) struct Restored {
 pub(super) fn restore(
     me: &NodeAddr,
     clock: Clock,
-    Durable { memory, values, rosters: mut stored, first_life, written_at, epoch, storage }: Durable,
+    Durable { memory, values, epoch, storage }: Durable,
     known: &mut Groups,
     rosters: &mut Rosters,
 ) -> Restored {
+    let StoredHistory { rosters: mut stored, first_life, written_at } = storage.take_history();
     let recorder = Recorder::new(&memory, epoch);
     let former_lives = first_life.unwrap_or(memory.former_life)..=memory.former_life;
     if memory.performing > 0 {

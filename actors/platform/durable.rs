@@ -25,8 +25,26 @@ pub trait Storage: Send + Sync {
         Vec::new()
     }
 
+    /// Returns the rosters and the times of former processes. A node calls this once, at its start.
+    #[doc(hidden)]
+    fn take_history(&self) -> StoredHistory {
+        StoredHistory::default()
+    }
+
     /// Releases the storage, so that another process can use it. Nothing is written afterwards.
     fn close(&self) -> StorageFuture<()>;
+}
+
+/// What a storage knows of the groups and lives of former processes.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct StoredHistory {
+    /// The rosters that the former process has left.
+    pub rosters: BTreeMap<Gid, StoredRoster>,
+    /// The life in which the storage began.
+    pub first_life: Option<u64>,
+    /// When the former process last wrote to it, in microseconds since 1970.
+    pub written_at: Option<u64>,
 }
 
 /// What a node is given if it is to remember its state after a restart.
@@ -35,12 +53,6 @@ pub struct Durable {
     pub memory: Memory,
     /// The shared values that it has left, by group.
     pub values: BTreeMap<Gid, Saved>,
-    /// The rosters that it has left.
-    pub rosters: BTreeMap<Gid, StoredRoster>,
-    /// The life in which the storage began.
-    pub first_life: Option<u64>,
-    /// When the former process last wrote to it, in microseconds since 1970.
-    pub written_at: Option<u64>,
     /// When the node starts, in microseconds since 1970.
     pub epoch: i64,
     /// Stores the changes from now on.

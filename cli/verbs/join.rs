@@ -2,10 +2,8 @@
 
 use std::time::Duration;
 
-use chinwag::{
-    Gid, NodeAddr, Remote, Value,
-    protocol::{group::Group, join::STRANGER},
-};
+use chinwag::{Gid, NodeAddr, Remote, Value, protocol::group::Group};
+use chinwag_protocol::join::STRANGER;
 use clap::Args;
 use tokio::time::{Instant, sleep};
 

@@ -9,11 +9,10 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use chinwag_actors::durable::{Durable, Storage, StorageFuture};
+use chinwag_actors::durable::{Durable, Storage, StorageFuture, StoredHistory};
 use chinwag_protocol::{
     durable::{Change, LeftRumor, Memory, read_first_life, read_rosters, read_rumors, read_values},
     identity::{Gid, NodeAddr},
-    roster::StoredRoster,
     values::Saved,
 };
 use fd_lock::RwLock;
@@ -35,13 +34,17 @@ enum Job {
 }
 
 /// Passes changes to the thread.
-struct Writer(mpsc::Sender<Job>, Mutex<Vec<LeftRumor>>);
+struct Writer {
+    jobs: mpsc::Sender<Job>,
+    rumors: Mutex<Vec<LeftRumor>>,
+    history: Mutex<StoredHistory>,
+}
 
 impl Storage for Writer {
     fn write(&self, changes: Arc<[Change]>) -> StorageFuture<io::Result<()>> {
         let (say, written) = oneshot::channel();
         let ended = || io::Error::other("the thread that writes has ended");
-        let sent = self.0.send(Job::Write(changes, say));
+        let sent = self.jobs.send(Job::Write(changes, say));
         Box::pin(async move {
             sent.map_err(|_| ended())?;
             written.await.unwrap_or_else(|_| Err(ended()))
@@ -49,13 +52,17 @@ impl Storage for Writer {
     }
 
     fn take_rumors(&self) -> Vec<LeftRumor> {
-        std::mem::take(&mut self.1.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.rumors.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    fn take_history(&self) -> StoredHistory {
+        std::mem::take(&mut self.history.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     fn close(&self) -> StorageFuture<()> {
         let (say, closed) = oneshot::channel();
         // an error means that the thread has ended
-        let _ = self.0.send(Job::Close(say));
+        let _ = self.jobs.send(Job::Close(say));
         Box::pin(async move {
             let _ = closed.await;
         })
@@ -112,21 +119,11 @@ pub(crate) fn open(folder: &Path, me: &NodeAddr) -> Result<(Durable, u64), DataE
     };
     let thread = std::thread::Builder::new().name("chinwag-data".to_owned()).stack_size(STACK);
     thread.spawn(run).map_err(failed)?;
-    let Found { memory, values, rumors, rosters, first_life, written_at, life } =
+    let Found { memory, values, rumors, history, life } =
         opened.recv().map_err(|_| failed(io::Error::other("the thread that reads it has ended")))??;
     let epoch = i64::try_from(now.as_micros()).unwrap_or(i64::MAX);
-    Ok((
-        Durable {
-            memory,
-            values,
-            rosters,
-            first_life,
-            written_at,
-            epoch,
-            storage: Arc::new(Writer(send, Mutex::new(rumors))),
-        },
-        life,
-    ))
+    let storage = Arc::new(Writer { jobs: send, rumors: Mutex::new(rumors), history: Mutex::new(history) });
+    Ok((Durable { memory, values, epoch, storage }, life))
 }
 
 /// Opens the file whose lock keeps other nodes away.
@@ -145,9 +142,7 @@ struct Found {
     memory: Memory,
     values: BTreeMap<Gid, Saved>,
     rumors: Vec<LeftRumor>,
-    rosters: BTreeMap<Gid, StoredRoster>,
-    first_life: Option<u64>,
-    written_at: Option<u64>,
+    history: StoredHistory,
     life: u64,
 }
 
@@ -168,7 +163,7 @@ fn begin(path: &Path, me: &NodeAddr, now: u64) -> Result<(Folder, Found), DataEr
     let is_new = memory.node.is_none();
     let reserved = memory.life;
     let life = memory.begin(&mut entries, me, now);
-    let first_life = read_first_life(&entries);
+    let history = StoredHistory { rosters, first_life: read_first_life(&entries), written_at };
     if let Err(why) = folder.replace(&entries) {
         if is_new {
             return Err(DataError::Folder { folder: path.to_owned(), why });
@@ -181,7 +176,7 @@ fn begin(path: &Path, me: &NodeAddr, now: u64) -> Result<(Folder, Found), DataEr
         // the first batch reserves the life
         memory.life = reserved;
     }
-    Ok((folder, Found { memory, values, rumors, rosters, first_life, written_at, life }))
+    Ok((folder, Found { memory, values, rumors, history, life }))
 }
 
 /// Returns when a file was last written, in microseconds since 1970.

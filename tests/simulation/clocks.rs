@@ -14,7 +14,7 @@ use chinwag::{
     Gid, NodeHandle, Remote, Service,
     membership::{Seed, Settings},
 };
-use chinwag_actors::durable::{Durable, Storage, StorageFuture};
+use chinwag_actors::durable::{Durable, Storage, StorageFuture, StoredHistory};
 use chinwag_protocol::durable::{self, Change, Entries, Memory};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -37,6 +37,12 @@ impl Storage for Disk {
     fn write(&self, changes: Arc<[Change]>) -> StorageFuture<io::Result<()>> {
         durable::apply(&changes, &mut self.0.lock().unwrap());
         Box::pin(async { Ok(()) })
+    }
+
+    fn take_history(&self) -> StoredHistory {
+        let entries = &*self.0.lock().unwrap();
+        let rosters = durable::read_rosters(entries).unwrap();
+        StoredHistory { rosters, first_life: durable::read_first_life(entries), written_at: None }
     }
 
     fn close(&self) -> StorageFuture<()> {
@@ -80,17 +86,7 @@ impl Machine {
         let durable = self.disk.clone().map(|disk| {
             let mut memory = Memory::read(&disk.0.lock().unwrap()).unwrap();
             life = memory.begin(&mut disk.0.lock().unwrap(), &at(self.port), life);
-            let first_life = durable::read_first_life(&disk.0.lock().unwrap());
-            let rosters = durable::read_rosters(&disk.0.lock().unwrap()).unwrap();
-            Durable {
-                memory,
-                first_life,
-                written_at: None,
-                rosters,
-                values: BTreeMap::new(),
-                epoch: clock() as i64,
-                storage: disk,
-            }
+            Durable { memory, values: BTreeMap::new(), epoch: clock() as i64, storage: disk }
         });
         let heard = self.heard.clone();
         let news = Service::new("news", move |_| heard.clone())

@@ -13,7 +13,7 @@ use chinwag::{
     membership::Settings,
     protocol::routing::{STEP, mix},
 };
-use chinwag_actors::durable::{Durable, Storage};
+use chinwag_actors::durable::{Durable, Storage, StoredHistory};
 use chinwag_protocol::durable::{self, Change, Entries, LeftRumor, Memory, apply, read_rumors};
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep};
@@ -60,6 +60,12 @@ impl Storage for Machine {
         read_rumors(&self.0.lock().unwrap().entries).unwrap()
     }
 
+    fn take_history(&self) -> StoredHistory {
+        let entries = &self.0.lock().unwrap().entries;
+        let rosters = durable::read_rosters(entries).unwrap();
+        StoredHistory { rosters, first_life: durable::read_first_life(entries), written_at: None }
+    }
+
     fn close(&self) -> BoxFuture<'static, ()> {
         Box::pin(async {})
     }
@@ -97,19 +103,10 @@ impl Machine {
         let mut state = self.0.lock().unwrap();
         let mut memory = Memory::read(&state.entries).unwrap();
         let life = memory.begin(&mut state.entries, at, now);
-        let first_life = durable::read_first_life(&state.entries);
-        let rosters = durable::read_rosters(&state.entries).unwrap();
         let (at_a_time, is_late) = (state.at_a_time, std::mem::take(&mut state.is_late));
         drop(state);
-        let durable = Durable {
-            memory,
-            first_life,
-            written_at: None,
-            rosters,
-            values: Default::default(),
-            epoch: now as i64 * 1_000,
-            storage: Arc::new(self.clone()),
-        };
+        let durable =
+            Durable { memory, values: Default::default(), epoch: now as i64 * 1_000, storage: Arc::new(self.clone()) };
         network.start_prepared(at, life, membership, |environment| {
             environment.settings.messages_in_flight = at_a_time.unwrap_or(environment.settings.messages_in_flight);
             environment.durable = Some(durable);
