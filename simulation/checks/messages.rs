@@ -232,8 +232,13 @@ pub(super) fn false_gaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
                 is_due(entry.end) && (entry.what.is_write() || entry.what.is_rumor() && is_missed(&entry.message()))
             });
             let streams = Streams::of(net);
-            let spread = journal.entries.iter().filter(|entry| entry.what.is_spread() && is_due(entry.end));
-            let of_streams: u32 = spread.map(|entry| streams.lacking(entry.number, (node, net.life(node)))).sum();
+            let spread = journal.entries.iter().filter(|entry| entry.what.is_spread());
+            let mut of_streams: u32 = 0;
+            for entry in spread {
+                // `spread` only queues a message, so the last ones can start long after their loop has ended
+                let earlier = if is_due(entry.end) { 0 } else { streams.started_before(entry.number, began) };
+                of_streams += streams.lacking(entry.number, (node, net.life(node))).saturating_sub(earlier);
+            }
             let missed = told.count() + sent.count() + ledger.writes as usize - old_writes.count()
                 + of_clients.count()
                 + of_streams as usize;

@@ -39,6 +39,8 @@ pub(crate) struct Streams {
     /// Those whose loops have not ended.
     pub running: RefCell<BTreeSet<usize>>,
     performed: RefCell<BTreeMap<(usize, Process), Tally>>,
+    /// For each message of a stream, when any process first performed it or a later one.
+    first_performed: RefCell<BTreeMap<usize, Vec<Duration>>>,
     /// How long the actor of a process takes for each message, and until when.
     pub throttled: RefCell<BTreeMap<Process, (Duration, Duration)>>,
     /// The processes whose actors stop at their next message, or have stopped.
@@ -64,6 +66,11 @@ impl Streams {
     pub(crate) fn lacking(&self, stream: usize, process: Process) -> u32 {
         let performed = self.performed.borrow().get(&(stream, process)).map_or(0, |tally| tally.count);
         self.accepted.borrow().get(&stream).map_or(0, |accepted| accepted.saturating_sub(performed))
+    }
+
+    /// Returns how many messages of a stream are known to have started before a time.
+    pub(crate) fn started_before(&self, stream: usize, time: Duration) -> u32 {
+        self.first_performed.borrow().get(&stream).map_or(0, |times| times.partition_point(|at| *at < time) as u32)
     }
 
     /// Returns when a process has last performed a message of a stream.
@@ -95,6 +102,11 @@ impl Handler<Piece> for Sink {
         *count += 1;
         *last = index;
         *last_at = now;
+        let mut first_performed = streams.first_performed.borrow_mut();
+        let times = first_performed.entry(stream).or_default();
+        if times.len() <= index as usize {
+            times.resize(index as usize + 1, now);
+        }
         if streams.quitting.borrow().contains(process) {
             context.stop();
         } else if let Some(&(each, _)) = streams.throttled.borrow().get(process).filter(|(_, until)| now < *until) {
