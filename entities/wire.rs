@@ -233,7 +233,9 @@ impl Envelope {
 
     pub(crate) fn check(&self) -> Result<(), CallError> {
         check_name("key", &self.key)?;
-        self.id.iter().try_for_each(|id| check_name("id", id))?;
+        if let Some(id) = &self.id {
+            check_name("id", id)?;
+        }
         if self.post.as_ref().is_some_and(|post| post.from.len() > 4 * MAX_KEY_BYTES) {
             return Err(bad_argument("the name of the sender is too long"));
         }

@@ -580,7 +580,9 @@ impl Simulation {
         check_share("loss", self.conditions.loss)?;
         check_share("duplication", self.conditions.duplication)?;
         self.conditions.latency.checked()?;
-        self.zones.iter().try_for_each(Zones::check)?;
+        if let Some(zones) = &self.zones {
+            zones.check()?;
+        }
         self.clocks.values().try_for_each(|skew| skew.checked(total).map(drop))?;
         self.disks.values().try_for_each(|disk| disk.checked(total).map(drop))?;
         let mut chance = Chance::from_seed(seed_of(self.seed, OVERLAY, 0));

@@ -286,7 +286,9 @@ where
         let now = self.time.now();
         let update = self.usable(update);
         // their permits are given back outside of the lock
-        drop(self.with(|queue| queue.stream.as_mut().map(|stream| stream.window.answered(now, ticket, update))));
+        let released = self.with(|queue| Some(queue.stream.as_mut()?.window.answered(now, ticket, update)));
+        // outside of the lock
+        drop(released);
     }
 
     fn note_failure(&self, ticket: Ticket, why: CallError) -> Setback {

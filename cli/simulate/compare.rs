@@ -37,7 +37,9 @@ pub(super) fn measure(args: &SimulateArgs, spread: &Spread) -> Result<ExitCode, 
     let mut cases = Vec::new();
     for value in args.sweep.as_ref().map_or(&[0.0][..], |Sweep(_, values)| values) {
         let mut spread = spread.clone();
-        args.sweep.iter().try_for_each(|Sweep(setting, _)| setting.set(&mut spread, *value))?;
+        if let Some(Sweep(setting, _)) = &args.sweep {
+            setting.set(&mut spread, *value)?;
+        }
         spread.check()?;
         let case =
             |protocol: &Protocol| Case { protocol: *protocol, value: *value, spread: spread.clone(), runs: Vec::new() };

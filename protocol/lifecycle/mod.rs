@@ -294,7 +294,9 @@ impl Lifecycle {
                 }
             }
             (_, Input::WaitsFor(task, text)) => {
-                drop(self.running.get_mut(&task).map(|said| std::mem::replace(said, text)))
+                if let Some(said) = self.running.get_mut(&task) {
+                    *said = text;
+                }
             }
             (_, Input::Done(task, failure)) => self.done(task, failure, &mut out),
             (Starting | CatchingUp | Ready, Input::Override) => {

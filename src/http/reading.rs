@@ -172,7 +172,9 @@ fn take<'a>(
         // Small arguments are bounded by the number of calls under way. But a short text can stand for megabytes of values.
         let bytes = memory_bytes(&values);
         let charge = (bytes > LARGE).then(charge);
-        charge.iter().try_for_each(|charge| charge.settle(bytes)).map_err(|_| no_room(Some(form)))?;
+        if let Some(charge) = &charge {
+            charge.settle(bytes).map_err(|_| no_room(Some(form)))?;
+        }
         call.arguments = values;
         return Ok(Taken::Now(Asked { form, large: false, charge }));
     }

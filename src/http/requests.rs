@@ -213,7 +213,9 @@ impl Requests {
         let charge = (bytes > LARGE).then(|| self.bounds.charge(to));
         let busy =
             |_| CallError::new(ErrorKind::Busy, format!("this node has no room for another large request to {to}"));
-        charge.iter().try_for_each(|charge| charge.settle(bytes)).map_err(busy)?;
+        if let Some(charge) = &charge {
+            charge.settle(bytes).map_err(busy)?;
+        }
         Ok((body.into(), charge))
     }
 

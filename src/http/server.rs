@@ -355,7 +355,9 @@ pub(super) async fn answer_other(
         return refused.response(Form::Plain);
     }
     // nothing follows the stream
-    asking.iter().for_each(RequestGuard::complete);
+    if let Some(asking) = &asking {
+        asking.complete();
+    }
     streams::answer(source, request, &admitted, node, state, asking).await
 }
 
