@@ -50,8 +50,8 @@ pub(super) struct View<M: Machine> {
     changes: watch::Receiver<()>,
     events: Option<Events>,
     phases: watch::Receiver<Lifecycle>,
-    /// Whether the node knew who the members are when it read them, and whether it had left its groups.
-    standing: (bool, bool),
+    /// How the node took part when it read the members.
+    participation: Participation,
     overrides: u64,
     /// When those who wait for the hub have last tried again.
     looked: Duration,
@@ -77,7 +77,7 @@ impl<M: Machine> View<M> {
             changes,
             events: None,
             phases: wiring.stage.subscribe(),
-            standing: (false, false),
+            participation: Participation::default(),
             overrides: wiring.stage.borrow().overrides(),
             looked: Duration::ZERO,
         }
@@ -111,7 +111,7 @@ impl<M: Machine> View<M> {
                     if std::mem::replace(&mut self.overrides, machine.overrides()) != self.overrides {
                         self.changes.mark_changed();
                         return Notice::Declared;
-                    } else if standing_of(&machine) != self.standing {
+                    } else if Participation::of(&machine) != self.participation {
                         return Notice::Changed;
                     }
                 }
@@ -129,26 +129,26 @@ impl<M: Machine> View<M> {
     pub(super) async fn read(&mut self) -> bool {
         let Ok(read) = self.wiring.actors.groups.deliver(Members(self.hub.gid.clone())).await else { return false };
         let former = std::mem::replace(&mut self.members, read.ok());
-        let (_, was_gone) = std::mem::replace(&mut self.standing, standing_of(&self.wiring.stage.borrow()));
-        let has_changed =
-            former.as_ref().map(Arc::as_ptr) != self.members.as_ref().map(Arc::as_ptr) || was_gone != self.standing.1;
+        let was_outside = self.participation.is_outside;
+        self.participation = Participation::of(&self.wiring.stage.borrow());
+        let has_changed = former.as_ref().map(Arc::as_ptr) != self.members.as_ref().map(Arc::as_ptr)
+            || was_outside != self.participation.is_outside;
         self.targets.retain(|_, _| !has_changed);
         has_changed
     }
 
     /// Whether the node is a member of the group. One that has left the cluster still lists its groups.
     pub(super) fn is_member(&self) -> bool {
-        !self.standing.1 && self.members.as_ref().is_some_and(|members| members.contains(&self.me))
+        !self.participation.is_outside && self.members.as_ref().is_some_and(|members| members.contains(&self.me))
     }
 
     /// Whether the node knows who the members are.
     pub(super) fn is_settled(&self) -> bool {
-        self.standing.0
+        self.participation.knows_members
     }
 
     pub(super) fn keys(&self) -> impl Iterator<Item = Nid> {
-        let (_, is_gone) = self.standing;
-        let members = if is_gone { None } else { self.members.as_ref() };
+        let members = if self.participation.is_outside { None } else { self.members.as_ref() };
         members.into_iter().flat_map(|members| members.iter()).map(|(_, member)| member.nid)
     }
 
@@ -189,8 +189,18 @@ impl<M: Machine> View<M> {
     }
 }
 
-fn standing_of(machine: &Lifecycle) -> (bool, bool) {
-    (machine.knows_members(), machine.is_outside())
+/// What a hub needs to know of the node's lifecycle.
+#[derive(Clone, Copy, Default, PartialEq)]
+struct Participation {
+    knows_members: bool,
+    /// Whether the node has left its groups.
+    is_outside: bool,
+}
+
+impl Participation {
+    fn of(lifecycle: &Lifecycle) -> Participation {
+        Participation { knows_members: lifecycle.knows_members(), is_outside: lifecycle.is_outside() }
+    }
 }
 
 /// Returns the queue for the requests of one method and one group to a node.
