@@ -12,15 +12,19 @@
 //! |---|---|
 //! | [`Join`] | through whom the node tries to join next, and when |
 //! | [`Settling`] | when it knows the members that came before it, or that there are none |
+//! | `SponsorCheck` | whether it can still rely on the member through which it has settled |
 //! | [`SeedState`] | what each seed has answered. Readiness, the log and `doctor` read that one table. |
 //! | [`check_newcomer`] | whether a node may join through this one |
 
 mod admission;
 mod machine;
 mod settling;
+mod sponsor;
 mod steps;
 mod table;
 
+#[doc(hidden)]
+pub use self::sponsor::{SponsorCheck, SponsorVerdict};
 pub use self::{
     admission::{Host, STRANGER, check_newcomer, is_clock_ahead, other_cluster, other_name},
     machine::{Heard, Joining},

@@ -7,7 +7,7 @@ use chinwag_protocol::{
     envelope::{open, open_extended, write_answer},
     identity::{Gid, Nid},
     lifecycle::Phase,
-    values::{Answer, Entry, Key, Purpose, Question, Replica, Saved},
+    values::{ComparisonReply, Entry, Key, Purpose, Question, Replica, Saved},
 };
 
 use crate::{
@@ -61,10 +61,11 @@ impl Sharing {
         }
     }
 
-    /// Answers a question of a comparison. Also says whether this node has caught up, and whether it stays in the group.
-    fn compare(&self, gid: &Gid, from: Nid, question: Question, purpose: Purpose) -> (Answer, bool, bool) {
+    /// Answers a question of a comparison.
+    fn compare(&self, gid: &Gid, from: Nid, question: Question, purpose: Purpose) -> ComparisonReply {
         let hubs = &self.wiring.hubs;
         let phase = self.wiring.stage.phase();
+        let is_ready = phase == Phase::Ready;
         let is_member = self.check_member(gid, &self.state.nid).is_ok();
         // a newcomer may read before this node has heard of it
         let is_known = self.check_member(gid, &from).is_ok();
@@ -76,15 +77,14 @@ impl Sharing {
             let answer = Replica::new(0, None).answer(question.clone());
             let has_caught_up = is_member && hubs.was_whole(gid) == Some(true);
             // a node that became ready alone catches up with its first company, so that later newcomers can rely on it
-            let was_alone =
-                phase == Phase::Ready && hubs.was_whole(gid).is_none() && !self.state.founded.borrow().contains(gid);
+            let was_alone = is_ready && hubs.was_whole(gid).is_none() && !self.state.founded.borrow().contains(gid);
             let needs_no_hub = has_caught_up || purpose == Purpose::Compare && !was_alone;
             if !is_member || !answer.shows_difference() && needs_no_hub {
-                return (answer, has_caught_up, stays);
+                return ComparisonReply { answer, has_caught_up, stays, is_ready };
             }
         }
         let hub = values::hub(&self.wiring, gid, Saved::default());
-        let answer = hub.with(|values| {
+        let reply = hub.with(|values| {
             let answer = values.replica.answer(question);
             match purpose {
                 Purpose::HandOver => values.schedule.urges(from),
@@ -93,10 +93,11 @@ impl Sharing {
             }
             // a replica that is empty because its members were silent must not tell a newcomer that there are no values
             let is_blank = values.replica.seen().0.is_empty();
-            (answer, values.schedule.has_caught_up() && (values.schedule.is_sure() || !is_blank), stays)
+            let has_caught_up = values.schedule.has_caught_up() && (values.schedule.is_sure() || !is_blank);
+            ComparisonReply { answer, has_caught_up, stays, is_ready }
         });
         hub.work.notify_one();
-        answer
+        reply
     }
 
     fn check_member(&self, gid: &Gid, node: &Nid) -> Result<(), CallError> {

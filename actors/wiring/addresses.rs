@@ -11,8 +11,8 @@ use chinwag_protocol::{
 };
 
 use super::messages::{
-    AddCallback, AddGroup, AddOffer, AddPart, Advance, Apply, Broadcast, Close, Configuration, Cross, Deleted,
-    Dispatch, DispatchPacked, Enter, Evaluate, Farewell, FinishSaving, Greet, GroupChanged, Inputs, Install,
+    AddCallback, AddGroup, AddOffer, AddPart, Advance, Apply, Broadcast, Close, Configuration, ConfirmMembers, Cross,
+    Deleted, Dispatch, DispatchPacked, Enter, Evaluate, Farewell, FinishSaving, Greet, GroupChanged, Inputs, Install,
     InterruptScripts, Keep, LatestLife, Meet, Members, NameAndChance, Observed, OwnGroups, Reconcile, RemoveGroup,
     RemoveOffer, Returned, Save, ScriptsIdle, SendCall, SetFanout, StampAgain, StampEdit, StartService, StatedHashes,
     Stop, Subscribe, Unreachable,
@@ -53,7 +53,8 @@ address! {
 }
 address! {
     /// The membership: which nodes are alive.
-    MembershipAddress: Request, FromPeer, Inputs, Observed, Unreachable, LatestLife, Greet, GroupChanged, Subscribe, Farewell
+    MembershipAddress: Request, FromPeer, Inputs, Observed, Unreachable, LatestLife, Greet, GroupChanged, Subscribe, Farewell,
+        ConfirmMembers
 }
 address! {
     /// The actor that starts and ends what the node runs.

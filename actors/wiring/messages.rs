@@ -354,6 +354,12 @@ pub(crate) struct Greet {
 #[rtype(result = "Result<Events, CallError>")]
 pub(crate) struct Subscribe(pub Client);
 
+/// Asks whether a node that is not ready yet can still rely on its list of members. If it cannot, the node settles again, and the
+/// answer `false` comes after that.
+#[derive(Debug, Message)]
+#[rtype(result = "bool")]
+pub(crate) struct ConfirmMembers;
+
 /// Makes the node leave, because it stops, and ends its subscriptions.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]

@@ -5,7 +5,8 @@ use std::{collections::BTreeSet, time::Duration};
 use rand::seq::SliceRandom as _;
 
 use super::{
-    Finding, Join, LINGER, Lead, Outcome, Reason, Report, SAMPLE, SeedRow, SeedState, Settling, Stage, Start, Step,
+    Finding, Join, LINGER, Lead, Outcome, Reason, Report, SAMPLE, SeedRow, SeedState, Settling, SponsorCheck, Stage,
+    Start, Step,
     table::{Row, Table},
 };
 use crate::{
@@ -55,6 +56,8 @@ struct Unsettled {
     welcomed_by: Option<NodeAddr>,
     waits_for: Option<String>,
     awaited: Option<NodeAddr>,
+    /// Whether the node was settled, and its check of the sponsor has failed.
+    has_lost_sponsor: bool,
 }
 
 /// How far one node has come, from its seeds to "settled".
@@ -63,6 +66,8 @@ pub struct Joining {
     steps: Join<NodeAddr>,
     settling: Settling,
     unsettled: Box<Unsettled>,
+    /// The member through which a new node has settled, until the node is ready.
+    sponsor: Option<NodeAddr>,
     table: Table,
     /// The number of the latest round, from 1.
     rounds: u32,
@@ -81,6 +86,7 @@ impl Joining {
             steps: Join::new(start),
             settling,
             unsettled: Default::default(),
+            sponsor: None,
             table: Default::default(),
             rounds: Default::default(),
             has_attempted: Default::default(),
@@ -219,6 +225,21 @@ impl Joining {
         }
     }
 
+    /// Returns whether a settled node that gives this report may become the sponsor of this one. Nodes that have lost their
+    /// sponsors must not become each other's, because none of them would then wait for a silent seed.
+    #[doc(hidden)]
+    pub fn accepts_sponsor(&self, report: &Report) -> bool {
+        !self.unsettled.has_lost_sponsor || report.sponsor.is_none()
+    }
+
+    /// Returns what the node answers to `gossip.settled`.
+    #[doc(hidden)]
+    pub fn own_report(&self, now: Duration, has_left: bool, from: String, name: String, seeds: Vec<String>) -> Report {
+        let Some(sponsor) = &self.sponsor else { return self.settling.report(now, has_left, from, name, seeds) };
+        let report = self.settling.report(now, has_left, from, name, Vec::new());
+        Report { seeds, sponsor: Some(sponsor.to_string()), ..report }
+    }
+
     /// Notes that other nodes can reach this one from now on.
     pub fn begin(&mut self, now: Duration) {
         self.settling.begin(now);
@@ -280,12 +301,17 @@ impl Joining {
             Ok(Report { name, .. }) if name != me.1 => {
                 (SeedState::Foreign, format!(", which is in the cluster {name:?}"), Vec::new())
             }
-            Ok(Report { stage: Stage::Settled, .. }) => (SeedState::Settled, String::new(), Vec::new()),
+            Ok(report) if report.stage == Stage::Settled && self.accepts_sponsor(&report) => {
+                (SeedState::Settled, String::new(), Vec::new())
+            }
             Ok(report) if report.from.parse().is_ok_and(|from: NodeAddr| from.is_same_node(me.0)) => {
                 self.is_myself(now, lead);
                 let row = self.table.row(now, lead);
                 row.reflections = row.reflections.saturating_add(1);
                 return Heard::Myself((is_new && row.reflections < REFLECTIONS).then_some(REFLECTION_PAUSE));
+            }
+            Ok(Report { stage: Stage::Settled, seeds, .. }) => {
+                (SeedState::New, ", which is not ready either".into(), seeds)
             }
             Ok(Report { stage: Stage::New, seeds, .. }) => (SeedState::New, ", which is new, too".into(), seeds),
             Ok(Report { stage: Stage::Left, seeds, .. }) => (SeedState::Refused, ", which has left".into(), seeds),
@@ -366,6 +392,47 @@ impl Joining {
         self.table.retain(now, |lead, state| !matches!(lead, Lead::Member(_)) && matters(state));
     }
 
+    /// Notes that the node has joined through a settled member. That member becomes the sponsor of a new node.
+    #[doc(hidden)]
+    pub fn settle_through(&mut self, now: Duration, member: NodeAddr) {
+        if self.settling.stage() == Stage::New {
+            self.sponsor = Some(member);
+        }
+        self.settle(now);
+    }
+
+    /// Begins a check of the sponsor, if the node has one.
+    #[doc(hidden)]
+    pub fn check_sponsor(&self, now: Duration) -> Option<SponsorCheck> {
+        Some(SponsorCheck::new(self.sponsor.clone()?, now.saturating_sub(self.settling.since())))
+    }
+
+    /// Notes that a check which `began` at some time has failed. Returns whether that makes the node new again.
+    #[doc(hidden)]
+    pub fn lose_sponsor(&mut self, began: Duration) -> bool {
+        let is_outdated = self.sponsor.is_none() || began < self.settling.since();
+        if is_outdated {
+            return false;
+        }
+        self.start_over();
+        true
+    }
+
+    fn start_over(&mut self) {
+        self.sponsor = None;
+        self.unsettled.has_lost_sponsor = true;
+        self.settling.start_over();
+    }
+
+    /// Notes that the node is ready, and so needs no sponsor.
+    #[doc(hidden)]
+    pub fn note_ready(&mut self, now: Duration) {
+        self.sponsor = None;
+        if !self.is_settled() {
+            self.settle(now);
+        }
+    }
+
     /// Takes what a settled node finds when it tries or watches a seed. Returns the row if it has just become one for an operator.
     pub fn observe(&mut self, now: Duration, lead: &Lead, outcome: Result<(), &CallError>) -> Option<SeedRow> {
         if !self.is_settled() {
@@ -390,8 +457,11 @@ impl Joining {
         (has_changed && state.is_wrong()).then_some(after)
     }
 
-    /// Notes that the node leaves, as [`Settling::leave`] does.
+    /// Notes that the node leaves, as [`Settling::leave`] does. A newcomer that was never ready returns as a new node.
     pub fn leave(&mut self) {
+        if self.sponsor.is_some() {
+            self.start_over();
+        }
         self.settling.leave();
         self.unsettled.joined_through = None;
     }
@@ -426,7 +496,7 @@ mod tests {
     }
 
     fn report(stage: Stage, from: &str) -> Result<Report, CallError> {
-        Ok(Report { stage, micros: 0, from: from.to_owned(), name: String::new(), seeds: Vec::new() })
+        Ok(Report { stage, micros: 0, from: from.to_owned(), name: String::new(), seeds: Vec::new(), sponsor: None })
     }
 
     fn silence() -> Result<Report, CallError> {
@@ -468,6 +538,34 @@ mod tests {
         for has_company in [false, true] {
             let answers = vec![(lead("10.0.0.2", "a"), report(Stage::New, "10.0.0.2:1"))];
             assert_eq!(starts_cluster(answers, has_company), has_company);
+        }
+    }
+
+    #[test]
+    fn a_node_that_has_lost_its_sponsor_settles_only_through_a_member_that_needs_none() {
+        let (mut joining, me) = newcomer();
+        let seed = lead("10.0.0.2", "a");
+        let ready = || report(Stage::Settled, "10.0.0.2:1");
+        let sponsored = || ready().map(|report| Report { sponsor: Some(me.to_string()), ..report });
+        assert_eq!(joining.hear(LATE, &seed, sponsored(), (&me, "")), Heard::Settled);
+        joining.settle_through(LATE, NodeAddr::new("10.0.0.2", 1));
+        assert!(!joining.lose_sponsor(LATE / 2), "that check was of an earlier sponsor");
+        assert!(joining.lose_sponsor(LATE));
+        assert_eq!(joining.settling().stage(), Stage::New);
+        assert_eq!(joining.hear(LATE, &seed, sponsored(), (&me, "")), Heard::Seeds(Vec::new()));
+        assert_eq!(joining.hear(LATE, &seed, ready(), (&me, "")), Heard::Settled);
+    }
+
+    #[test]
+    fn a_newcomer_that_leaves_returns_as_a_new_node_unless_it_was_ready() {
+        for (was_ready, stage) in [(false, Stage::New), (true, Stage::Returning)] {
+            let (mut joining, _) = newcomer();
+            joining.settle_through(LATE, NodeAddr::new("10.0.0.2", 1));
+            if was_ready {
+                joining.note_ready(LATE);
+            }
+            joining.leave();
+            assert_eq!(joining.settling().stage(), stage);
         }
     }
 

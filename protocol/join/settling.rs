@@ -71,9 +71,13 @@ pub struct Report {
     /// The name of its cluster.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// Its seeds, unless it is settled.
+    /// Its seeds, while it is unsettled or has a sponsor.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seeds: Vec<String>,
+    /// The member through which it has settled, until it is ready.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sponsor: Option<String>,
 }
 
 /// What a node has found at an address, short of a settled member that has admitted it.
@@ -127,7 +131,18 @@ impl Settling {
     pub fn report(&self, now: Duration, has_left: bool, from: String, name: String, seeds: Vec<String>) -> Report {
         let stage = if has_left { Stage::Left } else { self.stage };
         let micros = u64::try_from(now.saturating_sub(self.since).as_micros()).unwrap_or(u64::MAX);
-        Report { stage, micros, from, name, seeds: if stage == Stage::Settled { Vec::new() } else { seeds } }
+        let seeds = if stage == Stage::Settled { Vec::new() } else { seeds };
+        Report { stage, micros, from, name, seeds, sponsor: None }
+    }
+
+    /// Returns when the stage began.
+    pub(super) const fn since(&self) -> Duration {
+        self.since
+    }
+
+    /// Makes the node new again.
+    pub(super) fn start_over(&mut self) {
+        self.stage = Stage::New;
     }
 
     /// Notes that other nodes can reach this one from now on, so that lingering counts.

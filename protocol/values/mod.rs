@@ -25,12 +25,15 @@
 
 mod comparing;
 mod replica;
+mod reply;
 mod schedule;
 mod search;
 mod seen;
 #[cfg(test)]
 mod tests;
 
+#[doc(hidden)]
+pub use self::reply::ComparisonReply;
 pub use self::{
     comparing::{Answer, Comparison, Purpose, Question, Step},
     replica::{

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use super::search::{Outcome, Search};
+use super::search::{Confirmation, Outcome, Search};
 use crate::{group::Group, identity::Nid};
 
 /// The pause between two comparisons. It doubles from the first to the second while they find nothing. Both are guesses.
@@ -39,6 +39,8 @@ pub struct Schedule {
     search: Option<Search>,
     /// Whether the node knows who the members are.
     is_settled: bool,
+    /// Whether the membership has to confirm the members before the search can end without one that has caught up.
+    needs_confirmation: bool,
     has_had_company: bool,
     /// Whether a member has ever shown other values.
     is_told: bool,
@@ -62,6 +64,7 @@ impl Default for Schedule {
             urging: Default::default(),
             search,
             is_settled: true,
+            needs_confirmation: false,
             has_had_company: false,
             is_told: false,
             has_doubts: false,
@@ -132,6 +135,49 @@ impl Schedule {
             && let Some(search) = &mut self.search
         {
             search.doubt_answers();
+        }
+    }
+
+    /// Says whether the membership has to confirm the members before the search can end without one that has caught up.
+    /// Default: false.
+    #[doc(hidden)]
+    pub fn set_needs_confirmation(&mut self, needs_confirmation: bool) {
+        self.needs_confirmation = needs_confirmation;
+    }
+
+    /// Returns whether the membership is to be asked now, because the search lacks nothing but the confirmation. Call this after
+    /// [`next`](Schedule::next) has returned `None`.
+    #[doc(hidden)]
+    pub fn request_confirmation(&mut self, members: &Group) -> bool {
+        let is_due = self.needs_confirmation && self.has_asked_all(members.len().saturating_sub(1));
+        match &mut self.search {
+            Some(search) if is_due && search.confirmation == Confirmation::NotRequested => {
+                search.confirmation = Confirmation::Requested;
+                true
+            }
+            _ => false,
+        }
+    }
+
+    /// Notes that the replica has pulled from a node that is ready, so that the membership need not be asked.
+    #[doc(hidden)]
+    pub fn note_ready_member(&mut self) {
+        if let Some(search) = &mut self.search {
+            search.confirmation = Confirmation::Given;
+        }
+    }
+
+    /// Takes the answer of the membership. The search starts over unless the members are confirmed.
+    #[doc(hidden)]
+    pub fn take_confirmation(&mut self, is_confirmed: bool) {
+        if let Some(search) = &mut self.search
+            && search.confirmation == Confirmation::Requested
+        {
+            if is_confirmed {
+                search.confirmation = Confirmation::Given;
+            } else {
+                search.start_over();
+            }
         }
     }
 
@@ -288,11 +334,18 @@ impl Schedule {
         self.ended = Some(now);
     }
 
-    fn conclude(&mut self, peers: usize) {
+    /// Whether the search has nobody left to wait for. `peers` is the number of other members.
+    fn has_asked_all(&self, peers: usize) -> bool {
         // the last member can have been removed while it is asked
-        if self.is_settled
+        self.is_settled
             && (peers > 0 || self.asking.is_empty())
-            && let Some(search) = self.search.take_if(|search| search.is_over(peers))
+            && self.search.as_ref().is_some_and(|search| search.is_over(peers))
+    }
+
+    fn conclude(&mut self, peers: usize) {
+        let may_end = |search: &mut Search| !self.needs_confirmation || search.confirmation == Confirmation::Given;
+        if self.has_asked_all(peers)
+            && let Some(search) = self.search.take_if(may_end)
         {
             self.has_doubts = search.is_brief && search.silent().next().is_some();
         }

@@ -4,6 +4,9 @@
 //! hold values. The lowest member on the ring that answers does that, and the others wait for it. This takes O(n) questions in all.
 //!
 //! A silent member could hold values, too. The search waits until it answers or the membership removes it.
+//!
+//! A node that is not ready yet may have its list of members from a node that has ended since. Before its search ends without a member
+//! that has caught up, that list has to be *confirmed*: by a comparison with a node that is ready, or else by the membership.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,6 +40,15 @@ impl Outcome {
     }
 }
 
+/// Whether the list of members that a search has asked is confirmed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Confirmation {
+    #[default]
+    NotRequested,
+    Requested,
+    Given,
+}
+
 /// What a replica has found out while it catches up.
 #[derive(Debug, Default)]
 pub(super) struct Search {
@@ -51,6 +63,7 @@ pub(super) struct Search {
     credit: usize,
     /// Whether another member is to be asked beside the leader, which is the lowest member on the ring that has answered.
     doubts_leader: bool,
+    pub confirmation: Confirmation,
 }
 
 impl Search {
@@ -71,6 +84,13 @@ impl Search {
         if !self.is_brief {
             self.outcomes.retain(|_, outcome| !matches!(outcome, Outcome::Pulled { .. }));
         }
+        self.credit += 1;
+    }
+
+    /// Forgets all outcomes, so that each member is asked again.
+    pub(super) fn start_over(&mut self) {
+        self.outcomes.clear();
+        self.confirmation = Confirmation::NotRequested;
         self.credit += 1;
     }
 

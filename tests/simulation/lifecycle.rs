@@ -211,6 +211,72 @@ async fn drained(net: &Net, node: usize) -> NodeHandle {
     handle
 }
 
+/// Runs a test from the moment at which node 2 has joined through the seed 0, and that seed has crashed before it has passed on a
+/// counter. The seed 1 has the counter, too, but is paused and was removed. Any further nodes are ready.
+fn after_the_crash_of_a_sponsor(nodes: usize, test: impl AsyncFnOnce(Net)) {
+    let simulation = Simulation::new(1).nodes(nodes).with_membership().seeds([0, 1]).latency(Latency::Constant(20));
+    let run = simulation.run(async |net| {
+        net.advance(Duration::from_secs(5)).await;
+        town(&net, 0).counter("visits").add(7).await.unwrap();
+        net.advance(Duration::from_secs(1)).await;
+        net.pause(1);
+        net.advance(MINUTE / 2).await;
+        assert_eq!(town(&net, 0).members().await.unwrap().len(), nodes - 1);
+        net.crash(2);
+        net.restart(2);
+        assert!(net.until(MINUTE, |net| net.node(2).phase() == Phase::CatchingUp).await);
+        net.crash(0);
+        test(net).await;
+    });
+    run.unwrap();
+}
+
+#[test]
+fn a_newcomer_whose_sponsor_crashes_waits_for_the_silent_seed_that_has_the_values() {
+    for restarts in [false, true] {
+        after_the_crash_of_a_sponsor(3, async |net| {
+            let waiting = if restarts { vec![0, 2] } else { vec![2] };
+            if restarts {
+                net.restart(0);
+            }
+            net.advance(MINUTE / 2).await;
+            for &node in &waiting {
+                assert_eq!(kind(town(&net, node).counter("visits").caught_up().await), ErrorKind::Busy);
+                assert_ne!(net.node(node).phase(), Phase::Ready);
+            }
+            net.resume(1);
+            for node in waiting {
+                assert!(net.until_ready(node, MINUTE).await);
+                assert_eq!(town(&net, node).counter("visits").get(), 7);
+            }
+        });
+    }
+}
+
+#[test]
+fn a_newcomer_whose_sponsor_crashes_stops_waiting_when_the_silent_seed_ends_or_an_operator_overrides() {
+    for overrides in [false, true] {
+        after_the_crash_of_a_sponsor(3, async |net| {
+            net.restart(0);
+            net.advance(MINUTE / 2).await;
+            if overrides {
+                net.node(2).declare_ready().await.unwrap();
+            } else {
+                net.crash(1);
+            }
+            assert!(net.until_ready(0, MINUTE).await && net.until_ready(2, MINUTE).await);
+        });
+    }
+}
+
+#[test]
+fn a_newcomer_whose_sponsor_crashes_waits_for_no_seed_if_a_member_is_ready() {
+    after_the_crash_of_a_sponsor(4, async |net| {
+        assert!(net.until_ready(2, Duration::from_secs(5)).await);
+        assert_eq!(town(&net, 2).counter("visits").get(), 7);
+    });
+}
+
 #[test]
 fn a_drain_waits_until_a_member_has_the_values_that_only_its_node_holds() {
     run(3, async |net| {

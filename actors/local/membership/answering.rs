@@ -261,7 +261,7 @@ impl Membership {
         let seeds = membership.joining.awaited().into_iter().chain(state.seeds.names()).collect();
         let from = state.me.bare().to_string();
         let name = self.cluster_name().to_owned();
-        let report = membership.joining.settling().report(state.now(), membership.swim.has_left(), from, name, seeds);
+        let report = membership.joining.own_report(state.now(), membership.swim.has_left(), from, name, seeds);
         Ok(Value::from_serialize(&report)?)
     }
 

@@ -1,14 +1,17 @@
 //! Carries out the rounds of [`Joining`]: asks other nodes until this one is settled.
 //!
 //! The steps of joining go on beside this. Usually the first succeeds, and one question to the seed shows that it was settled by then.
+//! The rounds begin again if the node loses that member, its sponsor, before it has caught up.
 
 use std::{cell::RefCell, rc::Rc, time::Duration};
 
+use actix::{Context, Handler, ResponseFuture};
 use chinwag_protocol::{
     call::CallError,
     group::Member,
     identity::{Gid, NodeAddr},
-    join::{Heard, Joining, Lead, Report, SAMPLE, Stage},
+    join::{Heard, Joining, Lead, Report, SAMPLE, SponsorCheck, SponsorVerdict, Stage},
+    lifecycle::Phase,
     swim::Status,
 };
 use futures_util::{StreamExt as _, future::LocalBoxFuture, stream::FuturesUnordered};
@@ -23,7 +26,7 @@ use super::{
 };
 use crate::{
     settings::Seed,
-    wiring::{seeds::Listed, state::NodeState},
+    wiring::{messages::ConfirmMembers, seeds::Listed, state::NodeState},
 };
 
 /// The most lookups and questions at a time. A guess: well below the files that a process may open.
@@ -33,11 +36,61 @@ impl Membership {
     /// Asks other nodes until this one is settled or leaves. `has_joined` says that it has left after it had joined.
     pub(super) fn begin_settling(&self, has_joined: bool) {
         if !self.membership.borrow().joining.is_settled() {
-            let state = self.state.clone();
-            let handle = self.handle.clone();
-            let membership = self.membership.clone();
-            self.membership.borrow_mut().tasks.rounds =
-                Task::spawn(Rounds { state, handle, membership, has_joined, asked: RefCell::default() }.run());
+            self.rounds(has_joined).spawn();
+        }
+    }
+
+    fn rounds(&self, has_joined: bool) -> Rounds {
+        Rounds {
+            state: self.state.clone(),
+            handle: self.handle.clone(),
+            membership: self.membership.clone(),
+            has_joined,
+            asked: RefCell::default(),
+        }
+    }
+}
+
+impl Handler<ConfirmMembers> for Membership {
+    type Result = ResponseFuture<bool>;
+
+    fn handle(&mut self, _: ConfirmMembers, _: &mut Context<Membership>) -> ResponseFuture<bool> {
+        let has_joined = false;
+        let rounds = self.rounds(has_joined);
+        let membership = self.membership.clone();
+        Box::pin(async move {
+            let began = rounds.state.now();
+            let check = membership.borrow().joining.check_sponsor(began);
+            let is_confirmed = match check {
+                Some(check) => is_reliable(&rounds.state, &membership, check).await,
+                None => !rounds.is_new(),
+            };
+            if is_confirmed {
+                return true;
+            }
+            if rounds.tell(|joining, _| joining.lose_sponsor(began)) && !membership.borrow().ended {
+                log::info!(target: "chinwag::membership", "this node asks its seeds again: it has lost the member that it joined through");
+                rounds.spawn();
+            }
+            until(&membership, |membership| membership.joining.is_settled() || membership.ended).await;
+            false
+        })
+    }
+}
+
+/// Asks the questions of a check, and returns whether it has passed.
+async fn is_reliable(state: &NodeState, membership: &SharedMembership, mut check: SponsorCheck) -> bool {
+    let is_removed = |node: NodeAddr| membership.borrow().swim.status(&node.key()) == Some(Status::Failed);
+    loop {
+        let answer = question(state, check.sponsor()).await;
+        // nobody asks a removed member for its values, so the node has to join it again
+        if answer.as_ref().is_ok_and(|report| report.from.parse().is_ok_and(is_removed)) {
+            return false;
+        }
+        match check.hear(answer) {
+            SponsorVerdict::Reliable => return true,
+            SponsorVerdict::Lost => return false,
+            SponsorVerdict::DependsOn(next) => check = next,
         }
     }
 }
@@ -92,7 +145,27 @@ impl Rounds {
         self.membership.borrow_mut().advance(|joining| input(joining, self.state.now()))
     }
 
+    fn spawn(self) {
+        let membership = self.membership.clone();
+        membership.borrow_mut().tasks.rounds = Task::spawn(self.run());
+    }
+
     async fn run(self) {
+        let member = self.find_settled_member().await;
+        let Rounds { state, handle, membership: shared, .. } = self;
+        let mut membership = shared.borrow_mut();
+        let Some(member) = member else { return membership.settle(state.now()) };
+        membership.advance(|joining| joining.settle_through(state.now(), member));
+        membership.tasks.rounds = None;
+        let shared = shared.clone();
+        membership.tasks.readiness = Task::spawn(async move {
+            handle.caller.wiring().stage.until(|lifecycle| lifecycle.phase() == Phase::Ready).await;
+            shared.borrow_mut().note_ready(state.now());
+        });
+    }
+
+    /// Asks in rounds. Returns the settled member through which the node has joined, or `None` if it has settled by itself.
+    async fn find_settled_member(&self) -> Option<NodeAddr> {
         self.state.until_reachable().await;
         self.tell(Joining::begin);
         let patience = self.state.clock.after(self.state.paths.patience(None).long_timeout());
@@ -107,20 +180,25 @@ impl Rounds {
         if self.is_new() {
             first_attempt().await;
         }
-        'rounds: while !self.has_joined_through_settled().await {
+        loop {
+            if let Some(member) = self.settled_member_of_last_exchange().await {
+                return Some(member);
+            }
             let mut errands = self.begin_round();
             while let Some(found) = errands.next().await {
                 let Some((lead, node)) = self.take(&mut errands, found) else { continue };
                 first_attempt().await;
-                if self.has_joined_through_settled().await || self.join(&lead, &node).await {
-                    break 'rounds;
+                if let Some(member) = self.settled_member_of_last_exchange().await {
+                    return Some(member);
+                }
+                if self.join(&lead, &node).await {
+                    return Some(node);
                 }
             }
             let has_company = self.has_company();
-            let Some(pause) = self.tell(|joining, now| joining.end_round(now, has_company)) else { break };
+            let pause = self.tell(|joining, now| joining.end_round(now, has_company))?;
             self.state.clock.sleep(pause).await;
         }
-        self.membership.borrow_mut().settle(self.state.now());
     }
 
     fn is_new(&self) -> bool {
@@ -131,11 +209,15 @@ impl Rounds {
         self.state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.len() > 1)
     }
 
-    /// Whether the node has joined through a member that was settled when the exchange began.
-    async fn has_joined_through_settled(&self) -> bool {
-        let Some((node, began)) = self.tell(|joining, _| joining.take_exchange()) else { return false };
+    /// Returns the member through which the node has joined, if that member was settled when the exchange began.
+    async fn settled_member_of_last_exchange(&self) -> Option<NodeAddr> {
+        let (node, began) = self.tell(|joining, _| joining.take_exchange())?;
         let since_then = self.state.now().saturating_sub(began);
-        Joining::was_settled(&question(&self.state, &node).await, since_then)
+        let answer = question(&self.state, &node).await;
+        if answer.as_ref().is_ok_and(|report| !self.membership.borrow().joining.accepts_sponsor(report)) {
+            return None;
+        }
+        Joining::was_settled(&answer, since_then).then_some(node)
     }
 
     fn begin_round(&self) -> Errands {

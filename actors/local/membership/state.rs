@@ -103,6 +103,8 @@ pub(super) struct JoinTasks {
     pub steps: Option<Task>,
     pub rounds: Option<Task>,
     pub watch: Option<Task>,
+    /// Waits until a node with a sponsor is ready.
+    pub readiness: Option<Task>,
 }
 
 /// What the membership actor remembers about facts.
@@ -244,6 +246,13 @@ impl MembershipState {
     pub(super) fn settle(&mut self, now: Duration) {
         self.tasks.rounds = None;
         self.advance(|joining| joining.settle(now));
+    }
+
+    /// Notes that this node is ready, and so needs no sponsor.
+    pub(super) fn note_ready(&mut self, now: Duration) {
+        self.tasks.rounds = None;
+        self.tasks.readiness = None;
+        self.advance(|joining| joining.note_ready(now));
     }
 
     /// Notes whether this node has lost its seeds.
@@ -554,6 +563,7 @@ impl MembershipState {
     /// Ends all activity: the timers, the tasks and the subscriptions.
     pub(crate) fn end(&mut self) {
         self.ended = true;
+        self.advanced.notify_waiters();
         self.bursts.get_mut().log();
         self.events = None;
         self.subscriptions.clear();

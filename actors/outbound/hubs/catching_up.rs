@@ -23,7 +23,7 @@ pub(crate) async fn values(caller: &Caller, hub: &Hub<Values>) -> Result<(), Cal
     hub.until(|values, now| match values.schedule.has_caught_up() {
         false if now >= end || caller.wiring().stage.is_stopping() => {
             let awaited: Vec<_> = values.schedule.awaited().take(3).map(|nid| nid.sid().to_string()).collect();
-            let source = if awaited.is_empty() { "a member".to_owned() } else { awaited.join(", ") };
+            let source = if awaited.is_empty() { "a member or a seed".to_owned() } else { awaited.join(", ") };
             Err(not_known(caller, &format_args!("the values of {}", hub.gid), &source))
         }
         has_caught_up => Ok(has_caught_up.then_some(())),
@@ -58,7 +58,7 @@ fn deadline<M: Machine>(caller: &Caller, hub: &Hub<M>) -> Duration {
 pub(crate) fn not_known(caller: &Caller, what: &dyn fmt::Display, awaited: &str) -> CallError {
     let me = &caller.wiring().me;
     let why = format!(
-        "{me} does not know {what} yet, because it is catching up and waits for {awaited}; try again. `chinwag doctor` names silent members, and `chinwag call local status ready` goes on without them"
+        "{me} does not know {what} yet, because it is catching up and waits for {awaited}; try again. `chinwag doctor` names silent nodes, and `chinwag call local status ready` goes on without them"
     );
     CallError::new(ErrorKind::Busy, why)
 }

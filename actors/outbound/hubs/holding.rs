@@ -16,7 +16,7 @@ use chinwag_protocol::{
     identity::{Gid, Nid},
     path::Outcome,
     routing::DRAINING,
-    values::{Answer, MOST_VALUE_BYTES, Purpose, Question, Seen},
+    values::{ComparisonReply, MOST_VALUE_BYTES, Purpose, Question, Seen},
     zone::Distance,
 };
 use futures_util::future::join_all;
@@ -39,8 +39,7 @@ const MAX_CONCURRENT_CALLS: usize = 3;
 /// The pause before a member is asked again. It doubles from the first to the second.
 const PAUSE: [Duration; 2] = [Duration::from_millis(2), Duration::from_millis(100)];
 
-/// Asks a question of a comparison. Returns the answer, whether the member has caught up, and whether it stays in the group. The
-/// question takes no detour if `has_substitute` says that another member would do as well.
+/// Asks a question of a comparison. It takes no detour if `has_substitute` says that another member would do as well.
 pub(super) async fn ask(
     wiring: &Arc<NodeWiring>,
     gid: &Gid,
@@ -49,7 +48,7 @@ pub(super) async fn ask(
     question: (&Question, Purpose),
     is_first: bool,
     has_substitute: bool,
-) -> Result<(Answer, bool, bool), CallError> {
+) -> Result<ComparisonReply, CallError> {
     let sealed = envelope::seal(gid, &wiring.me.key(), &question);
     let target = target.clone();
     // the answer to the first question of a comparison is small
@@ -60,9 +59,7 @@ pub(super) async fn ask(
     };
     let request = Request { member, target, method: "compare", sealed, answer_bytes, time_left, follows: false };
     let text = if has_substitute { request.send_directly(wiring).await? } else { send(wiring, request, || {}).await? };
-    // a node of an earlier release does not state the last, and refuses the question once it stops
-    let ((answer, has_caught_up), stays) = envelope::read_extended_answer(&text)?;
-    Ok((answer, has_caught_up, stays.unwrap_or(true)))
+    ComparisonReply::read(&text)
 }
 
 /// Which member has to hold writes.
@@ -166,8 +163,8 @@ async fn confirm(
         let is_first = true;
         let has_substitute = false;
         match ask(wiring, gid, member, &target, (&question, Purpose::HandOver), is_first, has_substitute).await {
-            Ok((answer, _, true)) if answer.covers(writes) => return Ok(()),
-            Ok((.., true)) => wiring.time.clock.sleep(backoff.pause()).await,
+            Ok(reply) if reply.stays && reply.answer.covers(writes) => return Ok(()),
+            Ok(reply) if reply.stays => wiring.time.clock.sleep(backoff.pause()).await,
             Err(why) if Outcome::of_error(&why).may_pass() => return Err(Failure::Silent),
             _ => return Err(Failure::Unable),
         }

@@ -34,6 +34,13 @@ pub(crate) struct ValuesPart {
 
 impl Part for ValuesPart {
     async fn catch_up(&self, progress: &Progress) {
+        // such a node searches in no group, but it may have lost the member that admitted it
+        while self.is_alone_despite_seeds() {
+            progress.waits_for("the values of its seeds");
+            if values::confirm_members(self.wiring.clone()).await {
+                break;
+            }
+        }
         let shared: Vec<Gid> = {
             let groups = self.state.groups.borrow();
             let founded = self.state.founded.borrow();
@@ -89,7 +96,7 @@ impl ValuesPart {
             let members = self.state.groups.borrow().get(gid).unwrap_or_default();
             let named = |nid: &Nid| members.by_nid(nid).map(|member| member.node.to_string());
             let names: Vec<String> = awaited.iter().filter_map(named).collect();
-            let source = if names.is_empty() { "a member".to_owned() } else { names.join(", ") };
+            let source = if names.is_empty() { "a member or a seed".to_owned() } else { names.join(", ") };
             progress.waits_for(format!("the values of {gid} from {source}"));
             said = Some(awaited);
         }
@@ -133,6 +140,11 @@ impl ValuesPart {
             }
         }
         false
+    }
+
+    fn is_alone_despite_seeds(&self) -> bool {
+        let has_company = self.state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.len() > 1);
+        !has_company && !self.state.seeds.given().is_empty()
     }
 
     fn is_in(&self, gid: &Gid) -> bool {

@@ -7,13 +7,17 @@ use chinwag_protocol::{
     call::{CallError, ErrorKind},
     envelope,
     identity::{Gid, Nid},
+    lifecycle::Phase,
     link::posts::Letter,
     path::{
         self,
         Outcome::{Ending, Refused, Unsupported},
     },
     routing::mix,
-    values::{Answer, Comparison, Entry, Key, Outcome, Purpose, Question, Replica, Saved, Schedule, Seen, Step},
+    values::{
+        Answer, Comparison, ComparisonReply, Entry, Key, Outcome, Purpose, Question, Replica, Saved, Schedule, Seen,
+        Step,
+    },
 };
 use futures_util::{
     StreamExt as _,
@@ -30,8 +34,16 @@ use crate::{
     cluster::hub::{Hub, Values},
     outbound::{bundling::gossip, detours::has_witness},
     runtime::errors::stopping,
-    wiring::{caller::Caller, messages::Save, node_wiring::NodeWiring, outboxes::Target},
+    wiring::{
+        caller::Caller,
+        messages::{ConfirmMembers, Save},
+        node_wiring::NodeWiring,
+        outboxes::Target,
+    },
 };
+
+/// The pause after a question that the actor of membership could not take. A guess.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// Returns the values of a group, and starts their task unless it runs. A new replica begins with `saved`.
 pub(crate) fn hub(wiring: &Arc<NodeWiring>, gid: &Gid, saved: Saved) -> Arc<Hub<Values>> {
@@ -131,6 +143,7 @@ async fn run(mut view: View<Values>) {
     let removal_time = view.wiring.hubs.removal_time;
     let mut swept = view.hub.now();
     let mut under_way = FuturesUnordered::new();
+    let mut confirming = FuturesUnordered::new();
     loop {
         let due = view.hub.with(|values| values.member_since.map(|_| values.schedule.due()));
         let hub = view.hub.clone();
@@ -141,9 +154,12 @@ async fn run(mut view: View<Values>) {
             notice = view.noticed() => take_notice(&mut view, notice).await,
             Some((peer, outcome)) = under_way.next() => {
                 let members = view.members.clone().unwrap_or_default();
-                Option::inspect(outcome, |outcome| hub.with(|values| values.schedule.ended(hub.now(), peer, &members, *outcome)));
+                if let Some(outcome) = outcome {
+                    hub.with(|values| values.schedule.ended(hub.now(), peer, &members, outcome));
+                }
                 view.wiring.hubs.touch();
             }
+            Some(is_confirmed) = confirming.next() => hub.with(|values| values.schedule.take_confirmation(is_confirmed)),
             () = waking => {}
             // this may be somebody who has only begun to wait
             () = hub.work.notified() => has_news = false,
@@ -158,7 +174,11 @@ async fn run(mut view: View<Values>) {
         {
             if !hub.with(|values| values.schedule.has_caught_up()) {
                 let near = view.near_member();
-                hub.with(|values| values.schedule.set_near(near));
+                let is_ready = view.wiring.stage.phase() == Phase::Ready;
+                hub.with(|values| {
+                    values.schedule.set_near(near);
+                    values.schedule.set_needs_confirmation(!is_ready);
+                });
             }
             while let Some(peer) =
                 hub.with(|values| values.schedule.next(now, &view.me, &members, view.wiring.random.draw()))
@@ -170,6 +190,9 @@ async fn run(mut view: View<Values>) {
                 let has_substitute = members.len() > 2 && hub.with(|values| values.schedule.has_caught_up());
                 under_way.push(async move { (peer, compare(&wiring, &hub, peer, target, has_substitute).await) });
             }
+            if hub.with(|values| values.schedule.request_confirmation(&members)) {
+                confirming.push(confirm_members(view.wiring.clone()));
+            }
         }
         drop(hub);
         if has_news {
@@ -177,6 +200,19 @@ async fn run(mut view: View<Values>) {
         }
         if is_needless(&view) && view.wiring.hubs.values.remove_unused(&view.hub) {
             return;
+        }
+    }
+}
+
+/// Returns whether the node can rely on its list of members.
+pub(super) async fn confirm_members(wiring: Arc<NodeWiring>) -> bool {
+    match wiring.actors.ask_membership(ConfirmMembers).await {
+        Ok(is_confirmed) => is_confirmed,
+        // a node without membership is given its members
+        Err(why) if why.kind == ErrorKind::Unsupported => true,
+        Err(_) => {
+            wiring.time.clock.sleep(RETRY_PAUSE).await;
+            false
         }
     }
 }
@@ -267,30 +303,20 @@ async fn pull(
     target: &Arc<Target>,
     has_substitute: bool,
 ) -> Result<Option<Outcome>, CallError> {
-    let ((mut comparison, mut question), waits) =
+    let ((comparison, question), waits) =
         hub.with(|values| (Comparison::begin(&values.replica), values.schedule.waits_for(&peer)));
     let purpose = if waits { Purpose::Follow } else { Purpose::Compare };
     let pulling = Pulling { wiring, hub, peer, target, purpose, has_substitute };
-    let mut outcome = None;
-    let parts = loop {
-        let (answer, has_caught_up) = pulling.ask(&question, outcome.is_none()).await?;
-        outcome.get_or_insert(Outcome::Pulled { differed: answer.shows_difference(), has_caught_up });
-        match pulling.take(&mut comparison, answer)? {
-            None => return Ok(None),
-            Some(Step::Done) => return Ok(outcome),
-            Some(Step::Ask(next)) => question = next,
-        }
-        let parts = hub.with(|values| comparison.split(&values.replica));
-        if !parts.is_empty() {
-            break parts;
-        }
-    };
-    if try_join_all(parts.into_iter().map(|(part, question)| pulling.pull_part(part, question))).await?.contains(&false)
-    {
+    let is_first = true;
+    let ComparisonReply { answer, has_caught_up, is_ready, .. } = pulling.ask(&question, is_first).await?;
+    let differed = answer.shows_difference();
+    if !pulling.pull_all(comparison, answer).await? {
         return Ok(None);
     }
-    hub.with(|values| comparison.finish(&mut values.replica))?;
-    Ok(outcome)
+    if is_ready {
+        hub.with(|values| values.schedule.note_ready_member());
+    }
+    Ok(Some(Outcome::Pulled { differed, has_caught_up }))
 }
 
 /// The requests of one comparison.
@@ -304,19 +330,31 @@ struct Pulling<'a> {
 }
 
 impl Pulling<'_> {
-    /// Returns the answer to a question, and whether the peer has caught up.
-    async fn ask(&self, question: &Question, is_first: bool) -> Result<(Answer, bool), CallError> {
-        let (answer, has_caught_up, _) = ask(
-            self.wiring,
-            &self.hub.gid,
-            self.peer,
-            self.target,
-            (question, self.purpose),
-            is_first,
-            self.has_substitute,
-        )
-        .await?;
-        Ok((answer, has_caught_up))
+    async fn ask(&self, question: &Question, is_first: bool) -> Result<ComparisonReply, CallError> {
+        ask(self.wiring, &self.hub.gid, self.peer, self.target, (question, self.purpose), is_first, self.has_substitute)
+            .await
+    }
+
+    /// Carries a comparison from its first answer to its end. Returns false if it is dropped.
+    async fn pull_all(&self, mut comparison: Comparison, mut answer: Answer) -> Result<bool, CallError> {
+        let parts = loop {
+            let question = match self.take(&mut comparison, answer)? {
+                Some(Step::Ask(next)) => next,
+                step => return Ok(step.is_some()),
+            };
+            let parts = self.hub.with(|values| comparison.split(&values.replica));
+            if !parts.is_empty() {
+                break parts;
+            }
+            let is_first = false;
+            answer = self.ask(&question, is_first).await?.answer;
+        };
+        let pulling = parts.into_iter().map(|(part, question)| self.pull_part(part, question));
+        if try_join_all(pulling).await?.contains(&false) {
+            return Ok(false);
+        }
+        self.hub.with(|values| comparison.finish(&mut values.replica))?;
+        Ok(true)
     }
 
     /// Takes an answer. Returns `None` if the comparison is dropped, because this node pulls from another peer.
@@ -331,7 +369,7 @@ impl Pulling<'_> {
     async fn pull_part(&self, mut part: Comparison, mut question: Question) -> Result<bool, CallError> {
         loop {
             let is_first = false;
-            let (answer, _) = self.ask(&question, is_first).await?;
+            let answer = self.ask(&question, is_first).await?.answer;
             match self.take(&mut part, answer)? {
                 Some(Step::Ask(next)) => question = next,
                 step => return Ok(step.is_some()),

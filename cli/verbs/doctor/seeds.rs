@@ -9,6 +9,7 @@ use super::findings::{Findings, some_of};
 
 /// Examines the table of seeds of each member.
 pub(super) fn examine(members: &[(String, Metrics)], findings: &mut Findings) {
+    let is_any_ready = members.iter().any(|(_, metrics)| metrics.phase == Some(Phase::Ready));
     // members have mostly the same seeds
     let mut wrong = BTreeMap::<_, Vec<String>>::new();
     for (sid, metrics) in members.iter().filter(|(_, metrics)| metrics.phase != Some(Phase::Starting)) {
@@ -16,7 +17,13 @@ pub(super) fn examine(members: &[(String, Metrics)], findings: &mut Findings) {
             wrong.entry((row.state, &row.text)).or_default().push(sid.clone());
         }
         let has_met_nobody = metrics.members.values().sum::<u64>() == 1;
-        if let Some(row) = metrics.seeds.first().filter(|row| has_met_nobody && !row.state.is_wrong()) {
+        let may_need_seeds = !is_any_ready && metrics.phase == Some(Phase::CatchingUp);
+        if let Some(row) = metrics.seeds.iter().find(|row| may_need_seeds && row.state == SeedState::Silent) {
+            findings.wrong(
+                format!("no member is ready, and {sid} may need the values of {}", row.text),
+                "Bring that node back. If it is gone for good, run `chinwag call local status ready` on the node that waits.",
+            );
+        } else if let Some(row) = metrics.seeds.first().filter(|row| has_met_nobody && !row.state.is_wrong()) {
             findings.wrong(
                 format!("{sid} has started a cluster of its own, because it finds no node at {}", row.text),
                 "If a cluster runs, correct the seeds. If this is its first node, start the others.",
