@@ -285,9 +285,8 @@ where
     fn note_answer(&self, ticket: Ticket, update: Option<WindowUpdate>) {
         let now = self.time.now();
         let update = self.usable(update);
-        // their permits are given back outside of the lock
         let released = self.with(|queue| Some(queue.stream.as_mut()?.window.answered(now, ticket, update)));
-        // outside of the lock
+        // their permits are given back outside of the lock
         drop(released);
     }
 
