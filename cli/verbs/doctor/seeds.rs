@@ -18,12 +18,15 @@ pub(super) fn examine(members: &[(String, Metrics)], findings: &mut Findings) {
         }
         let has_met_nobody = metrics.members.values().sum::<u64>() == 1;
         let may_need_seeds = !is_any_ready && metrics.phase == Some(Phase::CatchingUp);
-        if let Some(row) = metrics.seeds.iter().find(|row| may_need_seeds && row.state == SeedState::Silent) {
+        for row in metrics.seeds.iter().filter(|row| may_need_seeds && row.state == SeedState::Silent) {
             findings.wrong(
                 format!("no member is ready, and {sid} may need the values of {}", row.text),
-                "Bring that node back. If it is gone for good, run `chinwag call local status ready` on the node that waits.",
+                "Bring that node back. If all silent seeds are gone for good, run `chinwag call local status ready` on the node that waits.",
             );
-        } else if let Some(row) = metrics.seeds.first().filter(|row| has_met_nobody && !row.state.is_wrong()) {
+        }
+        if let Some(row) =
+            metrics.seeds.first().filter(|row| has_met_nobody && !may_need_seeds && !row.state.is_wrong())
+        {
             findings.wrong(
                 format!("{sid} has started a cluster of its own, because it finds no node at {}", row.text),
                 "If a cluster runs, correct the seeds. If this is its first node, start the others.",
