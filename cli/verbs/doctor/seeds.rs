@@ -44,3 +44,36 @@ pub(super) fn examine(members: &[(String, Metrics)], findings: &mut Findings) {
         findings.wrong(format!("{} cannot use {text}", some_of(&sids)), remedy);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use chinwag_simulation::Simulation;
+    use serde_json::json;
+
+    use super::*;
+
+    /// Returns a member in some phase, whose two seeds are silent.
+    fn member(phase: Phase) -> (String, Metrics) {
+        let answer = Simulation::new(1).nodes(1).run(async |net| net.node(0).status().get("metrics").await);
+        let mut metrics: Metrics = answer.unwrap().unwrap().deserialize().unwrap();
+        let seeds = json!([{"state": "silent", "text": "the seed a"}, {"state": "silent", "text": "the seed b"}]);
+        metrics.seeds = serde_json::from_value(seeds).unwrap();
+        metrics.phase = Some(phase);
+        metrics.members.clear();
+        ("12345".to_owned(), metrics)
+    }
+
+    #[test]
+    fn each_silent_seed_of_a_node_that_catches_up_is_named_unless_a_member_is_ready() {
+        let mut findings = Findings::default();
+        examine(&[member(Phase::CatchingUp), member(Phase::Ready)], &mut findings);
+        assert!(findings.0.is_empty());
+
+        examine(&[member(Phase::CatchingUp)], &mut findings);
+        let found = Vec::from_iter(findings.0.into_iter().map(|finding| finding.what));
+        assert_eq!(
+            found,
+            ["a", "b"].map(|seed| format!("no member is ready, and 12345 may need the values of the seed {seed}"))
+        );
+    }
+}
