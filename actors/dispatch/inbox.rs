@@ -20,6 +20,7 @@
 
 mod handing;
 mod lone;
+mod running_time;
 
 use std::{
     cell::{Cell, RefCell},
@@ -41,9 +42,10 @@ use chinwag_protocol::{
 use futures_util::future::{OptionFuture, join_all, select};
 use tokio::{
     sync::{Mutex, futures::Notified, oneshot},
-    time::{Instant, timeout_at},
+    time::{Instant, timeout},
 };
 
+use self::running_time::{READING_INTERVAL, RunningTime};
 use super::{
     pipeline::Pipeline,
     rights::{check_rights, may_ship_code},
@@ -82,6 +84,7 @@ pub(crate) struct Inbox {
     /// that got all messages at once would keep the node from answering probes.
     /// It has the time that actors have worked since the thread last looked at its sockets and timers.
     handing_over: Mutex<Duration>,
+    running_time: RunningTime,
 }
 
 /// A sender, a group and a service.
@@ -98,8 +101,8 @@ struct Waiting {
     absence: Absence,
 }
 
-/// Since when the actor of a line is known to be gone.
-type Absence = Rc<Cell<Option<Instant>>>;
+/// The [`RunningTime`] since which the actor of a line is known to be gone.
+type Absence = Rc<Cell<Option<Duration>>>;
 
 /// A call for the inbox, or several typed messages for one actor.
 pub(crate) struct Accepted {
@@ -119,6 +122,8 @@ pub(crate) struct Accepted {
     /// The memory that it takes.
     pub bytes: usize,
     arrived: Instant,
+    /// The [`RunningTime`] at which it was added to its line.
+    added: Duration,
     /// Its part of the inbox, or of the memory for rumors that wait for their service once it `is_set_aside`.
     room: RefCell<Vec<Permit>>,
     is_set_aside: Cell<bool>,
@@ -146,6 +151,7 @@ impl Accepted {
             rumor_of,
             bytes,
             arrived: Instant::now(),
+            added: Duration::ZERO,
             room: Default::default(),
             is_set_aside: Default::default(),
         }
@@ -193,8 +199,8 @@ struct Queued {
     permits: Vec<Permit>,
     /// Set for a rumor on a node with a folder for its state.
     receipt: Option<Rc<Receipt>>,
-    /// Until when it waits for its method, if that was missing when it came.
-    waits_until: Option<Instant>,
+    /// The [`RunningTime`] until which it waits for its method, if that was missing when it came.
+    waits_until: Option<Duration>,
     /// Takes the first thing that is known: that the method is missing, the result of a call, or that letters are with their actor.
     outcome: Option<Box<dyn FnOnce(Reply)>>,
 }
@@ -225,6 +231,7 @@ impl Inbox {
             unfinished: RefCell::default(),
             begun: RefCell::default(),
             handing_over: Mutex::default(),
+            running_time: RunningTime::new(),
         }
     }
 
@@ -270,10 +277,11 @@ impl Inbox {
     /// Adds what has been accepted. `outcome` is called before the next message of its line begins.
     pub(crate) fn add(
         self: &Rc<Inbox>,
-        message: Accepted,
+        mut message: Accepted,
         receipt: Option<Rc<Receipt>>,
         outcome: impl FnOnce(Reply) + 'static,
     ) {
+        message.added = self.running_time.now();
         let counted = if message.rumor_of.is_some() { message.count() } else { 0 };
         message.room.replace(self.pipeline.state.budgets.add_to_inbox(message.origin, counted, message.bytes));
         let line = message.line();
@@ -323,7 +331,7 @@ impl Inbox {
         if !wait.is_zero() {
             self.pipeline.caller.wiring().reports.rumor_waits(&message.call, wait);
         }
-        queued.waits_until = (!wait.is_zero()).then(|| state.clock.after(wait));
+        queued.waits_until = (!wait.is_zero()).then(|| message.added + state.clock.to_real(wait));
         queued.tell(Err(why));
     }
 
@@ -453,7 +461,8 @@ impl Inbox {
             parked.append(queue);
             std::mem::swap(parked, queue);
         }
-        let waits = |queued: &Queued| queued.waits_until.is_some_and(|end| Instant::now() < end) && !self.has_ended();
+        let waits =
+            |queued: &Queued| queued.waits_until.is_some_and(|end| self.running_time.now() < end) && !self.has_ended();
         loop {
             let is_over = parked.front().is_some_and(|queued| !waits(queued));
             let queued = if is_over { parked.pop_front() } else { queue.pop_front() }?;
@@ -473,7 +482,8 @@ impl Inbox {
             waiting.parked.front()?.waits_until
         });
         let Some(end) = end else { return false };
-        drop(timeout_at(end, select(change, woken)).await);
+        let left = end.saturating_sub(self.running_time.now());
+        drop(timeout(left.min(READING_INTERVAL), select(change, woken)).await);
         true
     }
 

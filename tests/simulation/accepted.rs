@@ -260,6 +260,27 @@ fn a_rumor_waits_for_its_actor_to_be_offered_and_holds_up_no_other() {
 }
 
 #[test]
+fn a_pause_of_the_node_does_not_use_up_the_time_that_a_rumor_waits_for_its_actor() {
+    on_three_nodes(async |net| {
+        let first = offer(&net, 0, "late", &["work"]).await;
+        net.node(0).group(net.group()).actor::<Work>("late", "work").gossip(Work(0)).await.unwrap();
+        net.advance(SECOND).await;
+        for node in [1, 2] {
+            net.pause(node);
+        }
+        net.advance(70 * SECOND).await;
+        for node in [1, 2] {
+            net.resume(node);
+        }
+        net.advance(20 * SECOND).await;
+        let second = offer(&net, 1, "late", &["work"]).await;
+        net.advance(10 * SECOND).await;
+        assert_eq!(counts(&[first, second]), [1, 1]);
+        assert_eq!(failures(&net, 2).await, ["rumor missing 1"]);
+    });
+}
+
+#[test]
 fn rumors_for_a_missing_service_take_bounded_memory_and_the_rest_is_reported_at_once() {
     on_three_nodes(async |net| {
         net.advance(30 * SECOND).await;

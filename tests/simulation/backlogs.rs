@@ -81,6 +81,29 @@ fn the_backlog_of_an_actor_that_returns_in_time_is_performed_in_order() {
 }
 
 #[test]
+fn a_pause_of_the_node_does_not_use_up_the_time_that_a_backlog_waits_for_its_actor() {
+    const MESSAGES: usize = 10_000;
+    with_sinks(Simulation::realistic(1), 2, async |net, sinks| {
+        sinks[1].pause(50);
+        let sink = actors(net, "sink").on(&net.addr(1));
+        for number in 0..MESSAGES {
+            sink.do_send(Note(number, Vec::new())).unwrap();
+        }
+        net.advance(SECOND).await;
+        net.node(1).withdraw("sink").await.unwrap();
+        sinks[1].pause(0);
+        net.advance(SECOND).await;
+        net.pause(1);
+        net.advance(MINUTE).await;
+        net.resume(1);
+        net.advance(5 * SECOND).await;
+        assert!(sinks[1].count() < MESSAGES, "some messages wait for the actor");
+        net.node(1).offer(sinks[1].offer("sink")).await.unwrap();
+        assert!(net.until(SECOND, |_| sinks[1].has_all(MESSAGES)).await, "{}", sinks[1].count());
+    });
+}
+
+#[test]
 fn rumors_for_an_actor_that_is_gone_hold_up_none_for_another() {
     with_sinks(with_short_windows(), 3, async |net, sinks| {
         let other = Sink::default();

@@ -225,18 +225,19 @@ impl Inbox {
         absence: &Absence,
     ) -> Reply {
         let clock = self.pipeline.state.clock;
-        let began = Instant::now();
+        let began = self.running_time.now();
         // it was refused together with an earlier message, which has waited for the actor meanwhile
         let mut is_outdated = clock.since(tried) >= RETRY_PAUSE;
         loop {
+            let now = self.running_time.now();
             let may_pass = match &reply {
-                Err(why) if why.is_refused_as(&ErrorKind::Busy) => clock.since(began) < RETRY_TIME,
+                Err(why) if why.is_refused_as(&ErrorKind::Busy) => now < began + clock.to_real(RETRY_TIME),
                 // no other actor ever gets such a name
                 Err(_) if is_unlisted(&message.call.service) => false,
                 Err(why) if is_missing(why) && !self.has_ended() && self.is_gone(message) => {
-                    let since = absence.get().unwrap_or_else(Instant::now);
+                    let since = absence.get().unwrap_or(now);
                     absence.set(Some(since));
-                    clock.since(since.max(message.arrived)) < METHOD_WAIT
+                    now < since.max(message.added) + clock.to_real(METHOD_WAIT)
                 }
                 Err(why) => is_outdated && is_missing(why) && !self.has_ended(),
                 Ok(_) => {
