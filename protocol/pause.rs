@@ -11,6 +11,12 @@ pub(crate) const USUAL: Duration = Duration::from_millis(2);
 /// A timer that is this late shows that the process was paused, and not merely busy. A guess.
 pub(crate) const PAUSED: Duration = Duration::from_secs(1);
 
+/// A pause of this length outlasts a usual request, whose sender no longer waits for the answer.
+pub(crate) const LONG_PAUSE: Duration = crate::call::DEFAULT_DEADLINE;
+
+/// The requests that a pause or a partition has delayed arrive together, within this time. A guess.
+pub(crate) const MAX_BURST_TIME: Duration = Duration::from_secs(1);
+
 /// Returns when the next message is due after one that was sent at `sent` and answered at `now`: an interval after that
 /// message, and at least as long after its answer as the answer took.
 pub(crate) fn due(sent: Duration, now: Duration, interval: Duration) -> Duration {

@@ -58,6 +58,8 @@ struct Table<P> {
     owed_answers: u8,
     /// When the last pause of this node ended.
     resumed: Duration,
+    /// When the last [long pause](pause::LONG_PAUSE) ended.
+    resumed_from_long_pause: Option<Duration>,
 }
 
 /// Times are microseconds since the node started, which keeps the record small.
@@ -104,6 +106,7 @@ impl<P> Default for Paths<P> {
             last_late: None,
             owed_answers: 0,
             resumed: Duration::ZERO,
+            resumed_from_long_pause: None,
         }))
     }
 }
@@ -193,6 +196,9 @@ impl<P: PeerId> Paths<P> {
     /// Notes how late a timer of this node is. Peers often share its machine, and their answers may wait to be read.
     pub fn note_timer(&self, now: Duration, late: Duration) {
         let mut table = self.table();
+        if late >= pause::LONG_PAUSE {
+            table.resumed_from_long_pause = Some(now);
+        }
         if late >= pause::PAUSED {
             table.resumed = now;
             // nobody was silent while this node did not listen
@@ -201,6 +207,15 @@ impl<P: PeerId> Paths<P> {
         } else if late > pause::USUAL.max(table.delay.variation()) {
             table.delay.add(late);
         }
+    }
+
+    /// Returns whether what this node reads now may have waited in a socket during a long pause of its process. `next_timer` is when its
+    /// next timer is due: a process that continues can read its sockets before any timer has run.
+    #[doc(hidden)]
+    pub fn follows_long_pause(&self, now: Duration, next_timer: Option<Duration>) -> bool {
+        let is_timer_overdue = next_timer.is_some_and(|due| now.saturating_sub(due) >= pause::LONG_PAUSE);
+        let resumed = self.table().resumed_from_long_pause;
+        is_timer_overdue || resumed.is_some_and(|resumed| now <= resumed + pause::MAX_BURST_TIME)
     }
 
     /// Tells the paths which peers share a zone.

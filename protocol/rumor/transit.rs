@@ -6,15 +6,13 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use crate::pause::MAX_BURST_TIME;
+
 /// The most lives whose clocks are remembered. A guess.
 const MAX_LIVES: usize = 1_024;
 
 /// A request with no more delay than this becomes the one that later requests are compared with. A guess.
 const MAX_TIMELY_DELAY: Duration = Duration::from_millis(50);
-
-/// Delayed requests arrive together. If they keep coming for longer than this, the sender's clock has stood still instead, as that of a
-/// suspended machine does. A guess.
-const MAX_BURST_TIME: Duration = Duration::from_secs(1);
 
 /// The clocks of the peers that have sent requests. Each life has its own, because a socket delivers after its process has ended.
 #[derive(Clone, Debug)]
@@ -70,7 +68,8 @@ impl<P: Copy + Ord> Transits<P> {
             // If the clock has stood still, the rumor may look expired. It is then not marked as seen, and a comparison brings it.
             return delay;
         }
-        // The clock has stood still for at most the least delay. A long push may have taken the rest.
+        // Delayed requests keep coming, so the sender's clock has stood still, as that of a suspended machine does. That explains at most
+        // the least delay. A long push may have taken the rest.
         *last = Reading { clock, arrived: now.saturating_sub(delay - least), delayed: Some((now, delay - least)) };
         delay - least
     }

@@ -256,6 +256,36 @@ fn a_rumor_that_has_waited_in_a_socket_is_not_new_to_a_node_that_has_restarted_s
 }
 
 #[test]
+fn the_first_push_of_a_peer_does_not_look_young_after_a_long_pause() {
+    let repeats = |seed: &u64| {
+        let cluster = Simulation::realistic(*seed).nodes(8).seeds([0]).latency(Latency::Constant(2));
+        let run = cluster.run(async |net| {
+            net.advance(10 * SECOND).await;
+            net.restart(7);
+            net.advance(SECOND / 5).await;
+            net.pause(7);
+            for origin in 0..6 {
+                net.tell(origin, &format!("from {origin}"));
+            }
+            net.advance(2 * SECOND).await;
+            // node 6 learns the history, and then gets the rumors only through node 7
+            net.restart(6);
+            let before = net.heard(6).len();
+            net.partition([[6, 7]]);
+            net.advance(18 * SECOND).await;
+            net.resume(7);
+            net.advance(5 * SECOND).await;
+            net.heal();
+            net.advance(MINUTE).await;
+            assert_eq!(net.heard(7).len(), 6, "seed {seed}");
+            net.heard(6).len() > before
+        });
+        run.unwrap()
+    };
+    assert_eq!(Vec::from_iter((0..6).filter(repeats)), [0; 0]);
+}
+
+#[test]
 fn a_node_that_is_paused_soon_after_its_restart_repeats_no_rumor_and_misses_no_new_one() {
     let repeats = |moment: &u64| {
         let cluster = Simulation::realistic(*moment).nodes(3).seeds([0]).latency(Latency::Constant(5));

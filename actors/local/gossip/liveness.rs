@@ -145,6 +145,12 @@ impl LivenessObserver {
         })
     }
 
+    /// Returns whether what this node reads now may have waited in a socket during a long pause of its process.
+    pub(super) fn follows_long_pause(&self, state: &NodeState) -> bool {
+        let next_timer = self.read().and_then(|membership| membership.next_timer());
+        state.paths.follows_long_pause(state.now(), next_timer)
+    }
+
     /// Returns whether the membership takes this life of a peer to be over.
     pub(super) fn has_ended(&self, peer: &Nid, life: u64) -> bool {
         self.read().is_some_and(|membership| {

@@ -39,10 +39,10 @@ impl Gossip {
         if let Some(nid) = nid {
             let clock = statement.clock.take();
             let life = statement.incarnation.life;
-            // such a request may have lain in a socket during a partition, and no earlier one shows for how long
+            // such a request may have lain in a socket during a partition or a pause, and no earlier one shows for how long
             let is_undated = clock.is_some()
                 && !self.shared.transits.borrow().knows((nid, life))
-                && self.liveness.is_outdated(&nid, statement);
+                && (self.liveness.is_outdated(&nid, statement) || self.liveness.follows_long_pause(&self.state));
             if let Some(clock) = clock
                 && !is_undated
             {

@@ -8,7 +8,7 @@ use std::{
 
 use actix::{ActorFuture, AsyncContext, Context};
 use chinwag_protocol::{
-    call::{CallError, ErrorKind},
+    call::{CallError, DEFAULT_DEADLINE, ErrorKind},
     group::{Entry, Member},
     identity::{Gid, Nid, NodeAddr},
     path::Outcome,
@@ -215,6 +215,10 @@ impl Gossip {
                 self.shared.heard.borrow_mut().note(hearing, Way::Pulled);
             }
         }
+        // the ages of pulled rumors leave out the time that the answer has lain in a socket
+        let is_undated = method == Method::Pull
+            && self.state.now().saturating_sub(at) >= DEFAULT_DEADLINE
+            && self.liveness.follows_long_pause(&self.state);
         let handled = self.drive(&gid, |group, entry, state, out| {
             if let Some(id) = missing.filter(|id| denies(&reply, id)) {
                 self.tell_flow(&gid, group, entry, FlowInput::Denied { id: *id, is_refusal: reply.is_err() });
@@ -235,6 +239,7 @@ impl Gossip {
                     group.receipt(entry, state, token, out);
                     return Ok(());
                 }
+                Ok(_) if is_undated => None,
                 Ok(peer::Answer::Gossip(answer)) => Some(answer),
                 Ok(peer::Answer::Performed(_)) => Some(rumor::Answer::Fresh),
                 Ok(_) => None,

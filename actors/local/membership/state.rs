@@ -452,10 +452,14 @@ impl MembershipState {
         }
     }
 
+    /// Returns when the next timer of the state machine is due.
+    pub(crate) fn next_timer(&self) -> Option<Duration> {
+        self.due.first_key_value().map(|((at, _), _)| *at)
+    }
+
     /// Returns when the next timer or the next broadcast is due.
     pub(crate) fn next_due(&self) -> Option<Duration> {
-        let timer = self.due.first_key_value().map(|((at, _), _)| *at);
-        [timer, self.news.due(), self.collecting.due(), self.facts.due, self.bursts.borrow().due()]
+        [self.next_timer(), self.news.due(), self.collecting.due(), self.facts.due, self.bursts.borrow().due()]
             .into_iter()
             .flatten()
             .min()
