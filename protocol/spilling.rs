@@ -11,6 +11,10 @@ const GAIN: f64 = 0.125;
 /// The least cost of the way into another zone. Shorter waits are noise.
 const LEAST_WAY: Duration = Duration::from_millis(1);
 
+/// The least wait in a queue that counts, as a share of a call's own time. Calls vary by themselves, and a member's stated load can be a
+/// call that has ended since, so a shorter wait shows no queue. A guess.
+const MIN_WAIT_SHARE: f64 = 0.5;
+
 /// How many more calls and batches a near member may have under way than a far one. A guess: more than a quick actor leaves waiting.
 const MAX_EXTRA_BACKLOG: u64 = 6;
 
@@ -88,7 +92,9 @@ impl Spilling {
     /// some time. The far one has a load and a round trip.
     pub fn spills(&self, (near_load, silence): (u64, Duration), (far_load, way): (u64, Duration)) -> bool {
         let each = self.each();
-        let here = (each * near_load as f64).max(silence.as_secs_f64() - 2.0 * self.alone());
+        let estimate = each * near_load as f64;
+        let queued = if estimate < MIN_WAIT_SHARE * self.alone() { 0.0 } else { estimate };
+        let here = queued.max(silence.as_secs_f64() - 2.0 * self.alone());
         here > each * far_load as f64 + way.max(LEAST_WAY).as_secs_f64()
     }
 }
@@ -140,5 +146,25 @@ impl Silence {
     /// Returns whether calls should go elsewhere, because one has ended without an answer.
     pub fn is_shunned(&self, now: Duration) -> bool {
         now < self.shunned_until
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns whether a call leaves a member with this load, which takes 24 ms when it is idle, and `took` with a load of one.
+    fn spills(took: u64, load: u64) -> bool {
+        let mut spilling = Spilling::default();
+        spilling.note(0, Duration::from_millis(24));
+        spilling.note(1, Duration::from_millis(took));
+        spilling.spills((load, Duration::ZERO), (0, Duration::from_millis(1)))
+    }
+
+    #[test]
+    fn jitter_is_no_queue() {
+        assert!(!spills(30, 1));
+        assert!(spills(48, 1));
+        assert!(spills(30, 4));
     }
 }
