@@ -176,6 +176,11 @@ impl NodeState {
         if lacks_link { self.paths.patience(Some(peer)).opening() } else { Duration::ZERO }
     }
 
+    /// Returns whether `all` has more than one member.
+    pub(crate) fn has_company(&self) -> bool {
+        self.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.len() > 1)
+    }
+
     /// The time of day as it is now, in microseconds since 1970.
     pub(crate) fn time_of_day(&self) -> u64 {
         self.wall_clock.read()

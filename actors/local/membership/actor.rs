@@ -224,8 +224,7 @@ impl Membership {
     /// Makes gossip enter `all` as soon as this node has company there. It then performs what is sent afterwards, and treats
     /// what was sent before as old.
     fn enter_all(&self, membership: &mut MembershipState) {
-        let company = self.state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.len() > 1);
-        if membership.entered_all || !company {
+        if membership.entered_all || !self.state.has_company() {
             return;
         }
         membership.entered_all = true;

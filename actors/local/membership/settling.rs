@@ -173,7 +173,7 @@ impl Rounds {
         let first_attempt = async || {
             let attempted = || until(&self.membership, |membership| membership.joining.has_attempted());
             // a seed that answers slowly is a sign of a busy machine, and questions to all members would add to its load
-            if timeout_at(patience, attempted()).await.is_err() && self.is_new() && self.has_company() {
+            if timeout_at(patience, attempted()).await.is_err() && self.is_new() && self.state.has_company() {
                 attempted().await;
             }
         };
@@ -195,7 +195,7 @@ impl Rounds {
                     return Some(node);
                 }
             }
-            let has_company = self.has_company();
+            let has_company = self.state.has_company();
             let pause = self.tell(|joining, now| joining.end_round(now, has_company))?;
             self.state.clock.sleep(pause).await;
         }
@@ -203,10 +203,6 @@ impl Rounds {
 
     fn is_new(&self) -> bool {
         self.membership.borrow().joining.settling().stage() == Stage::New
-    }
-
-    fn has_company(&self) -> bool {
-        self.state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.len() > 1)
     }
 
     /// Returns the member through which the node has joined, if that member was settled when the exchange began.

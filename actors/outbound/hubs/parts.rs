@@ -143,8 +143,7 @@ impl ValuesPart {
     }
 
     fn is_alone_despite_seeds(&self) -> bool {
-        let has_company = self.state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.len() > 1);
-        !has_company && !self.state.seeds.given().is_empty()
+        !self.state.has_company() && !self.state.seeds.given().is_empty()
     }
 
     fn is_in(&self, gid: &Gid) -> bool {
