@@ -35,7 +35,7 @@ pub struct SponsorCheck {
 pub enum SponsorVerdict {
     /// The newcomer can rely on its list of members.
     Reliable,
-    /// A sponsor has ended, is silent, or has lost its own sponsor.
+    /// A sponsor has ended, is silent, was removed, or has lost its own sponsor.
     Lost,
     /// Another sponsor has to be asked.
     DependsOn(SponsorCheck),
@@ -51,13 +51,17 @@ impl SponsorCheck {
         &self.sponsor
     }
 
-    /// Takes its answer to `gossip.settled`.
-    pub fn hear(self, answer: Result<Report, CallError>) -> SponsorVerdict {
+    /// Takes its answer to `gossip.settled`. `is_removed` says whether the newcomer lists a node as failed.
+    pub fn hear(self, answer: Result<Report, CallError>, is_removed: impl FnOnce(NodeAddr) -> bool) -> SponsorVerdict {
         let report = match answer {
             Ok(report) => report,
             Err(why) if why.lacks_method() => return SponsorVerdict::Reliable,
             Err(_) => return SponsorVerdict::Lost,
         };
+        // nobody asks a removed member for its values, so the newcomer has to join it again
+        if report.from.parse().is_ok_and(is_removed) {
+            return SponsorVerdict::Lost;
+        }
         let settled_for = Duration::from_micros(report.micros);
         if report.stage != Stage::Settled || settled_for < self.relied_on_for {
             return SponsorVerdict::Lost;
@@ -83,30 +87,37 @@ mod tests {
 
     fn report(stage: Stage, micros: u64, sponsor: Option<&str>) -> Result<Report, CallError> {
         let sponsor = sponsor.map(str::to_owned);
-        Ok(Report { stage, micros, from: String::new(), name: String::new(), seeds: Vec::new(), sponsor })
+        Ok(Report { stage, micros, from: "127.0.0.1:1".to_owned(), name: String::new(), seeds: Vec::new(), sponsor })
     }
 
     #[test]
     fn only_a_sponsor_that_has_been_settled_all_the_time_is_reliable() {
-        assert_eq!(check().hear(report(Stage::Settled, 10, None)), SponsorVerdict::Reliable);
+        assert_eq!(check().hear(report(Stage::Settled, 10, None), |_| false), SponsorVerdict::Reliable);
         for answer in [
             report(Stage::Settled, 9, None),
             report(Stage::New, 10, None),
             report(Stage::Left, 10, None),
             Err(CallError::refused("nobody")),
         ] {
-            assert_eq!(check().hear(answer), SponsorVerdict::Lost);
+            assert_eq!(check().hear(answer, |_| false), SponsorVerdict::Lost);
         }
     }
 
     #[test]
+    fn a_sponsor_that_was_removed_is_lost_although_it_answers() {
+        let is_removed = |node| node == *check().sponsor();
+        assert_eq!(check().hear(report(Stage::Settled, 10, None), is_removed), SponsorVerdict::Lost);
+    }
+
+    #[test]
     fn the_sponsor_of_a_sponsor_must_have_settled_before_both() {
-        let SponsorVerdict::DependsOn(next) = check().hear(report(Stage::Settled, 20, Some("127.0.0.2:1"))) else {
+        let SponsorVerdict::DependsOn(next) = check().hear(report(Stage::Settled, 20, Some("127.0.0.2:1")), |_| false)
+        else {
             panic!("the check has ended");
         };
         assert_eq!(next.sponsor(), &NodeAddr::new("127.0.0.2", 1));
-        assert_eq!(next.clone().hear(report(Stage::Settled, 15, None)), SponsorVerdict::Lost);
-        assert_eq!(next.hear(report(Stage::Settled, 25, None)), SponsorVerdict::Reliable);
+        assert_eq!(next.clone().hear(report(Stage::Settled, 15, None), |_| false), SponsorVerdict::Lost);
+        assert_eq!(next.hear(report(Stage::Settled, 25, None), |_| false), SponsorVerdict::Reliable);
     }
 
     #[test]
@@ -114,7 +125,7 @@ mod tests {
         let mut verdict = SponsorVerdict::DependsOn(check());
         for _ in 0..MAX_SPONSORS {
             if let SponsorVerdict::DependsOn(check) = verdict {
-                verdict = check.hear(report(Stage::Settled, 10, Some("127.0.0.1:1")));
+                verdict = check.hear(report(Stage::Settled, 10, Some("127.0.0.1:1")), |_| false);
             }
         }
         assert_eq!(verdict, SponsorVerdict::Lost);

@@ -83,11 +83,7 @@ async fn is_reliable(state: &NodeState, membership: &SharedMembership, mut check
     let is_removed = |node: NodeAddr| membership.borrow().swim.status(&node.key()) == Some(Status::Failed);
     loop {
         let answer = question(state, check.sponsor()).await;
-        // nobody asks a removed member for its values, so the node has to join it again
-        if answer.as_ref().is_ok_and(|report| report.from.parse().is_ok_and(is_removed)) {
-            return false;
-        }
-        match check.hear(answer) {
+        match check.hear(answer, is_removed) {
             SponsorVerdict::Reliable => return true,
             SponsorVerdict::Lost => return false,
             SponsorVerdict::DependsOn(next) => check = next,
