@@ -21,7 +21,8 @@ pub(super) fn examine(members: &[(String, Metrics)], findings: &mut Findings) {
         for row in metrics.seeds.iter().filter(|row| may_need_seeds && row.state == SeedState::Silent) {
             findings.wrong(
                 format!("no member is ready, and {sid} may need the values of {}", row.text),
-                "Bring that node back. If all silent seeds are gone for good, run `chinwag call local status ready` on the node that waits.",
+                "Bring that node back. If no silent seed will return, run `chinwag call local status ready --connect ADDRESS` with the \
+                 address of the node that waits.",
             );
         }
         if let Some(row) =
