@@ -263,15 +263,23 @@ fn the_first_push_of_a_peer_does_not_look_young_after_a_long_pause() {
             net.advance(10 * SECOND).await;
             net.restart(7);
             net.advance(SECOND / 5).await;
+            // these calls open links, and state no clock
+            for origin in 0..6 {
+                net.node(origin).comm().send(("sid",), &Remote::new("status", "get").on(net.addr(7))).await.unwrap();
+            }
             net.pause(7);
             for origin in 0..6 {
                 net.tell(origin, &format!("from {origin}"));
             }
             net.advance(2 * SECOND).await;
-            // node 6 learns the history, and then gets the rumors only through node 7
+            // node 6 enters the group, and then gets the rumors only through node 7
             net.restart(6);
             let before = net.heard(6).len();
-            net.partition([[6, 7]]);
+            net.advance(SECOND / 20).await;
+            for origin in 0..6 {
+                net.cut(origin, 6);
+                net.cut(6, origin);
+            }
             net.advance(18 * SECOND).await;
             net.resume(7);
             net.advance(5 * SECOND).await;
@@ -282,7 +290,40 @@ fn the_first_push_of_a_peer_does_not_look_young_after_a_long_pause() {
         });
         run.unwrap()
     };
-    assert_eq!(Vec::from_iter((0..6).filter(repeats)), [0; 0]);
+    assert_eq!(Vec::from_iter((0..sized(1, 10)).filter(repeats)), [0; 0]);
+}
+
+#[test]
+fn a_pulled_rumor_does_not_look_young_after_a_long_pause() {
+    let repeats = |seed: &u64| {
+        let cluster = Simulation::realistic(*seed).nodes(3).seeds([0]).latency(Latency::Constant(2)).traced();
+        let run = cluster.run(async |net| {
+            net.advance(10 * SECOND).await;
+            net.tell(0, "old");
+            net.advance(SECOND).await;
+            let traced = net.trace().len();
+            net.restart(2);
+            let is_pull = |line: &str| line.contains(" 2>") && line.contains("gossip.pull");
+            while !net.trace()[traced..].lines().any(is_pull) {
+                assert!(net.now() < MINUTE, "node 2 pulls nothing");
+                net.advance(SECOND / 1_000).await;
+            }
+            net.pause(2);
+            net.advance(SECOND).await;
+            // node 1 enters the group, and then gets the rumor only through node 2
+            net.restart(1);
+            let before = net.heard(1).len();
+            net.advance(SECOND / 20).await;
+            net.cut(0, 1);
+            net.cut(1, 0);
+            net.advance(18 * SECOND).await;
+            net.resume(2);
+            net.advance(MINUTE).await;
+            net.heard(1).len() > before
+        });
+        run.unwrap()
+    };
+    assert_eq!(Vec::from_iter((0..sized(1, 10)).filter(repeats)), [0; 0]);
 }
 
 #[test]

@@ -208,17 +208,19 @@ impl Gossip {
         if !self.shared.is_current(&gid, instance) {
             return;
         }
-        if let Ok(peer::Answer::Gossip(rumor::Answer::Rumors { rumors, .. })) = &reply {
+        // the ages of pulled rumors leave out the time that the answer has lain in a socket
+        let is_undated = method == Method::Pull
+            && self.state.now().saturating_sub(at) >= DEFAULT_DEADLINE
+            && self.liveness.follows_long_pause(&self.state);
+        if let Ok(peer::Answer::Gossip(rumor::Answer::Rumors { rumors, .. })) = &reply
+            && !is_undated
+        {
             let now = self.state.now();
             let hearings = rumors.iter().filter_map(|rumor| Hearing::of(&gid, rumor, Some(to), now));
             for hearing in hearings {
                 self.shared.heard.borrow_mut().note(hearing, Way::Pulled);
             }
         }
-        // the ages of pulled rumors leave out the time that the answer has lain in a socket
-        let is_undated = method == Method::Pull
-            && self.state.now().saturating_sub(at) >= DEFAULT_DEADLINE
-            && self.liveness.follows_long_pause(&self.state);
         let handled = self.drive(&gid, |group, entry, state, out| {
             if let Some(id) = missing.filter(|id| denies(&reply, id)) {
                 self.tell_flow(&gid, group, entry, FlowInput::Denied { id: *id, is_refusal: reply.is_err() });
