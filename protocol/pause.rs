@@ -11,7 +11,7 @@ pub(crate) const USUAL: Duration = Duration::from_millis(2);
 /// A timer that is this late shows that the process was paused, and not merely busy. A guess.
 pub(crate) const PAUSED: Duration = Duration::from_secs(1);
 
-/// A pause of this length outlasts a usual request, whose sender no longer waits for the answer.
+/// After a pause of this length, the sender of a usual request no longer waits for its answer.
 pub(crate) const LONG_PAUSE: Duration = crate::call::DEFAULT_DEADLINE;
 
 /// The requests that a pause or a partition has delayed arrive together, within this time. A guess.

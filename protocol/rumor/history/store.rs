@@ -31,7 +31,7 @@ pub(crate) struct Held<P, M> {
     pub(crate) size: Size,
     /// Whether the rumor still has to be spread, so that it must not be dropped.
     pub(crate) waiting: bool,
-    /// How many comparisons have found that a peer lacks the rumor, since a peer last pulled it.
+    /// How often a comparison could have offered the rumor since a peer last pulled it. It counts only if the origin may have restarted.
     pub(crate) times_unclaimed: u16,
     /// The reference nodes that have received the rumor from here, or sent it.
     pub(crate) pushed_to: Vec<P>,

@@ -30,7 +30,7 @@ const REFERENCE_TICKS: u32 = 10;
 /// The ticks between two comparisons while rumors are under way on arcs or in rounds. Nodes then differ without any loss. A guess.
 const STREAM_TICKS: u32 = 8;
 
-/// After how many offers without a pull a rumor of an ended life is offered more rarely. A guess: more than loss explains.
+/// After how many offers without a pull a rumor may be offered more rarely. A guess: more than loss explains.
 const OFFERS_BEFORE_BACKOFF: u16 = 32;
 
 impl<P: PeerId, M: Content> Gossip<P, M> {
@@ -235,8 +235,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Notes that a peer lacks a rumor, and returns whether to offer it.
     ///
-    /// A peer that has forgotten a life for later ones never pulls its rumors, and tells only their origin so. Unless their life is known
-    /// to go on, rumors that nobody pulls are therefore offered ever more rarely. A peer's own comparisons still find them at once.
+    /// A peer remembers only the last lives of an origin, and ignores offers from earlier ones. So if nobody pulls a rumor, and its origin
+    /// may have restarted, it is offered ever more rarely. A peer's own comparisons still find it at once.
     fn note_unclaimed(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>) -> bool {
         let Id::Numbered { origin, incarnation, .. } = *id else { return true };
         if self.is_own(id) || turn.view.life(origin) == Some(incarnation) {
