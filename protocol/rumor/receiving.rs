@@ -339,9 +339,6 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(super) fn supply(&mut self, turn: &Turn<'_, P, M>, to: Option<P>, ids: &[Id<P>]) -> Answer<P, M> {
         for id in ids {
             self.note_if_own(turn, id);
-            if let Some(held) = self.store.get_mut(id) {
-                held.times_unclaimed = 0;
-            }
         }
         let mut reissued = None;
         let mut rumors = Vec::new();

@@ -31,8 +31,6 @@ pub(crate) struct Held<P, M> {
     pub(crate) size: Size,
     /// Whether the rumor still has to be spread, so that it must not be dropped.
     pub(crate) waiting: bool,
-    /// How often a comparison could have offered the rumor since a peer last pulled it. It counts only if the origin may have restarted.
-    pub(crate) times_unclaimed: u16,
     /// The reference nodes that have received the rumor from here, or sent it.
     pub(crate) pushed_to: Vec<P>,
     /// Set if the rumor spreads by arcs.
@@ -304,7 +302,6 @@ impl<P: PeerId, M: Content> Held<P, M> {
             hash,
             size,
             waiting: Default::default(),
-            times_unclaimed: 0,
             pushed_to: Default::default(),
             served: Default::default(),
         }

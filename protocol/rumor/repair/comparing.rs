@@ -30,9 +30,6 @@ const REFERENCE_TICKS: u32 = 10;
 /// The ticks between two comparisons while rumors are under way on arcs or in rounds. Nodes then differ without any loss. A guess.
 const STREAM_TICKS: u32 = 8;
 
-/// After how many offers without a pull a rumor may be offered more rarely. A guess: more than loss explains.
-const OFFERS_BEFORE_BACKOFF: u16 = 32;
-
 impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(crate) fn tick(&mut self, turn: &mut Turn<'_, P, M>) {
         let members = turn.view.len();
@@ -196,11 +193,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 }
             }
         }
-        // Offer one batch per page: the next tick finds the rest.
-        let batch = self.config.batch.max(1);
-        let offered = Vec::from_iter(lacking.into_iter().filter(|id| self.note_unclaimed(turn, id)).take(batch));
         // A calm rumor is worth one more comparison. One that this node lacks wakes it when it arrives, unless it is calm.
-        if offered.iter().any(|id| self.store.get(id).is_some_and(|held| !held.urgency.is_calm())) {
+        if lacking.iter().any(|id| self.store.get(id).is_some_and(|held| !held.urgency.is_calm())) {
             self.schedule.quicken();
         }
         let sources = self.sources(turn, from);
@@ -224,27 +218,15 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 }
             }
         }
-        if !offered.is_empty() {
-            self.send(turn, from, Sending::Offer { ids: offered.into(), replacements: 0 });
+        // Offer one batch per page: the next tick finds the rest.
+        lacking.truncate(self.config.batch.max(1));
+        if !lacking.is_empty() {
+            self.send(turn, from, Sending::Offer { ids: lacking.into(), replacements: 0 });
         }
         // A page that does not advance would make the comparison endless.
         let next = next.filter(|next| after.is_none_or(|after| *next > after));
         self.resume = next.clone().map(Box::new);
         next
-    }
-
-    /// Notes that a peer lacks a rumor, and returns whether to offer it.
-    ///
-    /// A peer remembers only the last lives of an origin, and ignores offers from earlier ones. So if nobody pulls a rumor, and its origin
-    /// may have restarted, it is offered ever more rarely. A peer's own comparisons still find it at once.
-    fn note_unclaimed(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>) -> bool {
-        let Id::Numbered { origin, incarnation, .. } = *id else { return true };
-        if self.is_own(id) || turn.view.life(origin) == Some(incarnation) {
-            return true;
-        }
-        let Some(held) = self.store.get_mut(id) else { return false };
-        held.times_unclaimed = held.times_unclaimed.wrapping_add(1);
-        held.times_unclaimed <= OFFERS_BEFORE_BACKOFF || held.times_unclaimed.is_power_of_two()
     }
 
     /// Pushes the youngest rumors to a reference node, which ignores those that it remembers. Returns whether there are

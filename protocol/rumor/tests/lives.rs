@@ -129,34 +129,3 @@ fn a_fresh_rumor_keeps_its_id_if_it_is_offered_with_a_stale_one() {
     let out = driver.answer(&mut origin, &offer, Answer::Stale { incarnation: 15 });
     assert_eq!(Vec::from_iter(reissued(&out).into_iter().map(|(from, _)| from)), [numbered(0, 1, 1)]);
 }
-
-/// Lets a node compare with a peer that holds nothing and pulls nothing. Returns how many offers it makes.
-fn offers_in(comparisons: usize, driver: &mut Driver, holder: &mut Node) -> usize {
-    let mut offers = 0;
-    for _ in 0..comparisons {
-        let compare = sends(&driver.tell(holder, Input::Timer(Timer::Tick))).remove(0);
-        let (differs, _) = driver.ask(&mut node(1), 2, compare.2.clone());
-        for offer in sends(&driver.answer(holder, &compare, differs)).into_iter().filter(is_offer) {
-            driver.answer(holder, &offer, Answer::Noted);
-            offers += 1;
-        }
-    }
-    offers
-}
-
-#[test]
-fn a_rumor_of_an_ended_life_is_offered_ever_more_rarely_until_a_peer_pulls_it() {
-    let mut driver = Driver::of(3);
-    let mut relay = node(2);
-    let id = numbered(0, 1, 1);
-    driver.members.life = Some(1);
-    driver.ask(&mut relay, 0, Request::Push(rumor(id.clone(), 1)));
-    assert_eq!(offers_in(100, &mut driver, &mut relay), 100);
-
-    driver.members.life = Some(14);
-    assert_eq!(offers_in(32, &mut driver, &mut relay), 32);
-    assert_eq!(offers_in(1_000, &mut driver, &mut relay), 5);
-
-    driver.ask(&mut relay, 1, Request::Pull([id].into()));
-    assert_eq!(offers_in(32, &mut driver, &mut relay), 32);
-}
