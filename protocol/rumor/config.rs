@@ -91,8 +91,10 @@ pub struct GossipConfig {
     /// If there are more, those whose last rumor is oldest are forgotten, and rumors of that age from unknown origins
     /// are rejected. It should be several times `retained_count`, so that no peer holds such old rumors.
     pub origins: usize,
-    /// The number of lives remembered of one origin. From 1; default 4. If that many are known, rumors of an earlier
-    /// life count as seen. Guessed.
+    /// The most lives remembered of one origin. From 1; default 64. If that many are known, rumors of an earlier
+    /// life count as seen.
+    ///
+    /// Beyond four, old lives are forgotten once their rumors have expired. Default: a restart every ten seconds of `retained_age`.
     pub lives: usize,
     /// The number of stretches of sequences remembered above the lowest gap, per origin and life. From 1; default
     /// 1,024.
@@ -164,7 +166,7 @@ impl Default for GossipConfig {
             calm_age: Duration::from_secs(60),
             transit: Duration::from_secs(5),
             origins: 16_384,
-            lives: 4,
+            lives: 64,
             gaps: 1024,
             opaque_ids: 16_384,
             own_in_flight: 1024,

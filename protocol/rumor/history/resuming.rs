@@ -53,6 +53,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         for change in remembered.seen {
             gossip.seen.restore(change, epoch);
         }
+        gossip.seen.finish_restoring(&gossip.config);
         let until = micros(gossip.config.retained_age) + 2 * micros(gossip.config.transit);
         let seen = gossip.seen.clone();
         let performed = Some(Performed { until, seen, regained: Seen::default(), has_asked: false });

@@ -2,9 +2,9 @@
 //!
 //! Per origin and life it has a watermark, below which all rumors were seen, and the stretches of those seen above. It
 //! forgets in three ways, each of which can reject a rumor but cannot accept one twice. A gap is closed once no peer
-//! may send what is missing in it. The oldest life of an origin is superseded by its later ones. An origin that has
-//! long been silent is dropped for others, and leaves a *horizon*: from then on, rumors of that age are rejected if
-//! their origin is not known.
+//! may send what is missing in it. The oldest life of an origin is superseded by its later ones, once its rumors have
+//! expired or there are too many lives. An origin that has long been silent is dropped for others, and leaves a *horizon*:
+//! from then on, rumors of that age are rejected if their origin is not known.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -22,6 +22,9 @@ const LIFE_BYTES: usize = 160;
 
 /// The bytes that an opaque id takes in the map and the set, besides its text.
 const OPAQUE_BYTES: usize = 96;
+
+/// How many lives of an origin are remembered although their rumors have expired. Earlier releases store no more than this.
+const USUAL_LIVES: usize = 4;
 
 /// The result of marking an id as seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,6 +88,8 @@ struct Life {
     /// The horizon when this life became known. The life may have been known before and forgotten, so rumors that are
     /// not younger are rejected.
     horizon: Birth,
+    /// Whether earlier lives may have been dropped, so that all their rumors count as seen.
+    supersedes_earlier: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -137,7 +142,7 @@ impl<P: Copy + Ord> Seen<P> {
 
     /// Forgets opaque ids whose rumors are so old that they are rejected.
     pub(crate) fn expire(&mut self, now: Birth, config: &GossipConfig) {
-        let limit = now - micros(config.retained_age) - 2 * micros(config.transit);
+        let limit = expiry_limit(now, config);
         while self.opaque_by_birth.first().is_some_and(|(born, _)| *born < limit) {
             self.forget_oldest_opaque();
         }
@@ -174,7 +179,7 @@ impl<P: Copy + Ord> Seen<P> {
 
     /// Returns the latest known life of an origin.
     pub(crate) fn latest(&self, origin: P) -> Option<u64> {
-        self.lives.range((origin, 0)..=(origin, u64::MAX)).next_back().map(|((_, life), _)| *life)
+        self.lives_of(origin).next_back().map(|(incarnation, _)| incarnation)
     }
 
     /// Returns the highest sequence that was seen of a life, or 0.
@@ -188,7 +193,7 @@ impl<P: Copy + Ord> Seen<P> {
         let later = self.lives.range((origin, stated.saturating_add(1))..=(origin, u64::MAX));
         life <= stated
             || self.lives.contains_key(&(origin, life))
-            || later.count() < config.lives.saturating_sub(2).max(1)
+            || later.count() < config.lives.min(USUAL_LIVES).saturating_sub(2).max(1)
     }
 
     /// Returns the highest sequence below a marked one that is not marked, or 0.
@@ -203,7 +208,7 @@ impl<P: Copy + Ord> Seen<P> {
         let has_room = self.changed.is_some() && self.lives.len() < config.origins;
         if has_room && !self.lives.contains_key(&key) && !self.superseded(key.0, key.1, config) {
             self.lives.insert(key, Box::new(Life { youngest: self.horizon, horizon: self.horizon, ..Life::default() }));
-            self.supersede(key.0, config);
+            self.supersede(key.0, Birth::MIN, config);
         }
         if let Some(changed) = self.changed.as_mut()
             && self.lives.contains_key(&key)
@@ -256,7 +261,7 @@ impl<P: Copy + Ord> Seen<P> {
         life.raise(watermark);
         life.youngest = life.youngest.max(now);
         self.note_life((me, incarnation));
-        self.supersede(me, config);
+        self.supersede(me, expiry_limit(now, config), config);
     }
 
     /// Notes from now on what changes.
@@ -380,6 +385,19 @@ impl<P: Copy + Ord> Seen<P> {
         }
     }
 
+    /// Concludes from all restored lives which origins may have had earlier ones, because that is not stored.
+    pub(crate) fn finish_restoring(&mut self, config: &GossipConfig) {
+        let origins = BTreeSet::from_iter(self.lives.keys().map(|(origin, _)| *origin));
+        for origin in origins {
+            let count = self.lives_of(origin).count();
+            if let Some((_, oldest)) = self.lives.range_mut((origin, 0)..).next() {
+                let has_expired = oldest.youngest < expiry_limit(0, config);
+                // an earlier release may have dropped a life of any age
+                oldest.supersedes_earlier = count == USUAL_LIVES || (count > USUAL_LIVES && has_expired);
+            }
+        }
+    }
+
     pub(crate) fn note_life(&mut self, key: (P, u64)) {
         if let Some(changed) = &mut self.changed {
             changed.lives.insert(key);
@@ -406,10 +424,14 @@ impl<P: Copy + Ord> Seen<P> {
         self.note_horizons();
     }
 
+    /// Iterates over the lives of an origin, the oldest first.
+    fn lives_of(&self, origin: P) -> impl DoubleEndedIterator<Item = (u64, &Life)> {
+        self.lives.range((origin, 0)..=(origin, u64::MAX)).map(|((_, incarnation), life)| (*incarnation, &**life))
+    }
+
     fn superseded(&self, origin: P, incarnation: u64, config: &GossipConfig) -> bool {
-        let mut lives = self.lives.range((origin, 0)..=(origin, u64::MAX));
-        let oldest = lives.next().map(|((_, oldest), _)| *oldest);
-        oldest.is_some_and(|oldest| incarnation < oldest && lives.count() + 1 >= config.lives.max(1))
+        let Some((oldest, life)) = self.lives_of(origin).next() else { return false };
+        incarnation < oldest && (life.supersedes_earlier || self.lives_of(origin).count() >= config.lives)
     }
 
     fn mark_numbered(&mut self, key: (P, u64), sequence: u64, born: Birth, now: Birth, config: &GossipConfig) -> Mark {
@@ -432,24 +454,29 @@ impl<P: Copy + Ord> Seen<P> {
             self.lives.entry(key).or_insert_with(|| Box::new(Life { youngest: born, horizon, ..Life::default() }));
         let mark = life.mark(sequence, born, now, config);
         self.note_life(key);
-        self.supersede(key.0, config);
+        self.supersede(key.0, expiry_limit(now, config), config);
         mark
     }
 
-    /// Drops the oldest life of an origin that has too many. The next life supersedes it.
-    fn supersede(&mut self, origin: P, config: &GossipConfig) {
-        let mut lives = self.lives.range((origin, 0)..=(origin, u64::MAX));
-        let oldest = lives.next().map(|(key, life)| (*key, life.youngest));
-        let next = lives.next().map(|(key, _)| *key);
-        if let (Some((oldest, youngest)), Some(next)) = (oldest, next)
-            && lives.count() + 2 > config.lives.max(1)
-        {
-            self.lives.remove(&oldest);
-            if let Some(life) = self.lives.get_mut(&next) {
-                life.youngest = life.youngest.max(youngest);
+    /// Drops the oldest lives of an origin that has too many. Rumors that were born before `expiry_limit` have expired.
+    fn supersede(&mut self, origin: P, expiry_limit: Birth, config: &GossipConfig) {
+        loop {
+            let count = self.lives_of(origin).count();
+            let Some((oldest, oldest_life)) = self.lives_of(origin).next() else { return };
+            let Some((next, next_life)) = self.lives_of(origin).nth(1) else { return };
+            // The next life must have expired, too, because it also supersedes the unknown lives between the two.
+            let youngest = oldest_life.youngest.max(next_life.youngest);
+            let limit = if youngest < expiry_limit { config.lives.min(USUAL_LIVES) } else { config.lives };
+            if count <= limit {
+                return;
             }
-            self.note_life(oldest);
-            self.note_life(next);
+            self.lives.remove(&(origin, oldest));
+            if let Some(life) = self.lives.get_mut(&(origin, next)) {
+                life.youngest = youngest;
+                life.supersedes_earlier = true;
+            }
+            self.note_life((origin, oldest));
+            self.note_life((origin, next));
         }
     }
 
@@ -542,7 +569,7 @@ impl Life {
     }
 
     fn stored(self, epoch: i64) -> SeenLife {
-        let Life { watermark, stretches, youngest, horizon } = self;
+        let Life { watermark, stretches, youngest, horizon, supersedes_earlier: _ } = self;
         let stored = |Stretch { first, last, arrived }| SeenStretch { first, last, born: shifted(arrived, epoch) };
         SeenLife {
             watermark,
@@ -559,6 +586,7 @@ impl Life {
             stretches: stretches.into_iter().map(stretch).collect(),
             youngest: restored(youngest, since),
             horizon: restored(horizon, since),
+            supersedes_earlier: false,
         }
     }
 
@@ -633,6 +661,11 @@ impl Life {
             self.stretches = Vec::new();
         }
     }
+}
+
+/// Returns the birth before which rumors are rejected for their age, even if that age is too low.
+fn expiry_limit(now: Birth, config: &GossipConfig) -> Birth {
+    now - micros(config.retained_age) - 2 * micros(config.transit)
 }
 
 /// Returns a time on another clock, on which this one began at `epoch`. The earliest time means *never*.

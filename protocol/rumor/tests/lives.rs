@@ -4,7 +4,7 @@ use super::*;
 
 /// Creates a node that knows as many later lives of node 0 as it can remember.
 fn knowing(me: u32) -> Node {
-    let (mut driver, mut knowing) = (Driver::of(3), node(me));
+    let (mut driver, mut knowing) = (Driver::of(3), node_with(me, |config| config.lives = 4));
     for life in [11, 12, 13, 14] {
         let (answer, _) = driver.ask(&mut knowing, 0, Request::Push(rumor(numbered(0, life, 1), 9)));
         assert_eq!(answer, Answer::Fresh);
@@ -128,4 +128,53 @@ fn a_fresh_rumor_keeps_its_id_if_it_is_offered_with_a_stale_one() {
         sends(&driver.tell(&mut origin, Input::Answer { token, from: 1, answer })).into_iter().find(is_offer).unwrap();
     let out = driver.answer(&mut origin, &offer, Answer::Stale { incarnation: 15 });
     assert_eq!(Vec::from_iter(reissued(&out).into_iter().map(|(from, _)| from)), [numbered(0, 1, 1)]);
+}
+
+/// Pushes a rumor of node 0, and returns whether the member performs it.
+fn is_performed(driver: &mut Driver, member: &mut Node, life: u64, sequence: u64) -> bool {
+    performs(&driver.ask(member, 2, Request::Push(rumor(numbered(0, life, sequence), 9))).1) == 1
+}
+
+fn restarted(mut member: Node) -> Node {
+    let remembered = Remembered { life: 1, entered: true, seen: member.take_changes(0) };
+    Gossip::resume(1, 2, Arc::default(), remembered, 2_000_000)
+}
+
+#[test]
+fn the_rumors_of_an_origin_that_restarts_often_are_performed_once_in_any_order() {
+    let mut driver = Driver::of(3);
+    let mut member = node(1).noting_changes();
+    for life in (2..20).rev() {
+        assert!(is_performed(&mut driver, &mut member, life, 1), "{life}");
+    }
+    let mut member = restarted(member);
+    for life in 1..20 {
+        assert_eq!(is_performed(&mut driver, &mut member, life, 1), life == 1);
+        assert!(is_performed(&mut driver, &mut member, life, 2), "{life}");
+    }
+}
+
+#[test]
+fn lives_whose_rumors_have_expired_are_forgotten_and_count_as_seen() {
+    let mut driver = Driver::of(3);
+    let mut member = node(1);
+    for life in 1..20 {
+        assert!(is_performed(&mut driver, &mut member, life, 1));
+    }
+    driver.now += Duration::from_secs(3_600);
+    assert!(is_performed(&mut driver, &mut member, 30, 1));
+    assert_eq!(member.load().lives, 4);
+    for life in (1..30).rev() {
+        assert_eq!(is_performed(&mut driver, &mut member, life, 1), life >= 20, "{life}");
+    }
+}
+
+#[test]
+fn a_life_that_an_earlier_release_has_dropped_counts_as_seen_after_the_upgrade() {
+    let mut driver = Driver::of(3);
+    let mut member = node_with(1, |config| config.lives = 4).noting_changes();
+    for life in 1..=5 {
+        assert!(is_performed(&mut driver, &mut member, life, 1));
+    }
+    assert!(!is_performed(&mut driver, &mut restarted(member), 1, 1));
 }
