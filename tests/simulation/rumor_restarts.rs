@@ -121,6 +121,33 @@ fn a_newcomer_reports_no_gap_for_rumors_from_before_it_and_counts_only_those_tha
 }
 
 #[test]
+fn a_node_that_enters_during_a_partition_counts_no_earlier_rumor_of_the_other_side_in_its_gap() {
+    for before_the_partition in [0, 3] {
+        let mut settings = Settings::default();
+        settings.retained_rumors = 8;
+        with_sinks(Simulation::new(3).settings(settings), 4, async |net, _| {
+            let send_all = async |numbers: std::ops::Range<usize>| {
+                for number in numbers {
+                    typed(&net, 3).gossip(Note(number, Vec::new())).await.unwrap();
+                }
+                net.advance(3 * SECOND).await;
+            };
+            send_all(0..before_the_partition).await;
+            net.partition([[0, 2]]);
+            send_all(before_the_partition..20).await;
+            let newcomer = Sink::default();
+            restart(&net, 2, &newcomer).await;
+            net.advance(3 * SECOND).await;
+            send_all(20..50).await;
+            net.heal();
+            net.advance(MINUTE).await;
+            let missed = failures(&net.node(2), "rumor", "gap").await as usize;
+            assert!(missed > 0 && missed + newcomer.count() == 30, "{missed} {:?}", newcomer.got());
+        });
+    }
+}
+
+#[test]
 fn rumors_that_wait_for_a_method_are_not_overtaken_when_it_comes() {
     let count: usize = sized(330, 600);
     with_sinks(with_disks(2), 2, async |net, _| {

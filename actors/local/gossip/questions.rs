@@ -7,6 +7,8 @@
 //!     the error Stopping: it will not keep them
 //! gossip.positions(gid, asker[, digest, isMutual])
 //!     [life, [[origin, "life/sequence/number", age], …]]: all that it knows, none if they have that digest, or without a digest its own
+//! gossip.positions(gid, asker, null, null, age)
+//!     the same form: its own last positions that have at least this age, the youngest first
 //! ```
 //!
 //! Nodes are NIDs, and ages are milliseconds.
@@ -46,6 +48,9 @@ pub(super) fn ask(
         }
         Question::Positions { digest, is_mutual } => ("positions", vec![digest.to_string().into(), is_mutual.into()]),
         Question::OwnPosition => ("positions", Vec::new()),
+        Question::EarlierPositions { age } => {
+            ("positions", vec![Value::Null, Value::Null, (age.as_millis() as f64).into()])
+        }
     };
     let arguments = [gid.as_str().into(), state.nid.to_string().into()].into_iter().chain(rest).collect();
     let call = Call::new(Gid::local(), "gossip", method, arguments);
@@ -67,13 +72,14 @@ pub(super) fn read_question(call: Call) -> Result<(Gid, Nid, Question), CallErro
         return Ok((gid, asker, Question::Progress { mark: parse(METHOD, 3, "place", &mark)?, age }));
     }
     const METHOD: &str = "gossip.positions";
-    let (gid, asker, digest, is_mutual) =
-        <(Gid, String, Option<String>, Option<bool>)>::from_arguments(METHOD, call.arguments)?;
-    let question = match digest {
-        Some(digest) => {
+    let (gid, asker, digest, is_mutual, age) =
+        <(Gid, String, Option<String>, Option<bool>, Option<u64>)>::from_arguments(METHOD, call.arguments)?;
+    let question = match (digest, age) {
+        (Some(digest), _) => {
             Question::Positions { digest: parse(METHOD, 3, "digest", &digest)?, is_mutual: is_mutual == Some(true) }
         }
-        None => Question::OwnPosition,
+        (None, Some(age)) => Question::EarlierPositions { age: Duration::from_millis(age) },
+        (None, None) => Question::OwnPosition,
     };
     Ok((gid, parse(METHOD, 2, "asker", &asker)?, question))
 }

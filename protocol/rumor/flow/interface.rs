@@ -109,6 +109,8 @@ pub enum Question {
     Positions { digest: u64, is_mutual: bool },
     /// How far have you come yourself?
     OwnPosition,
+    /// How far had you come with the rumors that have at least this `age`?
+    EarlierPositions { age: Duration },
 }
 
 /// How a question ends.

@@ -87,11 +87,13 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
                     if place.life == incarnation { place } else { Place { life: incarnation, ..Place::default() } };
                 self.sending().is_taken = false;
                 self.sending().window.started(now, (place, sequence), messages, bytes);
-                self.positions.advance(Record::new(origin, place.after(sequence, messages), micros(now)));
+                let next = place.after(sequence, messages);
+                self.sending().milestones.note(now, next);
+                self.positions.advance(Record::new(origin, next, micros(now)));
             }
             Input::Taken => self.sending.as_mut()?.is_taken = true,
             Input::Recalled(position) => self.positions.advance(Record::stated(position, now)),
-            Input::Denied { id, is_refusal } => self.denied(context, &id, is_refusal),
+            Input::Denied { id, is_refusal } => return self.denied(context, &id, is_refusal),
             Input::Answered { from, question: Question::Progress { mark, .. }, reply, .. } => {
                 let progress = match reply {
                     Reply::Behind(number) => Progress::Behind(number),
@@ -108,6 +110,9 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
             }
             Input::Answered { from, question: Question::OwnPosition, asked, reply } => {
                 self.origin_answered(context, from, asked, reply);
+            }
+            Input::Answered { from, question: Question::EarlierPositions { .. }, reply, .. } => {
+                self.count_from_entry(context, from, reply);
             }
             Input::PeerEntered(_) if self.positions.records().is_empty() => {}
             Input::PeerEntered(peer) => self.survey().request_mutual_question(peer),
@@ -135,6 +140,11 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
             }
             Question::OwnPosition => {
                 self.positions.get((context.gossip.me, life)).map_or(&[][..], std::slice::from_ref)
+            }
+            Question::EarlierPositions { age } => {
+                let Some(sending) = &self.sending else { return Reply::Unable };
+                let positions = sending.milestones.older_than(context.now, age, context.gossip.me);
+                return Reply::Positions { life, positions };
             }
             Question::Positions { digest, .. } if digest == self.positions.digest() => &[],
             Question::Positions { is_mutual, .. } => {

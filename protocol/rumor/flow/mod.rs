@@ -7,6 +7,7 @@
 //! | `positions.rs` | how far each origin has come, which a member remembers for longer than the rumors |
 //! | `survey.rs` | whom a member asks for positions, so that it notices the loss of an origin's last rumors |
 //! | `claims.rs` | which of these positions it believes |
+//! | `milestones.rs` | how far this node had come when a newcomer entered, so that its gap counts no earlier rumor |
 //!
 //! The driver gives each [`Input`] to [`handle`](Flow::handle), and each [`Question`] of a peer to [`respond`](Flow::respond). After that,
 //! and after each call of the [spreading](super::Gossip), it takes outputs from [`poll`](Flow::poll) until there is none. They come one at
@@ -16,6 +17,7 @@ mod claims;
 pub(crate) mod intake;
 mod interface;
 mod machine;
+mod milestones;
 pub(crate) mod order;
 mod ordering;
 mod positions;

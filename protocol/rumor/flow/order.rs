@@ -232,6 +232,19 @@ impl<P: Copy + Ord, T> Order<P, T> {
         }
     }
 
+    /// Notes that the messages before a place are no part of the gap that the rumors of its life wait behind. If the member `knows_next`,
+    /// the rumor after that place, then it may have come further without counting.
+    pub(crate) fn count_at_least_from(&mut self, origin: P, place: Place, knows_next: bool, config: &GossipConfig) {
+        let first = self.held.get(&origin).and_then(|held| held.rumors.values().next());
+        let Some(first) = first.filter(|first| first.place.life == place.life) else { return };
+        let number = place.number.min(first.place.number);
+        match self.done.get_mut(&(origin, place.life)) {
+            Some(done) => done.number = done.number.map(|counted| counted.max(number)),
+            None if knows_next => {}
+            None => self.remember(origin, place.life, Done { number: Some(number), lost: 0 }, config),
+        }
+    }
+
     /// Forgets how far a life has come, because that was a lie.
     pub(crate) fn revoke(&mut self, origin: P, life: u64) {
         self.done.remove(&(origin, life));

@@ -3,7 +3,7 @@
 use std::ops::Bound;
 
 use super::{
-    interface::{Context, Host, Output, Reply},
+    interface::{Context, Host, Output, Question, Reply},
     machine::Flow,
     positions::{Position, Record},
 };
@@ -180,14 +180,41 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         }
     }
 
-    pub(super) fn denied<M>(&mut self, context: &Context<'_, P, M, impl Host<P, T, W>>, id: &Id<P>, is_refusal: bool) {
-        let Id::Numbered { origin, incarnation, .. } = *id else { return };
+    /// Notes that an origin has not sent a missing rumor. Returns the question that tells where the coming gap begins.
+    pub(super) fn denied<M: Content>(
+        &mut self,
+        context: &Context<'_, P, M, impl Host<P, T, W>>,
+        id: &Id<P>,
+        is_refusal: bool,
+    ) -> Option<Output<P, T, W>> {
+        let Id::Numbered { origin, incarnation, .. } = *id else { return None };
         let has_ended = is_refusal || context.host.has_ended(origin, incarnation);
         let since = context.now.saturating_sub(context.gossip.config.retained_age);
         if has_ended && context.host.misses_another(origin, since) {
             self.order.denied_in_partition(id);
         } else {
             self.order.denied(id);
+        }
+        if has_ended {
+            return None;
+        }
+        let age = context.gossip.time_since_entry(context.now)?;
+        Some(Output::Ask { to: origin, question: Question::EarlierPositions { age } })
+    }
+
+    /// Takes the answer to that question, and leaves the messages from before this node's entry out of the gap.
+    pub(super) fn count_from_entry<M: Content, H>(
+        &mut self,
+        context: &Context<'_, P, M, H>,
+        origin: P,
+        reply: Reply<P>,
+    ) {
+        let Reply::Positions { positions, .. } = reply else { return };
+        // a delayed answer makes rumors look younger, so that none that was due is left out
+        let mut records = positions.into_iter().map(|position| Record::stated(position, context.now));
+        if let Some(record) = records.find(|record| record.origin == origin && !context.gossip.is_due(record.born)) {
+            let knows_next = context.gossip.knows(&record.rumor(record.place.previous + 1));
+            self.order.count_at_least_from(origin, record.place, knows_next, &context.gossip.config);
         }
     }
 }

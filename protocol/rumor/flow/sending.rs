@@ -2,7 +2,10 @@
 
 use std::{collections::VecDeque, time::Duration};
 
-use super::interface::{Context, Host, Output, Question};
+use super::{
+    interface::{Context, Host, Output, Question},
+    milestones::Milestones,
+};
 use crate::{
     peer_id::PeerId,
     rumor::{Place, Window},
@@ -14,6 +17,7 @@ const MAX_WAITING: usize = 8_192;
 #[derive(Debug)]
 pub(super) struct Sending<P, W> {
     pub window: Window<P>,
+    pub milestones: Milestones,
     /// Whether a peer has answered a push since the last rumor was started.
     pub is_taken: bool,
     /// Whether anything has happened that may let a rumor start, or make a question due.
@@ -32,7 +36,7 @@ impl<P, W> Default for Sending<P, W> {
     fn default() -> Self {
         Sending {
             window: Window::default(),
-
+            milestones: Milestones::default(),
             is_taken: false,
             has_changed: false,
             waiting: VecDeque::new(),

@@ -86,6 +86,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
+    /// Returns for how long all rumors have been due to this node, if it has entered the group in this process.
+    pub(crate) fn time_since_entry(&self, now: Duration) -> Option<Duration> {
+        let promised = u64::try_from(self.promised()).ok()?;
+        now.checked_sub(Duration::from_micros(promised))
+    }
+
     /// Returns whether this node had to perform a rumor of this birth, if it does not remember it.
     pub(crate) fn is_due(&self, born: Birth) -> bool {
         born > self.promised() && !self.seen.may_have_forgotten(born, &self.config)
