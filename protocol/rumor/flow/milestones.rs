@@ -8,15 +8,15 @@ use std::time::Duration;
 use super::positions::Position;
 use crate::rumor::Place;
 
-/// With this many milestones, they are thinned out. A guess: about 400 are left of a year.
+/// With this many milestones, they are thinned out. A guess: at most about 400 remain, even after a year of rumors.
 const MAX_MILESTONES: usize = 1_024;
 
-/// Thinning leaves milestones that are their age divided by this apart, and at least [`MIN_SPACING`]. Both are guesses.
-const AGE_PER_SPACING: u32 = 16;
-const MIN_SPACING: Duration = Duration::from_millis(1);
+/// Thinning may leave a hole of this share of its age, or of [`MIN_HOLE`]. Both are guesses.
+const HOLE_PER_AGE: f64 = 0.125;
+const MIN_HOLE: Duration = Duration::from_millis(1);
 
-/// The most milestones in an answer. The asker needs several, because its question has taken an unknown time. A guess.
-const MAX_ANSWERED: usize = 64;
+/// How many consecutive milestones an answer begins with. A guess.
+const CONSECUTIVE_IN_ANSWER: usize = 32;
 
 #[derive(Clone, Copy, Debug)]
 struct Milestone {
@@ -38,24 +38,31 @@ impl Milestones {
         self.0.push(Milestone { started: now, place });
     }
 
-    /// Of milestones that are close together, this keeps the last, which stays true until the next rumor.
+    /// Drops each milestone whose neighbours are close together.
     fn thin_out(&mut self, now: Duration) {
-        self.0.reverse();
-        self.0.dedup_by(|earlier, kept| {
-            let spacing = MIN_SPACING.max(now.saturating_sub(earlier.started) / AGE_PER_SPACING);
-            kept.started.saturating_sub(earlier.started) < spacing
-        });
-        self.0.reverse();
+        for next in std::mem::take(&mut self.0) {
+            let max_hole = MIN_HOLE.max(now.saturating_sub(next.started).mul_f64(HOLE_PER_AGE));
+            if let [.., earlier, _] = self.0[..]
+                && next.started.saturating_sub(earlier.started) < max_hole
+            {
+                self.0.pop();
+            }
+            self.0.push(next);
+        }
     }
 
-    /// Returns the last positions that have at least this age, the youngest first.
+    /// Returns positions that have at least this age: the youngest ones, and ever fewer of the older ones. The asker needs several,
+    /// because its question has taken an unknown time.
     pub(super) fn older_than<P: Copy>(&self, now: Duration, age: Duration, origin: P) -> Vec<Position<P>> {
         let position = |milestone: &Milestone| Position {
             origin,
             place: milestone.place,
             age: now.saturating_sub(milestone.started),
         };
-        self.0.iter().rev().map(position).filter(|position| position.age >= age).take(MAX_ANSWERED).collect()
+        let old_enough = self.0.iter().rev().map(position).filter(|position| position.age >= age);
+        let chosen =
+            old_enough.enumerate().filter(|(index, _)| *index < CONSECUTIVE_IN_ANSWER || index.is_power_of_two());
+        chosen.map(|(_, position)| position).collect()
     }
 }
 
@@ -84,7 +91,7 @@ mod tests {
         let milestones = after(100_000);
         for age in (1..80_000).step_by(997).map(Duration::from_secs) {
             let found = milestones.older_than(Duration::from_secs(100_000), age, 0)[0].age;
-            assert!((age..=age + age / 4).contains(&found), "{found:?} for {age:?}");
+            assert!((age..=age + age / 8).contains(&found), "{found:?} for {age:?}");
         }
     }
 }
