@@ -94,7 +94,7 @@ pub struct GossipConfig {
     /// The most lives remembered of one origin. From 1; default 64. If that many are known, rumors of an earlier
     /// life count as seen.
     ///
-    /// Beyond four, old lives are forgotten once their rumors have expired. Default: a restart every ten seconds of `retained_age`.
+    /// Beyond four, old lives are forgotten once their rumors have expired. 64 allow a restart every ten seconds during `retained_age`.
     pub lives: usize,
     /// The number of stretches of sequences remembered above the lowest gap, per origin and life. From 1; default
     /// 1,024.

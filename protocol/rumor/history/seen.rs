@@ -252,6 +252,9 @@ impl<P: Copy + Ord> Seen<P> {
     /// Marks all rumors that this node started in a former life. This ignores the bounds, because the node would
     /// otherwise perform its own rumors.
     pub(crate) fn mark_own(&mut self, me: P, incarnation: u64, watermark: u64, now: Birth, config: &GossipConfig) {
+        if self.superseded(me, incarnation, config) {
+            return;
+        }
         if self.lives.len() >= config.origins.max(1) {
             self.make_room(now, config);
         }
@@ -391,7 +394,7 @@ impl<P: Copy + Ord> Seen<P> {
         for origin in origins {
             let count = self.lives_of(origin).count();
             if let Some((_, oldest)) = self.lives.range_mut((origin, 0)..).next() {
-                let has_expired = oldest.youngest < expiry_limit(0, config);
+                let has_expired = oldest.youngest < expiry_limit(0, config) && oldest.has_rumors();
                 // an earlier release may have dropped a life of any age
                 oldest.supersedes_earlier = count == USUAL_LIVES || (count > USUAL_LIVES && has_expired);
             }
@@ -466,7 +469,8 @@ impl<P: Copy + Ord> Seen<P> {
             let Some((next, next_life)) = self.lives_of(origin).nth(1) else { return };
             // The next life must have expired, too, because it also supersedes the unknown lives between the two.
             let youngest = oldest_life.youngest.max(next_life.youngest);
-            let limit = if youngest < expiry_limit { config.lives.min(USUAL_LIVES) } else { config.lives };
+            let have_expired = youngest < expiry_limit && next_life.has_rumors();
+            let limit = if have_expired { config.lives.min(USUAL_LIVES) } else { config.lives };
             if count <= limit {
                 return;
             }
@@ -542,6 +546,11 @@ impl<P: Copy + Ord> Seen<P> {
 }
 
 impl Life {
+    /// Returns whether `youngest` is the birth of a rumor. A life that was only [passed](Seen::pass) has an unknown age.
+    fn has_rumors(&self) -> bool {
+        self.youngest > self.horizon
+    }
+
     /// Counts all sequences up to this one as seen.
     fn raise(&mut self, watermark: u64) {
         self.watermark = self.watermark.max(watermark);
@@ -663,7 +672,7 @@ impl Life {
     }
 }
 
-/// Returns the birth before which rumors are rejected for their age, even if that age is too low.
+/// Returns the birth before which rumors are rejected for their age, even if their stated age omits time in transit.
 fn expiry_limit(now: Birth, config: &GossipConfig) -> Birth {
     now - micros(config.retained_age) - 2 * micros(config.transit)
 }

@@ -178,3 +178,14 @@ fn a_life_that_an_earlier_release_has_dropped_counts_as_seen_after_the_upgrade()
     }
     assert!(!is_performed(&mut driver, &mut restarted(member), 1, 1));
 }
+
+#[test]
+fn a_life_of_unknown_age_supersedes_none() {
+    let mut driver = Driver::of(3);
+    let mut member = node(1).noting_changes();
+    for life in 2..10 {
+        member.pass((0, life), 1);
+    }
+    assert!(is_performed(&mut driver, &mut member, 10, 1));
+    assert!(is_performed(&mut driver, &mut member, 2, 2));
+}
