@@ -425,7 +425,8 @@ fn a_member_returns_to_its_groups_although_the_node_that_it_joins_through_ends()
 fn more_restarts_than_a_node_remembers_lives_repeat_no_rumor() {
     in_virtual_time(async |network| {
         let mut cluster = Cluster::of(network, 3).await;
-        let restarts = sized(6, 24);
+        // a node remembers 64 lives of each origin
+        let restarts = sized(6, 3 * 66);
         for number in 0..restarts {
             let index = number as usize % 3;
             cluster.stop(index).await;

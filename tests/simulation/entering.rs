@@ -211,13 +211,13 @@ fn messages_of_a_node_whose_clock_was_set_back_are_performed() {
     for seed in 1..=sized(1, 5) {
         let result = network(seed, 6).run(|net| async move {
             // the other nodes learn as many lives of the node as they remember
-            for life in 0..4 {
+            for life in 0..chinwag_protocol::rumor::GossipConfig::default().lives {
                 let message = format!("life {life}");
                 net.tell(0, &message);
                 let all = |net: &Net| (1..6).all(|node| net.heard(node).iter().any(|heard| *heard.message == *message));
                 assert!(net.until(seconds(10), all).await, "{message}");
                 net.restart(0);
-                net.advance(seconds(30)).await;
+                net.advance(seconds(1)).await;
             }
             net.set_clock(Skew::none(0).offset(-3_600_000)).unwrap();
             net.restart(0);
