@@ -28,7 +28,12 @@ impl Roster {
 
     /// Returns the local put that has made the group. One that narrows a shared or declared group is only a view of that.
     pub(super) fn founding_put(&self) -> Option<&Base> {
-        let base = self.private.base.as_ref().filter(|base| base.put.is_some() && self.shared().base.is_none())?;
+        self.independent_put().filter(|_| self.shared().base.is_none())
+    }
+
+    /// Returns the local put, unless it has narrowed a declared group.
+    fn independent_put(&self) -> Option<&Base> {
+        let base = self.private.base.as_ref().filter(|base| base.put.is_some())?;
         self.private.overruled.values().all(|stamp| *stamp != base.stamp).then_some(base)
     }
 
@@ -48,6 +53,24 @@ impl Roster {
         let Some(digest) = self.founding_put().and_then(Base::set).map(|set| set.digest()) else { return };
         if !self.shared().local_sets.contains(&digest) {
             self.merge(Side::Shared, Layer { local_sets: [digest].into(), ..Layer::default() });
+        }
+    }
+
+    /// Makes the same tie for a newcomer that has put or deleted the group before it could copy the set.
+    pub(super) fn tie_to_newcomer(&mut self, me: &Nid, declarations: &Declarations) {
+        if self.follows {
+            return;
+        }
+        let Some(put) = self.independent_put() else { return };
+        let Some(edit) = self.shared().base_stamp().filter(|edit| *edit > put.stamp) else { return };
+        let is_by_newcomer = declarations.all_naming(&self.gid).any(|declaration| {
+            edit == Stamp::by(&declaration.nid, edit.time)
+                && declaration.has_started_after(put.stamp)
+                && !self.overrules(declaration)
+        });
+        if is_by_newcomer && let Some(digest) = put.set().map(|set| set.digest()) {
+            self.merge(Side::Shared, Layer { local_sets: [digest].into(), ..Layer::default() });
+            self.settle(me, declarations);
         }
     }
 

@@ -58,6 +58,7 @@ impl Rosters {
         let followed = roster.follows;
         roster.settle(&self.me, &self.declarations);
         roster.tie_to_founders(&self.me, &self.declarations);
+        roster.tie_to_newcomer(&self.me, &self.declarations);
         roster.share_retirements();
         if roster.follows != followed {
             touched.extend(roster.shared().marked());
