@@ -69,7 +69,10 @@ impl Roster {
                 && !self.overrules(declaration)
         });
         if is_by_newcomer && let Some(digest) = put.set().map(|set| set.digest()) {
-            self.merge(Side::Shared, Layer { local_sets: [digest].into(), ..Layer::default() });
+            // the newcomer could not record whom its edit has removed
+            let former = put.nodes().chain(self.private.marks.keys().copied());
+            let marks = former.map(|nid| (nid, Mark::out(edit))).collect();
+            self.merge(Side::Shared, Layer { marks, local_sets: [digest].into(), ..Layer::default() });
             self.settle(me, declarations);
         }
     }

@@ -75,6 +75,8 @@ pub struct RosterNews {
     pub expulsions: BTreeMap<Nid, Option<NodeAddr>>,
     /// The peers that may lack an edit.
     pub behind: BTreeSet<Nid>,
+    /// The newcomers that may lack a locally put set. No call brings it, and their own calls miss its members until they have it.
+    pub lacking_sets: BTreeSet<Nid>,
     /// The peers that need a welcome, although the membership has not seen them restart.
     pub unwelcomed: BTreeSet<Nid>,
 }

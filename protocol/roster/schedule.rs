@@ -40,7 +40,7 @@ impl Comparisons {
         self.plan(peer, Purpose::Reply, 0);
     }
 
-    /// Plans a comparison with a peer that this node does not probe.
+    /// Plans a comparison that does not wait for a probe.
     pub fn request(&mut self, peer: Nid) {
         self.plan(peer, Purpose::Repair, 0);
     }

@@ -195,12 +195,16 @@ impl Rosters {
         let Some(roster) = self.rosters.get(gid) else { return };
         let shared = roster.shared();
         let may_lack_edits = !shared.is_empty() && !shared.is_public && roster.concerns(nid, &self.declarations);
-        if !may_lack_edits && !self.offers_set(roster, nid) {
+        let may_lack_set = self.offers_set(roster, nid);
+        if !may_lack_edits && !may_lack_set {
             return;
         }
         let neighbours = groups.entry(gid).ok().and_then(|entry| entry.members.around(nid));
         if neighbours.is_some_and(|neighbours| neighbours.contains(&self.me)) {
             self.news.behind.insert(*nid);
+            if may_lack_set && self.declarations.naming(gid, nid).is_some() {
+                self.news.lacking_sets.insert(*nid);
+            }
         }
     }
 }

@@ -397,6 +397,9 @@ impl MembershipState {
         for peer in news.behind {
             self.comparisons.note_behind(peer);
         }
+        for peer in news.lacking_sets {
+            self.comparisons.request(peer);
+        }
         for peer in news.unwelcomed {
             self.swim.welcome_again(&peer);
         }
