@@ -13,7 +13,10 @@ use chinwag_actors::{handle::NodeHandle, node::blueprint::Describe, service::Any
 use futures_util::FutureExt as _;
 use rand::RngExt as _;
 
-use super::{Failure, Report, selection};
+use super::{
+    report::{Failure, Report},
+    selection,
+};
 use crate::{
     Net, SimulationError, Tracing,
     checks::Violation,

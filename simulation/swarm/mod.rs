@@ -6,27 +6,25 @@
 
 mod application;
 pub(crate) mod day;
+mod report;
 mod selection;
 mod shrink;
 pub(crate) mod storm;
 pub(crate) mod traffic;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    ops::RangeInclusive,
-    time::Duration,
-};
+use std::{collections::BTreeSet, ops::RangeInclusive};
 
 use chinwag_protocol::overlay::Overlay;
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt as _, seq::index};
-use serde::Serialize;
 
-pub use self::{application::Swarm, shrink::shrink};
+pub use self::{
+    application::Swarm,
+    report::{Failure, Report},
+    shrink::shrink,
+};
 use super::{
-    Latency, SimulationError, Skew, Tracing,
-    checks::Violation,
-    edits,
+    Latency, SimulationError, Skew, Tracing, edits,
     kinds::{Kind, WITHIN, usual},
     run::Outcome,
     scenario::{Action, Link, Scenario, ScenarioEvent},
@@ -47,9 +45,6 @@ const MAX_EVENTS: usize = 24;
 
 /// The longest message in bytes: several times the size up to which messages are pushed to nodes that may have them.
 const MAX_MESSAGE_BYTES: usize = 8_192;
-
-/// The largest number of failures that are shrunk, because each takes many runs.
-const MAX_SHOWN: usize = 3;
 
 impl Scenario {
     /// The scenario of a seed, with the [`usual`] kinds.
@@ -213,140 +208,12 @@ impl Skew {
     }
 }
 
-/// The result of a swarm.
-#[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
-pub struct Report {
-    /// The number of seeds.
-    pub seeds: u64,
-    /// The first seed.
-    pub seed: u64,
-    /// The number of checks.
-    pub checked: u64,
-    /// The number of messages that were started.
-    pub told: u64,
-    /// For each exemption of the checks, the number of seeds in which it has applied.
-    pub exemptions: BTreeMap<String, u64>,
-    /// The number of seeds that failed.
-    pub failed: usize,
-    /// The seeds that failed.
-    pub failures: Vec<u64>,
-    /// The first failures, shrunk.
-    pub shown: Vec<Failure>,
-    /// The real time of all seeds together.
-    pub wall_seconds: f64,
-}
-
-impl Report {
-    /// Summarizes the results of scenarios that were drawn with these kinds, and shrinks the first failures.
-    ///
-    /// # Errors
-    /// A [`SimulationError`] if a scenario is invalid.
-    pub fn of(
-        seed: u64,
-        kinds: &BTreeSet<Kind>,
-        tried: Vec<(Scenario, Outcome)>,
-        wall: Duration,
-    ) -> Result<Report, SimulationError> {
-        Report::summary(seed, tried, wall, |scenario, violations| {
-            let replay = Failure::replay_of(scenario.seed, kinds);
-            Failure::of(scenario, violations, replay)
-        })
-    }
-
-    /// Summarizes the results of scenarios, and shrinks the first failures by `shrink`.
-    fn summary(
-        seed: u64,
-        tried: Vec<(Scenario, Outcome)>,
-        wall: Duration,
-        shrink: impl Fn(Scenario, Vec<Violation>) -> Result<Failure, SimulationError>,
-    ) -> Result<Report, SimulationError> {
-        let sum = |of: fn(&Outcome) -> u64| tried.iter().map(|(_, outcome)| of(outcome)).sum();
-        let seeds = tried.len() as u64;
-        let checked = sum(|outcome| outcome.checked);
-        let told = sum(|outcome| outcome.told);
-        let mut exemptions = BTreeMap::new();
-        for name in tried.iter().flat_map(|(_, outcome)| &outcome.exemptions) {
-            *exemptions.entry(name.clone()).or_default() += 1;
-        }
-        let failed: Vec<_> = tried.into_iter().filter(|(_, outcome)| !outcome.violations.is_empty()).collect();
-        let failures: Vec<u64> = failed.iter().map(|(scenario, _)| scenario.seed).collect();
-        let shown = failed.into_iter().take(MAX_SHOWN).map(|(scenario, outcome)| shrink(scenario, outcome.violations));
-        Ok(Report {
-            seeds,
-            seed,
-            checked,
-            told,
-            exemptions,
-            failed: failures.len(),
-            failures,
-            shown: shown.collect::<Result<_, _>>()?,
-            wall_seconds: wall.as_secs_f64(),
-        })
-    }
-}
-
 /// Runs a scenario. A panic is a violation, so that a swarm continues and names the seed.
 ///
 /// # Errors
 /// As [`Scenario::run`].
 pub fn run(scenario: &Scenario, traced: impl Into<Tracing>) -> Result<Outcome, SimulationError> {
     scenario.run(traced)
-}
-
-/// A scenario that failed.
-#[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
-pub struct Failure {
-    /// Its seed.
-    pub seed: u64,
-    /// The command that replays it.
-    pub replay: String,
-    /// The checks that failed.
-    pub violations: Vec<Violation>,
-    /// The smallest scenario found that also fails.
-    pub shrunk: Scenario,
-    /// The number of runs that it took to find it.
-    pub runs: u32,
-}
-
-impl Failure {
-    /// Shrinks a scenario that failed to one that fails one of the same checks.
-    ///
-    /// # Errors
-    /// A [`SimulationError`] if the scenario is invalid.
-    pub fn of(scenario: Scenario, violations: Vec<Violation>, replay: String) -> Result<Failure, SimulationError> {
-        Failure::shrunk_by(scenario, violations, replay, |scenario| Ok(scenario.run(Tracing::Off)?.violations))
-    }
-
-    /// Shrinks a failing scenario, and runs each candidate with the given function.
-    fn shrunk_by(
-        scenario: Scenario,
-        violations: Vec<Violation>,
-        replay: String,
-        run: impl Fn(&Scenario) -> Result<Vec<Violation>, SimulationError>,
-    ) -> Result<Failure, SimulationError> {
-        let is_same = |found: &Violation| violations.iter().any(|first| first.is_like(found));
-        let fails = |scenario: &Scenario| Ok(run(scenario)?.iter().any(is_same));
-        let seed = scenario.seed;
-        let (shrunk, runs) = shrink(scenario, fails)?;
-        Ok(Failure { seed, replay, violations, shrunk, runs })
-    }
-
-    /// The command that replays a seed of a swarm with these kinds.
-    ///
-    /// ```
-    /// use chinwag_simulation::{kinds::usual, swarm::Failure};
-    /// assert_eq!(Failure::replay_of(9, &usual()), "chinwag simulate --swarm 1 --seed 9");
-    /// ```
-    pub fn replay_of(seed: u64, kinds: &BTreeSet<Kind>) -> String {
-        let mut command = format!("chinwag simulate --swarm 1 --seed {seed}");
-        if *kinds != usual() {
-            let names: Vec<String> = kinds.iter().map(Kind::to_string).collect();
-            command += &format!(" --kinds {}", if names.is_empty() { "none".to_owned() } else { names.join(",") });
-        }
-        command
-    }
 }
 
 #[cfg(test)]
