@@ -619,7 +619,7 @@ impl Net {
 
     /// Returns the recording so far, if the run is recorded.
     pub(crate) async fn recording(&self) -> Option<Recording> {
-        let mut recording = self.0.network.recording.as_ref()?.borrow().clone();
+        let mut recording = self.0.network.recording.as_ref()?.borrow().labelled();
         for index in 0..self.len() {
             // a node that is down or paused says nothing
             let said = if self.is_up(index) { self.node(index).status().get("rumors").await.ok() } else { None };

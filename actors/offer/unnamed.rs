@@ -2,7 +2,10 @@
 //!
 //! All addresses of one actor lead to one service, because a service has one outbox on each sender, and that keeps their order.
 
-use std::{any::Any, sync::Arc};
+use std::{
+    any::{Any, type_name},
+    sync::Arc,
+};
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
@@ -41,6 +44,7 @@ pub(super) enum Naming {
 /// An actor of the program, without its type.
 pub(super) struct UnnamedActor {
     identity: Option<u64>,
+    address_type: &'static str,
     strong_address: Option<Box<dyn Any + Send + Sync>>,
     is_connected: Box<dyn Fn() -> bool + Send + Sync>,
     make_methods: Box<MakeMethods>,
@@ -55,6 +59,7 @@ impl UnnamedActor {
         let watched = address.clone();
         UnnamedActor {
             identity: address.identity(),
+            address_type: type_name::<I>(),
             strong_address: if address.is_weak() { None } else { Some(Box::new(address.clone())) },
             is_connected: Box::new(move || watched.is_connected()),
             make_methods: Box::new(move |scope, service| offer.methods_of(&address, scope, service)),
@@ -73,6 +78,9 @@ impl UnnamedActor {
             let offered = known.unwrap_or_else(|| {
                 let mut offered = Offered::new(unlisted_name(&unique), Vec::new(), self.is_connected);
                 offered.identity = self.identity;
+                if let Some(transport) = scope.caller().wiring().shortcuts.transport.get() {
+                    transport.note_unnamed(&offered.name, self.address_type);
+                }
                 Arc::new(offered)
             });
             if let Some(address) = self.strong_address {

@@ -138,6 +138,10 @@ pub trait Transport {
 
     /// Makes the next call to an address take a new connection.
     fn disconnect(&self, _to: &NodeAddr) {}
+
+    /// Notes the type of the address of an actor without a name, for a transport that records messages. The type never leaves the process.
+    #[doc(hidden)]
+    fn note_unnamed(&self, _service: &str, _address_type: &'static str) {}
 }
 
 /// Takes the [key](NodeAddr::key) of a peer, the bytes that were sent to it, and those that were received.

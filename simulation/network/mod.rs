@@ -419,6 +419,12 @@ impl Transport for NodeTransport {
         }
     }
 
+    fn note_unnamed(&self, service: &str, address_type: &'static str) {
+        if let Some(recording) = &self.network.recording {
+            recording.borrow_mut().labels.add(service, address_type);
+        }
+    }
+
     fn stalled_for(&self, to: &NodeAddr) -> Option<Duration> {
         self.links.as_ref()?.stalled_for(to)
     }

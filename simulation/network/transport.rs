@@ -160,6 +160,10 @@ impl Transport for RealisticTransport {
         self.plain().within_process(|| self.0.send(to, typed, replier));
     }
 
+    fn note_unnamed(&self, service: &str, address_type: &'static str) {
+        self.plain().note_unnamed(service, address_type);
+    }
+
     fn stalled_for(&self, to: &NodeAddr) -> Option<Duration> {
         self.0.stalled_for(to)
     }

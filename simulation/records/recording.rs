@@ -19,6 +19,7 @@ use serde::Serialize;
 
 use super::{
     contents::Contents,
+    labels::Labels,
     trace::{Direction, MessageFate},
 };
 use crate::testing::witness::Findings;
@@ -38,6 +39,8 @@ pub(crate) struct Recording {
     pub heard: Vec<Vec<serde_json::Value>>,
     pub log: Vec<(u64, Option<usize>, String)>,
     pub violations: Vec<(u64, &'static str, String)>,
+    #[serde(skip)]
+    pub labels: Labels,
     #[serde(skip)]
     requests: Vec<Request>,
     /// The requests on links that have not arrived, by their ends and the hash of their bytes.
@@ -169,12 +172,29 @@ impl Recording {
         self.begun = milliseconds(at);
     }
 
+    /// Returns a copy whose messages call unnamed actors by their labels.
+    pub(crate) fn labelled(&self) -> Recording {
+        let mut copy = self.clone();
+        for Message { method, body, answer, .. } in &mut copy.messages {
+            for text in [method, body, answer] {
+                *text = self.labels.apply(text);
+            }
+        }
+        copy
+    }
+
     /// Adds the log and the violations of the run.
     pub(crate) fn add(&mut self, findings: &Findings) {
-        self.log =
-            findings.log.iter().map(|(moment, line)| (milliseconds(moment.at), moment.node, line.clone())).collect();
-        self.violations =
-            findings.violations.iter().map(|found| (milliseconds(found.at), found.check, found.what.clone())).collect();
+        self.log = findings
+            .log
+            .iter()
+            .map(|(moment, line)| (milliseconds(moment.at), moment.node, self.labels.apply(line)))
+            .collect();
+        self.violations = findings
+            .violations
+            .iter()
+            .map(|found| (milliseconds(found.at), found.check, self.labels.apply(&found.what)))
+            .collect();
     }
 
     pub(crate) fn to_json(&self) -> String {

@@ -125,7 +125,7 @@ fn explain(
     }
     let shrunk = if choice.saved.is_none() { case.shrink(violations)? } else { choice.saved.clone() };
     let last = case.run(Verbosity { prints_panics: true, ..RECORDED })?;
-    Ok(reporter.failure(seed, violations, shrunk.as_ref(), &last))
+    Ok(reporter.failure(seed, &again.labelled_violations(), shrunk.as_ref(), &last))
 }
 
 impl Simulation {

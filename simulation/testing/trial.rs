@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use super::witness::{Findings, Verbosity, Witness};
 use crate::{
     Counts, Net, Simulation, SimulationError,
-    checks::violation::{NO_DEADLOCK, NO_PANICS},
+    checks::violation::{NO_DEADLOCK, NO_PANICS, Violation},
     machine::standstill::{ADVICE, Pulse},
     records::recording::Recording,
 };
@@ -25,6 +25,19 @@ pub(crate) struct Trial {
     /// The lines of the trace, if they were asked for.
     pub lines: String,
     pub recording: Option<Recording>,
+}
+
+impl Trial {
+    /// Returns the violations. If the run was recorded, they call unnamed actors by their labels.
+    pub(crate) fn labelled_violations(&self) -> Vec<Violation> {
+        let mut violations = self.findings.violations.clone();
+        if let Some(recording) = &self.recording {
+            for violation in &mut violations {
+                violation.what = recording.labels.apply(&violation.what);
+            }
+        }
+        violations
+    }
 }
 
 impl Simulation {

@@ -105,6 +105,21 @@ fn a_panic_on_a_node_fails_the_test_with_its_time_its_cause_and_a_page() {
 }
 
 #[test]
+fn a_report_calls_an_unnamed_actor_by_its_type() {
+    let test = async |net: Net| {
+        for text in ["first", "second"] {
+            let diary = net.node(1).address_of::<Note>(Diary(net.state()).start()).await.unwrap();
+            let written = serde_json::to_string(&diary).unwrap();
+            diary.through(&net.node(0)).send(Note(text.into())).await.unwrap();
+            assert!(text == "first", "{written}");
+        }
+    };
+    let report = report_of(|| Simulation::test(0..1, |cluster| cluster, test));
+    assert_says(&report, &["sends Diary#1.tell to node 1: \"first\"", "gets Diary#2.tell", "\"Diary#2\""]);
+    assert!(!report.contains("\"@"), "{report}");
+}
+
+#[test]
 fn a_panic_at_a_start_fails_the_test() {
     let test = |describe: fn(Simulation) -> Simulation| report_of(|| Simulation::test(0..1, describe, async |_| {}));
     assert_says(&test(|cluster| cluster.on_node_start(async |_, _| panic!("no start"))), &["no start"]);
