@@ -1,8 +1,9 @@
 //! Shows that a command waits, and how far it is.
 
 use std::{
-    io::{self, IsTerminal as _},
+    io::{self, IsTerminal as _, Write as _},
     pin::pin,
+    sync::{Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
@@ -53,22 +54,32 @@ pub(crate) fn progress(count: u64, what: &'static str) -> ProgressBar {
 /// Shows how far a long piece of work is: as a bar on a terminal, and otherwise as a note every few seconds, for a log.
 pub(crate) struct Steps {
     bar: ProgressBar,
-    noted: Instant,
+    noted: Mutex<Instant>,
 }
 
 impl Steps {
     pub(crate) fn new(count: u64, what: &'static str) -> Steps {
-        Steps { bar: progress(count, what), noted: Instant::now() }
+        Steps { bar: progress(count, what), noted: Mutex::new(Instant::now()) }
     }
 
-    pub(crate) fn advance(&mut self, steps: u64) {
+    /// Counts the steps of work whose length nobody knows.
+    pub(crate) fn open_ended(what: String) -> Steps {
+        Steps { bar: shown(None, "{spinner} {pos} {msg} ({elapsed})", what), noted: Mutex::new(Instant::now()) }
+    }
+
+    pub(crate) fn advance(&self, steps: u64) {
         self.bar.inc(steps);
-        if self.bar.is_hidden() && self.noted.elapsed() >= NOTE_INTERVAL {
-            self.noted = Instant::now();
-            let done = self.bar.position();
-            let count = self.bar.length().unwrap_or_default();
-            note(&format!("{done} of {count} {}", self.bar.message()));
+        let mut noted = self.noted.lock().unwrap_or_else(PoisonError::into_inner);
+        if self.bar.is_hidden() && noted.elapsed() >= NOTE_INTERVAL {
+            *noted = Instant::now();
+            let of_count = self.bar.length().map(|count| format!(" of {count}")).unwrap_or_default();
+            note(&format!("{}{of_count} {}", self.bar.position(), self.bar.message()));
         }
+    }
+
+    /// Prints a line on standard error, above the bar.
+    pub(crate) fn say(&self, line: &str) {
+        let _ = self.bar.suspend(|| writeln!(io::stderr(), "{line}"));
     }
 }
 

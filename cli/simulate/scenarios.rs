@@ -1,21 +1,21 @@
 //! `chinwag simulate --scenario` and `--swarm`: checks failures from a file, and random ones.
 
-use std::{
-    io::{self, Write as _},
-    path::Path,
-    process::ExitCode,
-    time::Instant,
-};
+use std::{path::Path, process::ExitCode, time::Instant};
 
-use chinwag_simulation::{SimulationError, Tracing, scenario::Scenario, swarm};
+use chinwag_simulation::{
+    SimulationError, Tracing,
+    checks::Violation,
+    parallel,
+    scenario::Scenario,
+    swarm::{self, Failure},
+};
 
 use super::{
     args::SimulateArgs,
     output::{SimulateError, json, print, print_timed},
-    parallel::each,
     table,
 };
-use crate::options::files;
+use crate::{options::files, output::waiting::Steps};
 
 /// Runs the scenario of a file.
 pub(super) fn replay(args: &SimulateArgs, file: &Path) -> Result<ExitCode, SimulateError> {
@@ -32,7 +32,7 @@ pub(super) fn replay(args: &SimulateArgs, file: &Path) -> Result<ExitCode, Simul
     }
     let path = file.to_string_lossy();
     let quoted = crate::output::quote::quote_path(&path).unwrap_or("FILE".into());
-    let failure = swarm::Failure::of(scenario, outcome.violations, format!("chinwag simulate --scenario {quoted}"))?;
+    let failure = shrink(scenario, outcome.violations, format!("chinwag simulate --scenario {quoted}"))?;
     print(&if args.json { json(&failure)? } else { table::failure(&failure) })?;
     Ok(ExitCode::FAILURE)
 }
@@ -44,23 +44,32 @@ pub(super) fn swarm(args: &SimulateArgs, seeds: u64) -> Result<ExitCode, Simulat
     }
     let (trace, _) = args.open_files()?;
     let began = Instant::now();
+    let steps = Steps::new(seeds, "seeds");
     let try_one = |number: u64| {
         let scenario = Scenario::drawn_with(args.seed.wrapping_add(number), &args.kinds.0);
-        let outcome = swarm::run(&scenario, if number == 0 { args.tracing() } else { Tracing::Off });
-        outcome.map(|outcome| (scenario, outcome))
+        let outcome = swarm::run(&scenario, if number == 0 { args.tracing() } else { Tracing::Off })?;
+        if let Some(violation) = outcome.violations.first() {
+            steps.say(&format!("seed {}: {violation}", scenario.seed));
+        }
+        steps.advance(1);
+        Ok((scenario, outcome))
     };
     let tried =
-        each(seeds, "seeds", try_one, Result::is_err).into_iter().collect::<Result<Vec<_>, SimulationError>>()?;
+        parallel::each(0..seeds, try_one, Result::is_err).into_iter().collect::<Result<Vec<_>, SimulationError>>()?;
+    drop(steps);
     if let (Some(trace), Some((_, first))) = (trace, tried.first()) {
         trace.write(args.written(&format!("swarm, seed {}", args.seed), &first.trace))?;
     }
-    for (scenario, outcome) in &tried {
-        // shrinking a failure may take minutes
-        if let Some(violation) = outcome.violations.first() {
-            let _ = writeln!(io::stderr(), "seed {}: {violation}", scenario.seed);
-        }
-    }
-    let report = swarm::Report::of(args.seed, &args.kinds.0, tried, began.elapsed())?;
+    let report = swarm::Report::summary(args.seed, tried, began.elapsed(), |scenario, violations| {
+        let replay = Failure::replay_of(scenario.seed, &args.kinds.0);
+        shrink(scenario, violations, replay)
+    })?;
     print_timed(&report, args.json, table::swarm)?;
     Ok(if report.failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// Shrinks a failure, and shows the progress, because that can take minutes.
+fn shrink(scenario: Scenario, violations: Vec<Violation>, replay: String) -> Result<Failure, SimulationError> {
+    let steps = Steps::open_ended(format!("runs to shrink seed {}", scenario.seed));
+    Failure::with_progress(scenario, violations, replay, &|| steps.advance(1))
 }

@@ -124,7 +124,7 @@ pub(super) async fn import(ImportArgs { gid, file, sealed, write, connect }: Imp
     let records = records::check(&text, sealed).map_err(refused)?;
     let client = Client::new(connect)?;
     let mut left = &records[..];
-    let mut steps = Steps::new(records.len() as u64, "records");
+    let steps = Steps::new(records.len() as u64, "records");
     // an empty file makes a call, too, which fails if the node or the group is not there
     loop {
         let mut sizes = left

@@ -14,8 +14,9 @@ use futures_util::FutureExt as _;
 use rand::RngExt as _;
 
 use super::{
-    report::{Failure, Report},
+    report::{Failure, Report, is_same_failure},
     selection,
+    shrink::{shrink, shrink_in_parallel},
 };
 use crate::{
     Net, SimulationError, Tracing,
@@ -81,7 +82,8 @@ impl Default for Swarm {
 
 impl Swarm {
     /// Tests an application on the days of some seeds, on all cores. `describe` adds the application to a
-    /// [realistic](Swarm::realistic) swarm, once for each seed. The variable `CHINWAG_SEEDS` replaces the seeds, as in `17` or `0..1000`.
+    /// [realistic](Swarm::realistic) swarm, once for each seed and for each run that shrinks a failure. The variable `CHINWAG_SEEDS`
+    /// replaces the seeds, as in `17` or `0..1000`. The progress goes to standard error, also without `--nocapture`.
     ///
     /// The actions run as steady traffic and in bursts, often just before and during a fault. Only the application is judged: of the
     /// [built-in checks](crate::checks), the test has to pass just that every node becomes ready.
@@ -111,23 +113,29 @@ impl Swarm {
     #[track_caller]
     pub fn test(seeds: Range<u64>, describe: impl Fn(Swarm) -> Swarm + Sync) {
         testing::test(seeds, &|seed, saved| {
-            let mut swarm = Swarm::realistic().with(Kind::Zones);
-            swarm.application.is_tested = true;
-            let swarm = describe(swarm);
-            if !swarm.application.is_tested {
-                return Err(SimulationError::Argument("the test has to return the swarm that it was given".to_owned()));
-            }
-            if let Some(name) = &swarm.application.repeated {
-                return Err(SimulationError::Argument(format!("two actions or conditions have the name {name:?}")));
-            }
-            if let Some(kind) = swarm.kinds.iter().find(|kind| !selection::suits_application(**kind)) {
-                return Err(SimulationError::Argument(format!(
-                    "the day of an application cannot have the kind {kind}, which tests chinwag itself"
-                )));
-            }
+            let swarm = Swarm::described(&describe)?;
             let scenario = saved.cloned().unwrap_or_else(|| swarm.scenario(seed));
-            Ok(Box::new(Day { swarm, scenario }))
+            Ok(Box::new(Day { describe: &describe, swarm, scenario }))
         });
+    }
+
+    /// Returns the swarm of a test.
+    fn described(describe: &dyn Fn(Swarm) -> Swarm) -> Result<Swarm, SimulationError> {
+        let mut swarm = Swarm::realistic().with(Kind::Zones);
+        swarm.application.is_tested = true;
+        let swarm = describe(swarm);
+        if !swarm.application.is_tested {
+            return Err(SimulationError::Argument("the test has to return the swarm that it was given".to_owned()));
+        }
+        if let Some(name) = &swarm.application.repeated {
+            return Err(SimulationError::Argument(format!("two actions or conditions have the name {name:?}")));
+        }
+        if let Some(kind) = swarm.kinds.iter().find(|kind| !selection::suits_application(**kind)) {
+            return Err(SimulationError::Argument(format!(
+                "the day of an application cannot have the kind {kind}, which tests chinwag itself"
+            )));
+        }
+        Ok(swarm)
     }
 
     /// Networks of at most eight nodes, with the usual failures other than those of an operator's day, and no application yet. The nodes
@@ -382,36 +390,39 @@ impl Swarm {
         }
         let first = tried.first().map_or(0, |(scenario, _)| scenario.seed);
         Report::summary(first, tried, began.elapsed(), |scenario, violations| {
-            let replay = format!("{} --seed {}", self.command, scenario.seed);
-            self.shrink(scenario, violations, replay.trim_start().to_owned())
+            let seed = scenario.seed;
+            let replay = format!("{} --seed {seed}", self.command).trim_start().to_owned();
+            let (shrunk, runs) = shrink(scenario.clone(), |smaller| self.fails_like(smaller, &scenario, &violations))?;
+            Ok(Failure { seed, replay, violations, shrunk, runs })
         })
     }
 
-    fn shrink(
+    /// Returns whether a smaller scenario has enough nodes, and fails as the original one has.
+    fn fails_like(
         &self,
-        scenario: Scenario,
-        violations: Vec<Violation>,
-        replay: String,
-    ) -> Result<Failure, SimulationError> {
-        let least = self.min_nodes.min(scenario.nodes);
-        Failure::shrunk_by(scenario, violations, replay, |smaller| {
-            let mut fair = smaller.clone();
-            selection::keep_enough_nodes(&mut fair, least);
-            if smaller.nodes < least || fair != *smaller {
-                return Err(SimulationError::Nodes(smaller.nodes));
-            }
-            Ok(smaller.trial(&self.application, Verbosity::default())?.findings.violations)
-        })
+        smaller: &Scenario,
+        original: &Scenario,
+        violations: &[Violation],
+    ) -> Result<bool, SimulationError> {
+        let least = self.min_nodes.min(original.nodes);
+        let mut fair = smaller.clone();
+        selection::keep_enough_nodes(&mut fair, least);
+        if smaller.nodes < least || fair != *smaller {
+            return Ok(false);
+        }
+        Ok(is_same_failure(violations, &smaller.trial(&self.application, Verbosity::default())?.findings.violations))
     }
 }
 
 /// One day of the test of a swarm.
-struct Day {
+struct Day<'a> {
+    /// Makes the swarm again for other threads, because it cannot leave its own.
+    describe: &'a (dyn Fn(Swarm) -> Swarm + Sync),
     swarm: Swarm,
     scenario: Scenario,
 }
 
-impl Case for Day {
+impl Case for Day<'_> {
     fn run(&self, verbosity: Verbosity) -> Result<Trial, SimulationError> {
         self.scenario.trial(&self.swarm.application, verbosity)
     }
@@ -420,8 +431,16 @@ impl Case for Day {
         self.swarm.application.wanted()
     }
 
-    fn shrink(&mut self, violations: &[Violation]) -> Result<Option<Scenario>, SimulationError> {
-        self.scenario = self.swarm.shrink(self.scenario.clone(), violations.to_vec(), String::new())?.shrunk;
-        Ok(Some(self.scenario.clone()))
+    fn scenario(&self) -> Option<&Scenario> {
+        Some(&self.scenario)
+    }
+
+    fn shrink(&mut self, violations: &[Violation], on_run: &(dyn Fn() + Sync)) -> Result<(), SimulationError> {
+        let (shrunk, _) = shrink_in_parallel(self.scenario.clone(), |smaller| {
+            on_run();
+            Swarm::described(self.describe)?.fails_like(smaller, &self.scenario, violations)
+        })?;
+        self.scenario = shrunk;
+        Ok(())
     }
 }

@@ -7,7 +7,7 @@ use std::{
 
 use serde::Serialize;
 
-use super::shrink::shrink;
+use super::shrink::shrink_in_parallel;
 use crate::{
     SimulationError, Tracing,
     checks::Violation,
@@ -61,7 +61,8 @@ impl Report {
     }
 
     /// Summarizes the results of scenarios, and shrinks the first failures by `shrink`.
-    pub(super) fn summary(
+    #[doc(hidden)]
+    pub fn summary(
         seed: u64,
         tried: Vec<(Scenario, Outcome)>,
         wall: Duration,
@@ -109,25 +110,27 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// Shrinks a scenario that failed to one that fails one of the same checks.
+    /// Shrinks a scenario that failed to one that fails one of the same checks, on all cores.
     ///
     /// # Errors
     /// A [`SimulationError`] if the scenario is invalid.
     pub fn of(scenario: Scenario, violations: Vec<Violation>, replay: String) -> Result<Failure, SimulationError> {
-        Failure::shrunk_by(scenario, violations, replay, |scenario| Ok(scenario.run(Tracing::Off)?.violations))
+        Failure::with_progress(scenario, violations, replay, &|| {})
     }
 
-    /// Shrinks a failing scenario, and runs each candidate with the given function.
-    pub(super) fn shrunk_by(
+    /// Shrinks as [`of`](Failure::of) does, and calls `on_run` for each run.
+    #[doc(hidden)]
+    pub fn with_progress(
         scenario: Scenario,
         violations: Vec<Violation>,
         replay: String,
-        run: impl Fn(&Scenario) -> Result<Vec<Violation>, SimulationError>,
+        on_run: &(dyn Fn() + Sync),
     ) -> Result<Failure, SimulationError> {
-        let is_same = |found: &Violation| violations.iter().any(|first| first.is_like(found));
-        let fails = |scenario: &Scenario| Ok(run(scenario)?.iter().any(is_same));
         let seed = scenario.seed;
-        let (shrunk, runs) = shrink(scenario, fails)?;
+        let (shrunk, runs) = shrink_in_parallel(scenario, |smaller| {
+            on_run();
+            Ok(is_same_failure(&violations, &smaller.run(Tracing::Off)?.violations))
+        })?;
         Ok(Failure { seed, replay, violations, shrunk, runs })
     }
 
@@ -145,4 +148,9 @@ impl Failure {
         }
         command
     }
+}
+
+/// Returns whether a second run has failed in one of the ways of the first.
+pub(super) fn is_same_failure(first: &[Violation], second: &[Violation]) -> bool {
+    first.iter().any(|one| second.iter().any(|other| one.is_like(other)))
 }

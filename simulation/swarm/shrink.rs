@@ -1,11 +1,14 @@
 //! Makes a scenario that fails smaller: events, nodes and faults are removed as long as it still fails.
+//!
+//! Each step lists smaller scenarios, and goes on with the first of the list that fails. Further cores only try later ones ahead of time,
+//! so neither the result nor the number of runs depends on them.
 
-use std::collections::BTreeSet;
+use std::{cmp::Reverse, collections::BTreeSet, mem::discriminant};
 
 use chinwag_protocol::overlay::Overlay;
 
 use crate::{
-    Latency, SimulationError,
+    Latency, SimulationError, parallel,
     scenario::{Action, GroupChange, Scenario, Target},
 };
 
@@ -34,54 +37,105 @@ pub fn shrink(
     scenario: Scenario,
     fails: impl Fn(&Scenario) -> Result<bool, SimulationError>,
 ) -> Result<(Scenario, u32), SimulationError> {
-    let mut shrinking = Shrinking { smallest: scenario, runs: 0, fails };
-    loop {
-        let before = shrinking.smallest.clone();
-        // runs with fewer nodes are cheaper, so those go first
-        shrinking.simplify(fewer_nodes)?;
-        shrinking.remove_events()?;
-        shrinking.simplify(simpler)?;
-        if shrinking.smallest == before {
-            return Ok((shrinking.smallest, shrinking.runs));
-        }
+    Shrinking::run(scenario, &|candidates| first_failure(candidates.iter().map(|candidate| verdict(fails(candidate)))))
+}
+
+/// Returns what [`shrink`] returns, and uses all cores.
+pub(crate) fn shrink_in_parallel(
+    scenario: Scenario,
+    fails: impl Fn(&Scenario) -> Result<bool, SimulationError> + Sync,
+) -> Result<(Scenario, u32), SimulationError> {
+    Shrinking::run(scenario, &|candidates| {
+        first_failure(parallel::each(
+            candidates.iter(),
+            |candidate| verdict(fails(candidate)),
+            |fails| !matches!(fails, Ok(false)),
+        ))
+    })
+}
+
+/// Counts an invalid scenario as one that passes.
+fn verdict(fails: Result<bool, SimulationError>) -> Result<bool, SimulationError> {
+    match fails {
+        Err(SimulationError::Overlay(_) | SimulationError::Nodes(_) | SimulationError::Argument(_)) => Ok(false),
+        fails => fails,
     }
 }
 
-struct Shrinking<F> {
-    smallest: Scenario,
-    runs: u32,
-    fails: F,
+fn first_failure(
+    verdicts: impl IntoIterator<Item = Result<bool, SimulationError>>,
+) -> Result<Option<usize>, SimulationError> {
+    for (index, fails) in verdicts.into_iter().enumerate() {
+        if fails? {
+            return Ok(Some(index));
+        }
+    }
+    Ok(None)
 }
 
-impl<F: Fn(&Scenario) -> Result<bool, SimulationError>> Shrinking<F> {
-    /// Makes a change if the scenario fails with it, too. Returns whether it has.
-    fn attempt(&mut self, change: impl FnOnce(&mut Scenario)) -> Result<bool, SimulationError> {
-        let mut smaller = self.smallest.clone();
-        change(&mut smaller);
-        if self.runs >= MAX_RUNS || smaller == self.smallest || !is_fair(&smaller) && is_fair(&self.smallest) {
-            return Ok(false);
+/// Returns the index of the first scenario that fails.
+type Search<'a> = dyn Fn(&[Scenario]) -> Result<Option<usize>, SimulationError> + 'a;
+
+struct Shrinking<'a> {
+    smallest: Scenario,
+    /// The scenarios that need no second run.
+    passed: Vec<Scenario>,
+    runs: u32,
+    search: &'a Search<'a>,
+}
+
+impl Shrinking<'_> {
+    fn run(scenario: Scenario, search: &Search<'_>) -> Result<(Scenario, u32), SimulationError> {
+        let mut shrinking = Shrinking { smallest: scenario, passed: Vec::new(), runs: 0, search };
+        loop {
+            let before = shrinking.smallest.clone();
+            // the changes that make all further runs much cheaper go first
+            shrinking.attempt(single_phases(&before))?;
+            shrinking.simplify(fewer_nodes)?;
+            shrinking.simplify(fewer_sorts)?;
+            shrinking.remove_events()?;
+            shrinking.simplify(simpler)?;
+            if shrinking.smallest == before {
+                return Ok((shrinking.smallest, shrinking.runs));
+            }
         }
-        self.runs += 1;
-        let fails = match (self.fails)(&smaller) {
-            Err(SimulationError::Overlay(_) | SimulationError::Nodes(_) | SimulationError::Argument(_)) => false,
-            fails => fails?,
-        };
-        if fails {
-            self.smallest = smaller;
+    }
+
+    /// Makes the first of these changes with which the scenario still fails, and returns its index.
+    fn attempt(&mut self, changes: impl IntoIterator<Item = Change>) -> Result<Option<usize>, SimulationError> {
+        let mut indexes = Vec::new();
+        let mut candidates = Vec::new();
+        for (index, change) in changes.into_iter().enumerate() {
+            if self.runs + candidates.len() as u32 >= MAX_RUNS {
+                break;
+            }
+            let mut smaller = self.smallest.clone();
+            change(&mut smaller);
+            let is_new = smaller != self.smallest && !self.passed.contains(&smaller);
+            if is_new && (is_fair(&smaller) || !is_fair(&self.smallest)) {
+                indexes.push(index);
+                candidates.push(smaller);
+            }
         }
-        Ok(fails)
+        let found = (self.search)(&candidates)?;
+        if let Some(found) = found {
+            self.smallest = candidates.swap_remove(found);
+            self.runs += 1;
+            candidates.truncate(found);
+        }
+        self.runs += candidates.len() as u32;
+        self.passed.extend(candidates);
+        Ok(found.map(|found| indexes[found]))
     }
 
     /// Removes ever shorter stretches of events, the latest first, because those after the failure can always go.
     fn remove_events(&mut self) -> Result<(), SimulationError> {
         let mut size = self.smallest.events.len();
         while size > 1 {
-            size = size.min(self.smallest.events.len()).div_ceil(2);
+            size = size.min(self.smallest.events.len()).div_ceil(2).max(1);
             let mut end = self.smallest.events.len();
-            while end > 0 {
-                let start = end.saturating_sub(size);
-                self.attempt(|smaller| drop(smaller.events.drain(start..end)))?;
-                end = start;
+            while let Some(kept) = self.attempt((1..=end).rev().step_by(size).map(|end| removal(end, size)))? {
+                end = end.saturating_sub((kept + 1) * size);
             }
         }
         Ok(())
@@ -90,8 +144,8 @@ impl<F: Fn(&Scenario) -> Result<bool, SimulationError>> Shrinking<F> {
     /// Tries each change of a list, and repeats it for as long as it succeeds.
     fn simplify(&mut self, changes: fn(&Scenario) -> Vec<Change>) -> Result<(), SimulationError> {
         let mut next = 0;
-        while let Some(change) = changes(&self.smallest).into_iter().nth(next) {
-            next += usize::from(!self.attempt(change)?);
+        while let Some(skipped) = self.attempt(changes(&self.smallest).into_iter().skip(next))? {
+            next += skipped;
         }
         Ok(())
     }
@@ -112,6 +166,53 @@ fn is_fair(scenario: &Scenario) -> bool {
         Action::Lie { .. } => scenario.watch.is_some(),
         _ => true,
     })
+}
+
+/// Returns the change that removes up to `size` events before the index `end`.
+fn removal(end: usize, size: usize) -> Change {
+    Box::new(move |smaller| drop(smaller.events.drain(end.saturating_sub(size)..end)))
+}
+
+/// Returns the ways to keep only the events between two checks. The cluster is whole at a check, so most failures need no others.
+fn single_phases(scenario: &Scenario) -> Vec<Change> {
+    let mut changes: Vec<Change> = Vec::new();
+    let mut begin = 0;
+    for phase in scenario.events.split_inclusive(|event| event.what == Action::Check {}) {
+        let mut events = phase.to_vec();
+        for event in &mut events {
+            event.at = event.at.saturating_sub(begin);
+        }
+        begin += events.pop_if(|event| event.what == Action::Check {}).map_or(0, |check| check.at);
+        changes.push(Box::new(move |smaller| smaller.events = events));
+    }
+    changes
+}
+
+/// Returns the ways to remove all events of one sort, the most frequent first. No stretch of time would remove them alone.
+fn fewer_sorts(scenario: &Scenario) -> Vec<Change> {
+    let mut sorts: Vec<(Action, usize)> = Vec::new();
+    for event in &scenario.events {
+        match sorts.iter_mut().find(|(sort, _)| is_same_sort(sort, &event.what)) {
+            Some((_, count)) => *count += 1,
+            None => sorts.push((event.what.clone(), 1)),
+        }
+    }
+    sorts.sort_by_key(|(_, count)| Reverse(*count));
+    let mut changes: Vec<Change> = Vec::new();
+    for (sort, _) in sorts.into_iter().filter(|(_, count)| *count > 2) {
+        changes.push(Box::new(move |smaller| smaller.events.retain(|event| !is_same_sort(&sort, &event.what))));
+    }
+    changes
+}
+
+fn is_same_sort(one: &Action, other: &Action) -> bool {
+    match (one, other) {
+        (Action::Act { name: one, .. }, Action::Act { name: other, .. }) => one == other,
+        (Action::Strike { damage: one, .. }, Action::Strike { damage: other, .. }) => {
+            discriminant(one) == discriminant(other)
+        }
+        _ => discriminant(one) == discriminant(other),
+    }
 }
 
 /// Returns the ways to remove nodes, the boldest first.
@@ -370,6 +471,46 @@ mod tests {
         assert!(needed(&shrunk.events[0].what) && shrunk.total() == shrunk.events[0].what.nodes()[0] + 1, "{shrunk:?}");
         assert_eq!((shrunk.loss, shrunk.latency, shrunk.overlay), (0.0, Latency::Constant(1), Overlay::Clique));
         assert!(runs < MAX_RUNS);
+    }
+
+    /// Returns a scenario with an action for each letter, a second apart, and a check for each `|`.
+    fn spelled(letters: &str) -> Scenario {
+        let mut scenario = Scenario::new(1, 1);
+        for (second, letter) in (0..).zip(letters.chars()) {
+            let what = if letter == '|' { Action::Check {} } else { Action::Act { name: letter.into(), node: 0 } };
+            scenario.events.push(ScenarioEvent { at: 1_000 * second, what });
+        }
+        scenario
+    }
+
+    fn count(scenario: &Scenario, letter: &str) -> usize {
+        scenario.events.iter().filter(|event| matches!(&event.what, Action::Act { name, .. } if name == letter)).count()
+    }
+
+    #[test]
+    fn all_cores_shrink_to_the_same_scenario_as_one() {
+        for modulus in 2..8 {
+            let scenario = spelled(&"abcab|".repeat(modulus));
+            // many candidates fail, and each leads to another result
+            let fails = |smaller: &Scenario| {
+                std::thread::yield_now();
+                let sum: u64 = smaller.events.iter().map(|event| event.at / 1_000).sum();
+                Ok(count(smaller, "a") > 2 && !sum.is_multiple_of(modulus as u64))
+            };
+            assert_eq!(shrink_in_parallel(scenario.clone(), fails).unwrap(), shrink(scenario, fails).unwrap());
+        }
+    }
+
+    #[test]
+    fn other_phases_and_other_sorts_of_events_go_in_a_few_runs() {
+        let scenario = spelled(&format!("{}|{}|cab", "ac".repeat(50), "baaaaaaaaa".repeat(4)));
+        let long_runs = std::cell::Cell::new(0);
+        let fails = |smaller: &Scenario| {
+            long_runs.update(|runs| runs + u32::from(smaller.events.len() > 4));
+            Ok(count(smaller, "b") >= 4)
+        };
+        assert_eq!(shrink(scenario, fails).unwrap().0.events.len(), 4);
+        assert_eq!(long_runs.get(), 2);
     }
 
     #[test]

@@ -15,6 +15,8 @@ const BYTE_ORDER_MARK: char = '\u{feff}';
 pub(super) struct Choice {
     /// There is at least one seed.
     seeds: Vec<RangeInclusive<u64>>,
+    /// The number of seeds.
+    pub count: u64,
     /// The scenario that runs in place of a drawn one.
     pub saved: Option<Scenario>,
     /// Whether fewer seeds run than the test has.
@@ -30,7 +32,7 @@ impl Choice {
             let text = fs::read_to_string(&path).map_err(|why| unreadable(why.to_string()))?;
             let json = text.trim_start_matches(BYTE_ORDER_MARK);
             let saved: Scenario = serde_json::from_str(json).map_err(|why| unreadable(why.to_string()))?;
-            return Ok(Choice { seeds: vec![saved.seed..=saved.seed], saved: Some(saved), is_partial: true });
+            return Ok(Choice { seeds: vec![saved.seed..=saved.seed], count: 1, saved: Some(saved), is_partial: true });
         }
         let seeds = match variable(SEEDS) {
             Some(text) => parse(&text.to_string_lossy()).map_err(|why| wrong(SEEDS, why))?,
@@ -40,7 +42,7 @@ impl Choice {
         let count = seeds
             .iter()
             .fold(0, |count: u64, seeds| count.saturating_add(seeds.end() - seeds.start()).saturating_add(1));
-        Ok(Choice { seeds, saved: None, is_partial: count < own.end.saturating_sub(own.start) })
+        Ok(Choice { seeds, count, saved: None, is_partial: count < own.end.saturating_sub(own.start) })
     }
 
     pub(super) fn seeds(&self) -> impl Iterator<Item = u64> + Send {

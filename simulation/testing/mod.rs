@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! each seed, on all cores    runs until its first violation; the first seed runs twice
-//! the lowest seed that fails runs twice more, is shrunk, and is recorded
+//! the lowest seed that fails is named, runs twice more, is shrunk on all cores, and is recorded
 //! the test                   writes the page, and panics with the report
 //! ```
 
@@ -11,6 +11,7 @@ pub(crate) mod application;
 mod choice;
 pub(crate) mod logging;
 mod report;
+mod status;
 mod story;
 pub(crate) mod trial;
 pub(crate) mod witness;
@@ -23,6 +24,7 @@ use self::{
     activities::Activity,
     choice::Choice,
     report::Reporter,
+    status::Status,
     story::Difference,
     trial::{Trial, within},
     witness::{Findings, Verbosity, expectation},
@@ -47,8 +49,15 @@ pub(crate) trait Case {
     /// Returns what has to happen in some seed.
     fn wanted(&self) -> Vec<String>;
 
-    /// Makes this a smaller case that fails one of the same checks, and returns its scenario if it has one.
-    fn shrink(&mut self, violations: &[Violation]) -> Result<Option<Scenario>, SimulationError>;
+    /// Returns the scenario. A case without one cannot shrink.
+    fn scenario(&self) -> Option<&Scenario> {
+        None
+    }
+
+    /// Makes this a smaller case that fails one of the same checks, and calls `on_run` for each run.
+    fn shrink(&mut self, _violations: &[Violation], _on_run: &(dyn Fn() + Sync)) -> Result<(), SimulationError> {
+        Ok(())
+    }
 }
 
 /// Returns the case of a seed, or that of a saved scenario. A case cannot leave its thread.
@@ -78,7 +87,12 @@ pub(crate) fn test<'a>(seeds: Range<u64>, describe: &Describe<'a>) {
 /// Returns the report, unless the test passes.
 fn failure(choice: &Choice, describe: &Describe<'_>, reporter: &Reporter) -> Result<Option<String>, SimulationError> {
     let case = |seed| describe(seed, choice.saved.as_ref());
-    let attempt = |(place, seed)| (seed, case(seed).and_then(|case| judge(&*case, seed, place == 0)));
+    let status = Status::new(reporter.name());
+    let attempt = |(place, seed)| {
+        let verdict = case(seed).and_then(|case| judge(&*case, seed, place == 0));
+        status.step(format_args!("of {} seeds", choice.count));
+        (seed, verdict)
+    };
     let verdicts =
         parallel::each(choice.seeds().enumerate(), attempt, |(_, verdict)| !matches!(verdict, Ok(Verdict::Passed(_))));
     let mut missing = verdicts.first().map_or(Ok(Vec::new()), |(seed, _)| case(*seed).map(|case| case.wanted()))?;
@@ -117,15 +131,22 @@ fn explain(
     choice: &Choice,
     reporter: &Reporter,
 ) -> Result<String, SimulationError> {
+    let status = Status::new(reporter.name());
+    let will_shrink = choice.saved.is_none() && case.scenario().is_some();
+    if will_shrink && let Some(Violation { check, .. }) = violations.first() {
+        status.say(format_args!("shrinking seed {seed}, which fails the check {check:?}"));
+    }
     let again = case.run(RECORDED)?;
     let difference =
         Difference::between(&again, &case.run(RECORDED)?).or_else(|| Difference::of_results(violations, &again));
     if let Some(difference) = difference {
         return Ok(reporter.unrepeatable(seed, violations, &difference));
     }
-    let shrunk = if choice.saved.is_none() { case.shrink(violations)? } else { choice.saved.clone() };
+    if will_shrink {
+        case.shrink(violations, &|| status.step(format_args!("runs to shrink seed {seed}")))?;
+    }
     let last = case.run(Verbosity { prints_panics: true, ..RECORDED })?;
-    Ok(reporter.failure(seed, &again.labelled_violations(), shrunk.as_ref(), &last))
+    Ok(reporter.failure(seed, &again.labelled_violations(), case.scenario(), &last))
 }
 
 impl Simulation {
@@ -183,9 +204,5 @@ impl<T: AsyncFn(Net)> Case for Scripted<'_, T> {
 
     fn wanted(&self) -> Vec<String> {
         self.simulation.setup.expected_panics.iter().map(|text| expectation(text)).collect()
-    }
-
-    fn shrink(&mut self, _: &[Violation]) -> Result<Option<Scenario>, SimulationError> {
-        Ok(None)
     }
 }

@@ -51,6 +51,10 @@ impl Reporter {
         Reporter { test: of_thread.or_else(of_arguments), has_log }
     }
 
+    pub(super) fn name(&self) -> &str {
+        self.test.as_deref().unwrap_or("test")
+    }
+
     /// Returns the command that runs the test with a variable.
     fn command(&self, variable: &str, value: &str) -> String {
         let package = env::var("CARGO_PKG_NAME").map(|name| format!(" -p {}", quoted(&name))).unwrap_or_default();
@@ -98,7 +102,7 @@ impl Reporter {
             let count = lines.iter().filter(|line| line.at >= since).count().clamp(MIN_SHOWN_LINES, MAX_LINES);
             let shown = Vec::from_iter(lines[lines.len().saturating_sub(count)..].iter().map(ToString::to_string));
             parts.push(format!("The run ends like this:\n{}", shown.join("\n")));
-            let title = format!("{}, seed {seed}", self.test.as_deref().unwrap_or("test"));
+            let title = format!("{}, seed {seed}", self.name());
             let written = self.write(seed, "html", &page(&title, &recording.to_json()));
             parts.push(
                 written
@@ -134,12 +138,7 @@ impl Reporter {
         let program = env::current_exe().unwrap_or_default();
         let target = program.ancestors().find(|folder| folder.join("CACHEDIR.TAG").exists());
         let folder = target.map_or_else(env::temp_dir, Path::to_owned).join("chinwag");
-        let name = self
-            .test
-            .as_deref()
-            .unwrap_or("test")
-            .replace("::", "-")
-            .replace(|one: char| !one.is_alphanumeric() && one != '-', "_");
+        let name = self.name().replace("::", "-").replace(|one: char| !one.is_alphanumeric() && one != '-', "_");
         let path = folder.join(format!("{name}-{seed}.{extension}"));
         match fs::create_dir_all(&folder).and_then(|()| fs::write(&path, text)) {
             Ok(()) => Ok(path),

@@ -227,7 +227,8 @@ fn every_seed_of_a_swarm_keeps_the_guarantees() {
     let (code, out, error) = simulate(&["--swarm", &seeds.to_string(), "--seed", "23", "--json"]);
     let report: Value = serde_json::from_str(&out).unwrap();
     assert_eq!(code, Some(0), "{report:#} {error}");
-    assert_eq!(error, "", "a swarm does not warn of the failures that it has drawn");
+    let is_progress = |line: &str| (1..=seeds).any(|done| line == format!("note: {done} of {seeds} seeds"));
+    assert!(error.lines().all(is_progress), "a swarm does not warn of the failures that it has drawn: {error}");
     assert_eq!((&report["seeds"], &report["failed"]), (&seeds.into(), &0.into()));
     assert!(
         report["checked"].as_u64().unwrap() >= 50 * seeds && report["told"].as_u64().unwrap() >= 5 * seeds,

@@ -195,6 +195,16 @@ fn shrinking_keeps_the_panic_that_was_found() {
 }
 
 #[test]
+fn a_swarm_names_its_failing_seed_although_the_harness_captures_the_output() {
+    let name = "testing::shrinking_keeps_the_panic_that_was_found";
+    let mut test = std::process::Command::new(std::env::current_exe().unwrap());
+    let output = test.args(["--exact", name]).env_remove("CHINWAG_LONG").output().unwrap();
+    let line = format!("{name}: shrinking seed 0, which fails the check \"nothing panics\"\n");
+    assert_says(&String::from_utf8_lossy(&output.stderr), &[&line]);
+    assert!(!String::from_utf8_lossy(&output.stdout).contains(&line));
+}
+
+#[test]
 fn a_builder_can_ask_for_the_life_of_its_node() {
     let build = |net: Net, node| Node::builder().tag("life", net.life(node).to_string());
     Simulation::test(
