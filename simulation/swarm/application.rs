@@ -11,9 +11,10 @@ use std::{
 
 use chinwag_actors::{handle::NodeHandle, node::blueprint::Describe, service::AnyService};
 use futures_util::FutureExt as _;
-use rand::RngExt as _;
+use rand::{RngExt as _, rngs::ChaCha8Rng};
 
 use super::{
+    bouts,
     report::{Failure, Report, is_same_failure},
     selection,
     shrink::{shrink, shrink_in_parallel},
@@ -41,7 +42,7 @@ const PERIOD: u64 = 200;
 const MAX_ACTIONS: usize = 12;
 
 /// The most nodes by default. Shrinking a failure of an application takes many runs.
-const MAX_NODES: usize = 8;
+const MAX_NODES: usize = 6;
 const MAX_REALISTIC: usize = 5;
 
 /// An application on networks that are drawn from seeds, with failures, and with the application's own actions and checks.
@@ -138,7 +139,7 @@ impl Swarm {
         Ok(swarm)
     }
 
-    /// Networks of at most eight nodes, with the usual failures other than those of an operator's day, and no application yet. The nodes
+    /// Networks of at most six nodes, with the usual failures other than those of an operator's day, and no application yet. The nodes
     /// have no encodings, and restart without seeds. An application needs [`realistic`](Swarm::realistic) ones.
     pub fn new() -> Swarm {
         Swarm {
@@ -280,7 +281,7 @@ impl Swarm {
     }
 
     /// Adds a check that must hold within about a minute once the network has healed and the actions have ended. Its error says what was found.
-    /// In a [test](Swarm::test), some short bursts of actions follow the day, and it must hold after each of these, too.
+    /// In a [test](Swarm::test), it must also hold after each single fault that precedes a day, and each burst of actions that follows one.
     pub fn check<F: Future<Output = Result<(), String>> + 'static>(
         mut self,
         name: &'static str,
@@ -353,7 +354,7 @@ impl Swarm {
         }
         let mut rng = generator(seed, SCENARIO, 2);
         if application.is_tested {
-            traffic::draw(&mut scenario, application, self.kinds.contains(&Kind::Lags), rng);
+            self.add_traffic(&mut scenario, rng);
         } else {
             for name in application.actions.keys() {
                 for _ in 0..rng.random_range(1..=MAX_ACTIONS) {
@@ -365,6 +366,19 @@ impl Swarm {
         scenario.events.sort_by_key(|event| event.at);
         (self.adjust)(&mut scenario);
         scenario
+    }
+
+    /// Adds the actions of a test to its day, with bouts before the day or races after it.
+    fn add_traffic(&self, day: &mut Scenario, mut rng: ChaCha8Rng) {
+        let actions = Vec::from_iter(self.application.actions.keys());
+        let bouts = bouts::draw(day, self.min_nodes, &self.kinds, &actions, generator(day.seed, SCENARIO, 6));
+        traffic::draw(day, &actions, &mut rng);
+        if !bouts.is_empty() {
+            bouts::prepend(bouts, day);
+            selection::remove(day, &self.excluded);
+        } else if self.application.has_eventual_checks() && !actions.is_empty() {
+            traffic::add_races(day, &actions, self.kinds.contains(&Kind::Lags), &mut rng);
+        }
     }
 
     /// Runs one scenario with the application.

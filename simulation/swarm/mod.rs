@@ -5,6 +5,7 @@
 //! still fails.
 
 mod application;
+mod bouts;
 pub(crate) mod day;
 mod report;
 mod selection;

@@ -7,8 +7,8 @@
 //! In a storm, actions also go to the node that a strike hits. Some storms have no others, because steady traffic soon overwrites what a
 //! fault has left half done.
 //!
-//! A check after healing sees only what the last actions have left. So these often come during a fault, and the day ends with several short
-//! *races*: a few actions while links are slow, and the checks again.
+//! A check after healing sees only what the last actions have left. So these often come during a fault, and a day without
+//! [bouts](super::bouts) ends with several short *races*: a few actions while links are slow, and the checks again.
 
 use rand::{
     RngExt as _,
@@ -20,7 +20,6 @@ use super::day::MORNING;
 use crate::{
     scenario::{Action, Damage, Scenario, ScenarioEvent, Target},
     seeds::pick,
-    testing::application::Application,
 };
 
 /// The most actions of the steady traffic, which keeps a long day cheap.
@@ -36,14 +35,13 @@ struct Traffic<'a> {
     /// Each action as often as its weight says, with the one node that it uses, if it has one.
     mix: Vec<(&'a String, Option<usize>)>,
     scenario: &'a mut Scenario,
-    rng: ChaCha8Rng,
+    rng: &'a mut ChaCha8Rng,
 }
 
 /// Adds the actions of an application to a day.
-pub(crate) fn draw(scenario: &mut Scenario, application: &Application, has_lags: bool, mut rng: ChaCha8Rng) {
-    let names = Vec::from_iter(application.actions.keys());
+pub(crate) fn draw(scenario: &mut Scenario, names: &[&String], rng: &mut ChaCha8Rng) {
     let mut mix = Vec::new();
-    for &name in &names {
+    for &name in names {
         let node = rng.random_ratio(1, 4).then(|| rng.random_range(0..scenario.nodes));
         mix.extend(std::iter::repeat_n((name, node), [1, 4, 4, 8][rng.random_range(0..4)]));
     }
@@ -57,10 +55,13 @@ pub(crate) fn draw(scenario: &mut Scenario, application: &Application, has_lags:
     if traffic.aim_at_strikes() == 0 || traffic.rng.random() {
         traffic.fill_day(&faults, end);
     }
-    if application.has_eventual_checks() && !names.is_empty() {
-        for _ in 0..RACES {
-            traffic.race(&names, has_lags);
-        }
+}
+
+/// Adds races to the end of a day. There must be at least one action.
+pub(crate) fn add_races(scenario: &mut Scenario, names: &[&String], has_lags: bool, rng: &mut ChaCha8Rng) {
+    let mut traffic = Traffic { mix: Vec::new(), scenario, rng };
+    for _ in 0..RACES {
+        traffic.race(names, has_lags);
     }
 }
 
@@ -81,7 +82,7 @@ fn moments_of_faults(scenario: &Scenario) -> Vec<u64> {
 
 impl Traffic<'_> {
     fn pick(&mut self, of: &[u64]) -> u64 {
-        pick(of, &mut self.rng)
+        pick(of, self.rng)
     }
 
     /// Adds steady traffic until `end`, and bursts at some of the moments of faults.
@@ -89,7 +90,7 @@ impl Traffic<'_> {
         let begin = self.rng.random_range(0..MORNING).min(end);
         let pause = self.pick(&[50, 150, 500, 1_000]).max((end - begin) / MAX_STEADY);
         self.add(begin, (end - begin) / pause + 1, pause);
-        let bursts = Vec::from_iter(faults.sample(&mut self.rng, MAX_BURSTS).copied().filter(|at| *at <= end));
+        let bursts = Vec::from_iter(faults.sample(self.rng, MAX_BURSTS).copied().filter(|at| *at <= end));
         for fault in bursts {
             let ahead = self.rng.random();
             self.burst(fault, ahead);
@@ -106,7 +107,7 @@ impl Traffic<'_> {
         let mut aimed = Vec::new();
         for ScenarioEvent { at, what } in &self.scenario.events {
             if let Action::Strike { target: Target::Busiest, damage, .. } = what
-                && let Some(&(name, _)) = self.mix.choose(&mut self.rng)
+                && let Some(&(name, _)) = self.mix.choose(self.rng)
                 && self.rng.random_ratio(3, 4)
             {
                 let ahead = if *damage == Damage::Isolate { 0 } else { self.rng.random_range(1..50) };
@@ -130,13 +131,13 @@ impl Traffic<'_> {
         let mut at = self.scenario.events.iter().map(|event| event.at).max().unwrap_or_default();
         let mut events = vec![ScenarioEvent { at, what: Action::Check {} }];
         let mut racers = Vec::from_iter(0..self.scenario.nodes);
-        racers.shuffle(&mut self.rng);
+        racers.shuffle(self.rng);
         let others = racers.split_off(racers.len().min(2));
         let by = self.pick(&[200, 400, 800]);
         if has_lags && !others.is_empty() {
             events.push(ScenarioEvent { at, what: Action::Lag { from: others, to: vec![racers[1]], by } });
         }
-        let act = |node: &usize| Some(Action::Act { name: (*names.choose(&mut self.rng)?).clone(), node: *node });
+        let act = |node: &usize| Some(Action::Act { name: (*names.choose(self.rng)?).clone(), node: *node });
         let acts = Vec::from_iter(racers.iter().filter_map(act));
         let longest = self.pick(&[2, by / 2, by / 2, by / 2]);
         for turn in (0..self.pick(&[2, 3, 3, 5]) as usize).rev() {
@@ -149,7 +150,7 @@ impl Traffic<'_> {
     /// Adds `count` actions that begin at `from`, with random pauses whose mean length is `pause`.
     fn add(&mut self, from: u64, count: u64, pause: u64) {
         for _ in 0..count {
-            let Some(&(name, node)) = self.mix.choose(&mut self.rng) else { return };
+            let Some(&(name, node)) = self.mix.choose(self.rng) else { return };
             let node = node.unwrap_or(self.rng.random_range(0..self.scenario.nodes));
             let at = from + self.rng.random_range(0..=(count - 1) * pause);
             self.scenario.events.push(ScenarioEvent { at, what: Action::Act { name: name.clone(), node } });

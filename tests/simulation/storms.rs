@@ -61,6 +61,48 @@ fn with_adds_a_kind_and_without_takes_it_out_of_all_days() {
     assert!(!mentions(&days(|swarm| swarm.min_nodes(5).with(Kind::Departures)), "depart"));
 }
 
+fn with_action(swarm: Swarm) -> Swarm {
+    swarm.action("idle", async |_, _| {})
+}
+
+#[test]
+fn bouts_have_actions_in_a_long_partition_of_three_sides_and_at_a_break_of_all_links() {
+    let days = days(with_action);
+    let mut bouts = Vec::new();
+    for day in &days {
+        day.check().unwrap();
+        // the events after the last check are the day itself
+        bouts.extend(day.events.rsplit(|event| event.what == Action::Check {}).skip(1));
+    }
+    let mut late_in_partitions = 0;
+    let mut at_breaks = 0;
+    for bout in bouts {
+        let (actions, faults): (Vec<_>, Vec<_>) =
+            bout.iter().partition(|event| matches!(event.what, Action::Act { .. }));
+        let onset = faults[0].at;
+        let acts_within = |from, to| u32::from(actions.iter().any(|action| (from..to).contains(&action.at)));
+        assert!(actions[0].at < onset, "{bout:?}");
+        match &faults[0].what {
+            Action::Partition { sides } if sides.len() == 2 => {
+                late_in_partitions += acts_within(onset + 10_000, faults[1].at)
+            }
+            Action::Disconnect { .. } => at_breaks += acts_within(onset - 100, onset),
+            _ => {}
+        }
+    }
+    assert!(late_in_partitions >= 10 && at_breaks >= 10, "{late_in_partitions} and {at_breaks}");
+}
+
+#[test]
+fn bouts_have_only_the_kinds_of_the_test() {
+    let gentle = days(|swarm| with_action(swarm).without(Kind::Restarts).without(Kind::Splits));
+    assert!(mentions(&gentle, "check"));
+    for word in ["crash", "vanish", "restart", "roll", "partition", "pause", "disconnect"] {
+        assert!(!mentions(&gentle, word), "{word}");
+    }
+    assert!(!mentions(&days(|swarm| with_action(swarm).kinds([Kind::Losses])), "check"));
+}
+
 /// Gives three nodes these events, a second apart.
 fn scripted(swarm: Swarm, events: Vec<Action>) -> Swarm {
     swarm.nodes(3).kinds([]).adjust(move |day| {

@@ -448,6 +448,7 @@ fn days_have_the_limits_of_the_application_and_the_faults_and_sizes_that_it_asks
     }
     assert!(days(Swarm::realistic().with(Kind::Retention)).iter().any(|day| day.retained.is_some()));
     let sizes = |swarm| BTreeSet::from_iter(days(swarm).iter().map(|day| day.nodes));
+    assert_eq!(sizes(Swarm::new()).last(), Some(&6));
     assert_eq!(sizes(Swarm::realistic()), [3, 4, 5].into());
     assert_eq!(sizes(Swarm::realistic().min_nodes(7)), [7].into());
     let large = sizes(Swarm::realistic().nodes(100));
