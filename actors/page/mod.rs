@@ -15,7 +15,7 @@ pub const RING: &str = include_str!("ring.js");
 pub fn recording_page(title: &str, recording: &str) -> String {
     let title = title.replace('&', "&amp;").replace('<', "&lt;");
     // in one script there are no modules
-    let lines = [DOM, RING, include_str!("run.js")]
+    let lines = [DOM, RING, include_str!("axis.js"), include_str!("run.js")]
         .into_iter()
         .flat_map(str::lines)
         .filter(|line| !line.starts_with("import "));

@@ -1,7 +1,8 @@
 // A recorded run of the simulator. Each node is a line from left to right, and each message goes from one line to another: up or
 // down in space, and to the right in time.
 
-import { $, h, text, whole } from "./dom.js";
+import { Axis } from "./axis.js";
+import { $, duration, h, text, whole } from "./dom.js";
 import { Ring, WORDS, timed } from "./ring.js";
 
 Object.assign(WORDS, { failed: "down", suspect: "paused", unreachable: "host gone" });
@@ -82,21 +83,28 @@ function read({ messages, events, heard, names: sids, begun = 0, log = [], viola
     // what is under way when the recording ends is not lost
     const isLost = message.arrived === null && message.outcome !== "under way";
     message.kind = isLost ? "lost" : isPayload ? "payload" : "other";
+    // the unnamed actors of one type share their filters
+    message.filter = message.method.replace(/#\d+\./, ".");
   }
   for (const timed of [...events, ...log, ...violations]) timed[0] -= begun;
   for (const rumor of heard.flat()) rumor.at -= begun;
   return { messages: all, events, heard, names: sids, log, violations, faults: faults(events, heard.length), actions: actions(events) };
 }
 
+// `from` and `to` are the places on the axis between which the diagram shows the run.
 class Diagram {
   constructor(canvas, run, pick) {
     [this.canvas, this.run, this.pick] = [canvas, run, pick];
-    this.methods = new Set(run.messages.map(({ method }) => method));
+    this.methods = new Set(run.messages.map(({ filter }) => filter));
     const own = [...this.methods].filter((method) => !BUILT_IN.test(method));
     if (own.length && run.violations.length) this.methods = new Set(own);
     const last = run.messages.reduce((last, { arrived, returned, sent }) => Math.max(last, arrived ?? sent, returned ?? 0), Math.max(1, ...run.violations.map(([at]) => at)));
-    this.whole = [(run.messages[0]?.sent ?? 0) - 0.5, last + 0.5];
-    [this.from, this.to] = this.whole;
+    const events = run.events.filter(([, event]) => !event.startsWith("closed")).map(([at]) => at);
+    this.whole = [Math.min(run.messages[0]?.sent ?? 0, events[0] ?? Infinity) - 0.5, Math.max(last, events.at(-1) ?? 0) + 0.5];
+    const messages = run.messages.filter(({ filter, kind }) => kind !== "other" && this.methods.has(filter));
+    this.folded = Axis.folding({ messages, events, violations: run.violations.map(([at]) => at), ends: this.whole });
+    this.axis = this.folded;
+    [this.from, this.to] = this.places(this.whole);
     canvas.addEventListener("wheel", (event) => {
       event.preventDefault();
       this.zoom(event.deltaY > 0 ? 1.25 : 0.8, this.time(event.offsetX));
@@ -126,14 +134,24 @@ class Diagram {
     this.moved?.();
   }
 
-  zoom(by, around = (this.from + this.to) / 2) {
-    const length = (this.to - this.from) * by;
-    if (length < 0.5 || length > 4 * (this.whole[1] - this.whole[0])) return;
+  fold(isFolded) {
+    const shown = [this.timeAt(0), this.timeAt(1)];
+    this.axis = isFolded ? this.folded : new Axis();
+    this.look(...this.places(shown));
+  }
+
+  zoom(by, time = this.timeAt(0.5)) {
+    const [around, first, last] = this.places([time, ...this.whole]);
+    if (by < 1 ? (this.timeAt(1) - this.timeAt(0)) * by < 0.5 : (this.to - this.from) * by > 4 * (last - first)) return;
     this.look(around - (around - this.from) * by, around + (this.to - around) * by);
   }
 
-  time = (x) => this.from + ((x - this.margin) * (this.to - this.from)) / this.width;
-  x = (time) => this.margin + ((time - this.from) * this.width) / (this.to - this.from);
+  places = (times) => times.map((time) => this.axis.place(time));
+  // a share is 0 at the left edge, and 1 at the right one
+  share = (time) => (this.axis.place(time) - this.from) / (this.to - this.from);
+  timeAt = (share) => this.axis.time(this.from + share * (this.to - this.from));
+  time = (x) => this.timeAt((x - this.margin) / this.width);
+  x = (time) => this.margin + this.share(time) * this.width;
   y = (node) => this.top + (node + 0.5) * this.row;
 
   draw() {
@@ -171,7 +189,7 @@ class Diagram {
     this.shade(pen, colour);
     for (const kind of ["other", "payload", "lost"]) {
       pen.beginPath();
-      for (const message of run.messages) if (message.kind === kind && this.methods.has(message.method)) this.line(pen, message);
+      for (const message of run.messages) if (message.kind === kind && this.methods.has(message.filter)) this.line(pen, message);
       pen.strokeStyle = colour(COLOURS[kind]);
       pen.globalAlpha = kind === "other" || run.violations.length ? 0.3 : 0.75;
       pen.setLineDash(kind === "lost" ? [3, 3] : []);
@@ -197,12 +215,12 @@ class Diagram {
   // The rectangle of a fault: around the node's line, or below it for a fault of the network.
   band({ node, kind, from, to }) {
     const height = Math.min(22, this.row / 2.5);
-    const left = this.x(Math.max(from, this.from));
-    const width = Math.max(3, this.x(Math.min(to, this.to)) - left);
+    const left = this.x(Math.max(from, this.timeAt(0)));
+    const width = Math.max(3, this.x(Math.min(to, this.timeAt(1))) - left);
     return [left, this.y(node) + (kind === "cut" ? height / 2 : -height / 2), width, height];
   }
 
-  visibleFaults = () => this.run.faults.filter(({ from, to }) => from <= this.to && to >= this.from);
+  visibleFaults = () => this.run.faults.filter(({ from, to }) => from <= this.timeAt(1) && to >= this.timeAt(0));
 
   shade(pen, colour) {
     for (const fault of this.visibleFaults()) {
@@ -242,18 +260,44 @@ class Diagram {
     pen.restore();
   }
 
-  // Lines at round times, about 100 pixels apart.
+  // Lines at the end of each fold and at round times, about 100 pixels apart.
   grid(pen, colour, height) {
-    const apart = (110 * (this.to - this.from)) / this.width;
-    const power = 10 ** Math.floor(Math.log10(apart));
-    const step = [1, 2, 5, 10].map((by) => by * power).find((by) => by >= apart);
-    pen.textAlign = "left";
-    for (let time = Math.ceil(this.from / step) * step; time < this.to; time += step) {
-      pen.fillStyle = colour("--quiet");
-      pen.fillRect(this.x(time), 0, 1, height);
-      pen.fillStyle = colour("--muted");
-      pen.fillText(`${+time.toFixed(3)} ms`, this.x(time) + 4, 8);
+    let free = 0;
+    for (const stretch of this.axis.stretches(this.timeAt(0), this.timeAt(1))) {
+      const { from, to, isFolded } = stretch;
+      if (isFolded) this.shadeFold(pen, colour, height, stretch);
+      const apart = (110 * (to - from)) / (this.x(to) - this.x(from));
+      const power = 10 ** Math.floor(Math.log10(apart));
+      const step = [1, 2, 5, 10].map((by) => by * power).find((by) => by >= apart);
+      const times = !isFolded && from > this.timeAt(0) ? [from] : [];
+      if (step < to - from) for (let time = Math.ceil(from / step) * step; time < to; time += step) times.push(time);
+      pen.textAlign = "left";
+      for (const time of times) {
+        if (this.x(time) < free) continue;
+        const label = `${+time.toFixed(3)} ms`;
+        free = this.x(time) + pen.measureText(label).width + 12;
+        pen.fillStyle = colour("--quiet");
+        pen.fillRect(this.x(time), 0, 1, height);
+        pen.fillStyle = colour("--muted");
+        pen.fillText(label, this.x(time) + 4, 8);
+      }
     }
+  }
+
+  // Shades a fold, and writes its length along it where there is room.
+  shadeFold(pen, colour, height, { from, to }) {
+    const width = this.x(to) - this.x(from);
+    pen.save();
+    pen.globalAlpha = 0.5;
+    pen.fillStyle = colour("--line");
+    pen.fillRect(this.x(from), this.top, width, height);
+    pen.globalAlpha = 1;
+    pen.fillStyle = colour("--muted");
+    pen.textAlign = "right";
+    pen.translate(this.x(from) + width / 2, this.top + 4);
+    pen.rotate(-Math.PI / 2);
+    if (width >= 9) pen.fillText(duration(to - from), 0, 0);
+    pen.restore();
   }
 
   ends({ from, to, sent, arrived }) {
@@ -276,7 +320,7 @@ class Diagram {
     if (x < this.margin) return this.pick({ node: Math.max(0, Math.min(this.run.heard.length - 1, Math.floor((y - this.top) / this.row))) });
     let [nearest, best] = [undefined, 8];
     for (const message of this.run.messages) {
-      if (!this.methods.has(message.method)) continue;
+      if (!this.methods.has(message.filter)) continue;
       const [ax, ay, bx, by] = this.ends(message);
       const [dx, dy] = [bx - ax, by - ay];
       const along = Math.max(0, Math.min(1, ((x - ax) * dx + (y - ay) * dy) / (dx * dx + dy * dy || 1)));
@@ -303,19 +347,21 @@ class Page {
     this.ring = new Ring($("#ring"), (sid) => this.pick({ node: Number(sid) }));
     this.slider = $("#when");
     // the slider covers the part of the run that the diagram shows
-    this.slider.addEventListener("input", () => this.at(this.diagram.from + (this.slider.value / 1000) * (this.diagram.to - this.diagram.from)));
+    this.slider.addEventListener("input", () => this.at(this.diagram.timeAt(this.slider.value / 1000)));
     this.diagram.moved = () => this.slide();
     $("#play").addEventListener("click", () => this.play());
     $("#closer").addEventListener("click", () => this.diagram.zoom(0.5, this.now));
     $("#wider").addEventListener("click", () => this.diagram.zoom(2));
-    $("#whole").addEventListener("click", () => this.diagram.look(...this.diagram.whole));
+    $("#whole").addEventListener("click", () => this.diagram.look(...this.diagram.places(this.diagram.whole)));
+    $("#fold").addEventListener("change", ({ target }) => this.diagram.fold(target.checked));
     this.filters();
     this.follow();
     const failedAt = run.violations[0]?.[0];
     const spread = this.told ? [this.told[0].at, this.told[0].at + this.told.at(-1).end] : this.diagram.whole;
     const [first, last] = failedAt === undefined ? spread : [Math.min(failedAt, run.events[0]?.[0] ?? 0), failedAt];
     $("#violations").replaceChildren(...run.violations.map(([at, check, what]) => h("p", { class: "bad" }, `At ${at} ms, ${check}: ${what}`)));
-    this.diagram.look(first - 0.05 * (last - first) - 1, last + 0.05 * (last - first) + 1);
+    const [left, right] = this.diagram.places([first, last]);
+    this.diagram.look(left - 0.05 * (right - left) - 1, right + 0.05 * (right - left) + 1);
     this.at(last);
     if (failedAt !== undefined) this.showStory();
     document.addEventListener("keydown", (event) => {
@@ -325,14 +371,14 @@ class Page {
       if (!key && !steps) return;
       event.preventDefault();
       if (key) key();
-      else this.at(this.now + (steps * (this.diagram.to - this.diagram.from)) / 200);
+      else this.at(this.diagram.timeAt(this.diagram.share(this.now) + steps / 200));
     });
   }
 
   // One box for each method, with how many of its messages there were. The page of a failure begins with those of the application.
   filters() {
     const counts = new Map();
-    for (const { method } of this.run.messages) counts.set(method, (counts.get(method) ?? 0) + 1);
+    for (const { filter } of this.run.messages) counts.set(filter, (counts.get(filter) ?? 0) + 1);
     const rows = [...counts].sort((a, b) => b[1] - a[1]);
     const change = ({ target }) => {
       if (target.checked) this.diagram.methods.add(target.value);
@@ -378,8 +424,7 @@ class Page {
   }
 
   slide() {
-    const { from, to } = this.diagram;
-    this.slider.value = Math.round((1000 * (this.now - from)) / (to - from));
+    this.slider.value = Math.round(1000 * this.diagram.share(this.now));
   }
 
   play() {
@@ -389,12 +434,12 @@ class Page {
       return text($("#play"), "Play");
     }
     text($("#play"), "Pause");
-    const [from, to] = [this.diagram.from, this.diagram.to];
-    const start = this.now >= to - 0.01 * (to - from) ? from : this.now;
+    const { axis, from, to } = this.diagram;
+    const start = this.diagram.share(this.now) >= 0.99 ? from : axis.place(this.now);
     const began = performance.now();
     const step = (now) => {
-      this.at(start + ((now - began) / 10_000) * (to - from));
-      if (this.now < Math.min(to, this.diagram.whole[1])) this.playing = requestAnimationFrame(step);
+      this.at(axis.time(start + ((now - began) / 10_000) * (to - from)));
+      if (this.now < Math.min(axis.time(to), this.diagram.whole[1])) this.playing = requestAnimationFrame(step);
       else this.play();
     };
     this.playing = requestAnimationFrame(step);

@@ -235,6 +235,29 @@ const tests = {
     await until(page, (told) => document.querySelector("#content").textContent.startsWith(`Heard${told}.0 ms`), told);
   },
 
+  // a short, busy time of a long run gets much of the diagram, and its true share without folds
+  async folds(page, file, from, to) {
+    await page.goto(`file://${file}`);
+    await until(page, drawn, 3);
+    const percent = async () => {
+      await page.locator("#whole").click();
+      const times = await page.locator("#when").evaluate((slider) =>
+        Array.from({ length: 100 }, (_, step) => {
+          slider.value = 10 * step;
+          slider.dispatchEvent(new Event("input"));
+          return parseFloat(document.querySelector("#time").textContent);
+        }),
+      );
+      assert(times.slice(1).every((time, step) => time > times[step]), `the times do not rise: ${times}`);
+      return times.filter((time) => time >= Number(from) && time <= Number(to)).length;
+    };
+    const folded = await percent();
+    await picture(page, "folds");
+    await page.locator("#fold").uncheck();
+    const unfolded = await percent();
+    assert(folded >= 20 && unfolded <= 1, `the busy time takes ${folded}% with folds, and ${unfolded}% without`);
+  },
+
   // the page of a recorded run works without a network
   async recording(page, file) {
     await page.context().setOffline(true);

@@ -281,6 +281,21 @@ fn a_recorded_run_of_ten_thousand_requests_fits_two_megabytes() {
 }
 
 #[test]
+fn the_page_of_a_long_run_folds_its_idle_time() {
+    let Some(browser) = browser() else { return };
+    let page = std::env::temp_dir().join(format!("chinwag-folds-{}.html", std::process::id()));
+    let scenario = page.with_extension("json");
+    let events = [5_000, 5_100, 5_200, 92_000].map(|at| format!("{{at: {at}, do: 'tell', node: 0}}")).join(", ");
+    let text = format!("{{seed: 1, nodes: 3, latency: 'constant:1', watch: 1000, events: [{events}]}}");
+    std::fs::write(&scenario, text).unwrap();
+    let done = process::run(&["simulate", "--scenario", scenario.to_str().unwrap(), "--html", page.to_str().unwrap()]);
+    assert!(done.status.success(), "{}", process::text(&done.stderr));
+    look(&browser, "folds", &[page.to_str().unwrap(), "5000", "5200"]);
+    std::fs::remove_file(scenario).unwrap();
+    std::fs::remove_file(page).unwrap();
+}
+
+#[test]
 fn a_browser_shows_a_recorded_run_without_a_network() {
     let file = std::env::temp_dir().join(format!("chinwag-run-{}.html", std::process::id()));
     let path = file.to_string_lossy().into_owned();
