@@ -12,8 +12,12 @@ use crate::{
     scenario::{Action, GroupChange, Scenario, Target},
 };
 
-/// The largest number of runs to shrink one failure.
+/// The largest number of runs to shrink one failure. A long run counts several times.
 const MAX_RUNS: u32 = 400;
+
+/// For how many events a run counts once more, and how often it counts at most. They are guesses.
+const EVENTS_PER_WEIGHT: usize = 16;
+const MAX_WEIGHT: usize = 4;
 
 /// How many of the last nodes are removed one by one.
 const MAX_SINGLE: usize = 5;
@@ -73,6 +77,11 @@ fn first_failure(
     Ok(None)
 }
 
+/// Returns how often the run of a scenario counts. A failure that depends on exact timing stays long, and would take minutes for little gain.
+fn weight(scenario: &Scenario) -> u32 {
+    scenario.events.len().div_ceil(EVENTS_PER_WEIGHT).clamp(1, MAX_WEIGHT) as u32
+}
+
 /// Returns the index of the first scenario that fails.
 type Search<'a> = dyn Fn(&[Scenario]) -> Result<Option<usize>, SimulationError> + 'a;
 
@@ -81,12 +90,14 @@ struct Shrinking<'a> {
     /// The scenarios that need no second run.
     passed: Vec<Scenario>,
     runs: u32,
+    /// The sum of the weights of the runs.
+    spent: u32,
     search: &'a Search<'a>,
 }
 
 impl Shrinking<'_> {
     fn run(scenario: Scenario, search: &Search<'_>) -> Result<(Scenario, u32), SimulationError> {
-        let mut shrinking = Shrinking { smallest: scenario, passed: Vec::new(), runs: 0, search };
+        let mut shrinking = Shrinking { smallest: scenario, passed: Vec::new(), runs: 0, spent: 0, search };
         loop {
             let before = shrinking.smallest.clone();
             // the changes that make all further runs much cheaper go first
@@ -105,25 +116,27 @@ impl Shrinking<'_> {
     fn attempt(&mut self, changes: impl IntoIterator<Item = Change>) -> Result<Option<usize>, SimulationError> {
         let mut indexes = Vec::new();
         let mut candidates = Vec::new();
+        let mut planned = self.spent;
         for (index, change) in changes.into_iter().enumerate() {
-            if self.runs + candidates.len() as u32 >= MAX_RUNS {
+            if planned >= MAX_RUNS {
                 break;
             }
             let mut smaller = self.smallest.clone();
             change(&mut smaller);
             let is_new = smaller != self.smallest && !self.passed.contains(&smaller);
             if is_new && (is_fair(&smaller) || !is_fair(&self.smallest)) {
+                planned += weight(&smaller);
                 indexes.push(index);
                 candidates.push(smaller);
             }
         }
         let found = (self.search)(&candidates)?;
-        if let Some(found) = found {
-            self.smallest = candidates.swap_remove(found);
-            self.runs += 1;
-            candidates.truncate(found);
-        }
+        candidates.truncate(found.map_or(usize::MAX, |found| found + 1));
         self.runs += candidates.len() as u32;
+        self.spent += candidates.iter().map(weight).sum::<u32>();
+        if let Some(found) = found {
+            self.smallest = candidates.remove(found);
+        }
         self.passed.extend(candidates);
         Ok(found.map(|found| indexes[found]))
     }
@@ -511,6 +524,13 @@ mod tests {
         };
         assert_eq!(shrink(scenario, fails).unwrap().0.events.len(), 4);
         assert_eq!(long_runs.get(), 2);
+    }
+
+    #[test]
+    fn a_long_failure_that_cannot_shrink_gets_fewer_runs() {
+        let scenario = spelled(&"ab".repeat(100));
+        let (shrunk, runs) = shrink(scenario.clone(), |_| Ok(false)).unwrap();
+        assert_eq!((shrunk, runs), (scenario, MAX_RUNS / MAX_WEIGHT as u32));
     }
 
     #[test]
