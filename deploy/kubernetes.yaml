@@ -51,7 +51,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: chinwag
-          image: chinwag:0.1.4
+          image: chinwag:0.1.5
           args:
             - "--ip=::"
             - --advertise=$(POD_NAME).chinwag:8080
