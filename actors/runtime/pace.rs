@@ -1,6 +1,6 @@
 //! [`Pace`]: how many messages of a stream an actor gets at once.
 //!
-//! actix empties a mailbox without yielding, so an actor that got all messages at once would starve everything else on its thread.
+//! actix yields only after 256 messages, so an actor that got all messages at once would starve everything else on its thread.
 
 use std::time::Duration;
 

@@ -162,6 +162,43 @@ fn a_withdrawn_actor_answers_its_calls_for_a_time_and_a_singleton_does_not() {
     });
 }
 
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+struct Knock;
+
+/// Handles no message for four seconds, and then each one at once.
+struct Sleeper;
+
+impl Actor for Sleeper {
+    type Context = Context<Sleeper>;
+
+    fn started(&mut self, context: &mut Context<Sleeper>) {
+        context.wait(sleep(4 * SECOND).into_actor(self));
+    }
+}
+
+impl Handler<Knock> for Sleeper {
+    type Result = ();
+
+    fn handle(&mut self, _: Knock, _: &mut Context<Sleeper>) {}
+}
+
+#[test]
+fn a_withdrawn_actor_without_another_address_answers_all_calls_in_its_mailbox() {
+    on_nodes(3, async |net| {
+        net.node(0).offer(Offer::new("door", Sleeper.start()).handles::<Knock>("knock")).await.unwrap();
+        net.advance(2 * SECOND).await;
+        let knock = |from| net.node(from).group(net.group()).actor("door", "knock").on(&net.addr(0)).send(Knock);
+        // once the last address is dropped, actix 0.13.6 handles only 256 more messages
+        let calls = Vec::from_iter((0..300).map(|number| knock(1 + number % 2)));
+        net.advance(SECOND).await;
+        net.node(0).withdraw("door").await.unwrap();
+        for (number, call) in calls.into_iter().enumerate() {
+            assert_eq!(call.await, Ok(()), "call {number}");
+        }
+    });
+}
+
 /// Sends jobs from node 0 through two actors of node 1 to one of node 2, and returns that.
 async fn chain(net: &Net, jobs: u32, each: u64) -> Clerk {
     let last = offer(net, 2, "last", Clerk::default()).await;
