@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    fs::OpenOptions,
+    fs::{File, OpenOptions, TryLockError},
     io,
     path::Path,
     sync::{Arc, Mutex, PoisonError, mpsc},
@@ -15,7 +15,6 @@ use chinwag_protocol::{
     identity::{Gid, NodeAddr},
     values::Saved,
 };
-use fd_lock::RwLock;
 use tokio::sync::oneshot;
 
 use super::folder::{DataError, Folder};
@@ -84,21 +83,10 @@ pub(crate) fn open(folder: &Path, me: &NodeAddr) -> Result<(Durable, u64), DataE
     let (say, opened) = mpsc::channel();
     let (send, jobs) = mpsc::channel();
     let run = move || {
-        let mut lock = match lock_file(&folder) {
+        let lock = match lock_file(&folder) {
             Ok(lock) => lock,
             Err(why) => {
                 let _ = say.send(Err(why));
-                return;
-            }
-        };
-        let locked = match lock.try_write() {
-            Ok(locked) => locked,
-            Err(why) if why.kind() == io::ErrorKind::WouldBlock => {
-                let _ = say.send(Err(DataError::InUse(folder)));
-                return;
-            }
-            Err(why) => {
-                let _ = say.send(Err(DataError::Folder { folder, why }));
                 return;
             }
         };
@@ -112,7 +100,6 @@ pub(crate) fn open(folder: &Path, me: &NodeAddr) -> Result<(Durable, u64), DataE
         // an error means that the node is not started after all
         let _ = say.send(Ok(found));
         let closed = write(folder, &jobs);
-        drop(locked);
         drop(lock);
         // the task that waits for this can open the folder again
         drop(closed);
@@ -126,15 +113,31 @@ pub(crate) fn open(folder: &Path, me: &NodeAddr) -> Result<(Durable, u64), DataE
     Ok((Durable { memory, values, epoch, storage }, life))
 }
 
-/// Opens the file whose lock keeps other nodes away.
-fn lock_file(folder: &Path) -> Result<RwLock<std::fs::File>, DataError> {
+/// Keeps other nodes away from a folder until it is dropped.
+struct FolderLock(File);
+
+impl Drop for FolderLock {
+    fn drop(&mut self) {
+        // Closing is not enough, because a child process shares the file until it has started its program.
+        let _ = self.0.unlock();
+    }
+}
+
+/// Opens and locks the file that keeps other nodes away.
+fn lock_file(folder: &Path) -> Result<FolderLock, DataError> {
     let opened = create_folder(folder).and_then(|()| {
         let path = folder.join("lock");
         let created = OpenOptions::new().write(true).create(true).truncate(false).open(&path);
         // on a disk that takes no changes, the lock of an earlier start will do
         created.or_else(|why| OpenOptions::new().read(true).open(&path).map_err(|_| why))
     });
-    opened.map(RwLock::new).map_err(|why| DataError::Folder { folder: folder.to_owned(), why })
+    let failed = |why| DataError::Folder { folder: folder.to_owned(), why };
+    let file = opened.map_err(failed)?;
+    match file.try_lock() {
+        Ok(()) => Ok(FolderLock(file)),
+        Err(TryLockError::WouldBlock) => Err(DataError::InUse(folder.to_owned())),
+        Err(TryLockError::Error(why)) => Err(failed(why)),
+    }
 }
 
 /// What the former process has left, and the life of this one.
