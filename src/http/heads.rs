@@ -1,4 +1,7 @@
-//! The time limit for the head of a request. actix-http has one only for the first request of a connection.
+//! The time limit for the head of a request.
+//!
+//! The limit of actix-http does not fit. It also runs while the call before a pipelined head is under way, when `accepted.rs` holds back
+//! the rest of that head, and its 408 would replace the answer of that call. It also does not cover an unread chunked body.
 //!
 //! The time counts from the start of the connection, and for a later request from its first byte or from the answer before it, whichever
 //! is later. The parser does not say whether it holds a part of a head, so that is inferred from the bytes that it was given.

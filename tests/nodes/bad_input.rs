@@ -61,7 +61,7 @@ fn refused() -> Vec<(&'static str, Vec<u8>, &'static str)> {
         ("a stranger's name beside an address", host("[::1]evil.example"), "403"),
         ("a stranger's name for a port", host("localhost:evil"), "403"),
         ("a stranger's name behind a port", host("localhost:80:evil.example"), "403"),
-        ("a name of ours before a stranger's", host("localhost@evil.example"), "403"),
+        ("a name of ours before a stranger's", host("localhost@evil.example"), "400"),
         ("two names", host("localhost\r\nHost: evil.example"), "400"),
         (
             "a stranger's name behind one of ours",
@@ -71,6 +71,7 @@ fn refused() -> Vec<(&'static str, Vec<u8>, &'static str)> {
         ("a deadline that is none", header("Chinwag-Deadline: soon"), "400"),
         ("a depth that is none", header("Chinwag-Depth: -1"), "400"),
         ("too deep", header("Chinwag-Depth: 17"), "TooDeep"),
+        ("a header's name of 70 kB", header(&format!("{}: 1", "a".repeat(70_000))), "HTTP/1.1 4"),
         ("no HTTP at all", b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\r\n\r\n".to_vec(), "400"),
     ]
 }

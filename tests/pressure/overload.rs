@@ -489,11 +489,14 @@ async fn a_head_or_a_body_that_does_not_arrive_in_time_is_answered() {
             answer.extend(byte);
         }
     };
-    let [mut idle, mut silent, mut first, mut second, mut blank, mut pipelined] = [(); 6].map(|()| {
+    let [mut idle, mut silent, mut first, mut second, mut blank, mut pipelined, mut waiting] = [(); 7].map(|()| {
         let client = TcpStream::connect(node.server().address()).unwrap();
         client.set_read_timeout(Some(PATIENCE)).unwrap();
         client
     });
+    let hanging = peer(|mut stream| while stream.read(&mut [0; 4_096]).is_ok_and(|read| read > 0) {}).port();
+    let to = format!(r#"[[], {{"node": {{"ip": "127.0.0.1", "port": {hanging}}}, "service": "s", "method": "m"}}]"#);
+    waiting.write_all(&[&patient("/local/comm/send", &to, 6_000), &whole[..20]].concat()).unwrap();
     first.write_all(half).unwrap();
     ask(&mut idle, &whole);
     ask(&mut pipelined, &[&whole, half].concat());
@@ -505,6 +508,9 @@ async fn a_head_or_a_body_that_does_not_arrive_in_time_is_answered() {
         let answer = std::io::read_to_string(client).unwrap();
         assert!(answer.starts_with("HTTP/1.1 408") && answer.matches("HTTP/").count() == 1, "{answer}");
     }
+    // the time for a head does not run while the call before it is under way
+    waiting.peek(&mut [0]).unwrap();
+    ask(&mut waiting, &whole[20..]);
     // a connection between two requests has no head to finish
     ask(&mut idle, &whole);
     node.stop().await;
