@@ -2,7 +2,7 @@
 
 use std::task::{Context, Poll};
 
-use actix_http::ws::{CloseCode, CloseReason, OpCode, Parser};
+use actix_http::ws::{CloseCode, CloseReason, OpCode, Parser, ProtocolError};
 use actix_web::web::{BufMut as _, Bytes, BytesMut};
 
 use super::stream::{LONGEST, Source};
@@ -59,8 +59,6 @@ impl Reader {
         loop {
             let (is_last, kind, bytes) = match Parser::parse(&mut self.arrived, self.is_server, LONGEST) {
                 Ok(Some((is_last, kind, bytes))) => (is_last, kind, bytes.unwrap_or_default()),
-                // the parser waits for the whole frame before it looks at its length
-                Ok(None) if self.arrived.len() > HEAD + LONGEST => return wrong(CloseCode::Size),
                 Ok(None) => match source.poll_fill(task, &mut self.arrived) {
                     Poll::Ready(true) => {
                         has_read = true;
@@ -73,6 +71,7 @@ impl Reader {
                     }
                     Poll::Pending => return Poll::Pending,
                 },
+                Err(ProtocolError::Overflow) => return wrong(CloseCode::Size),
                 Err(_) => return wrong(CloseCode::Protocol),
             };
             match (kind, &mut self.fragments) {
@@ -132,6 +131,23 @@ pub(super) fn write_masked(frames: &mut BytesMut, parts: &[&[u8]]) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    struct Silent;
+
+    impl Source for Silent {
+        fn poll_fill(&mut self, _: &mut Context<'_>, _: &mut BytesMut) -> Poll<bool> {
+            Poll::Pending
+        }
+    }
+
+    #[test]
+    fn a_frame_that_is_too_long_is_refused_by_its_head() {
+        let mut frame = BytesMut::new();
+        Parser::write_message(&mut frame, vec![0; LONGEST + 1], OpCode::Binary, true, false);
+        let mut task = Context::from_waker(std::task::Waker::noop());
+        let read = Reader::for_client(&frame[..HEAD]).poll_message(&mut Silent, &mut task);
+        assert!(matches!(read, Poll::Ready(Err(End::Wrong(CloseCode::Size)))));
+    }
 
     #[test]
     fn a_masked_message_of_any_length_is_read_by_the_parser_of_actix() {
