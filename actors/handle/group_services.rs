@@ -485,7 +485,8 @@ impl GroupGossip<'_> {
 
     /// Waits until this node has entered the group, for at most a second. From then on the node performs every message that is
     /// sent to the group. `groups.put` and joining wait for this themselves, so this method is for a node that was
-    /// [started](crate::environment::Environment::groups) with the group.
+    /// [started](crate::environment::Environment::groups) with the group. A node with a data directory also waits until it has stored
+    /// the entry.
     ///
     /// # Errors
     /// [`ErrorKind::UnknownGroup`], [`ErrorKind::Stopping`].

@@ -142,6 +142,15 @@ impl Saving {
         }
     }
 
+    /// Waits like [`saved`](Saving::saved), but not for a disk that hangs.
+    pub(crate) async fn saved_unless_hanging(&self) {
+        let saved = self.saved();
+        if !self.is_hanging.get() {
+            // `store` reports the disk
+            let _ = timeout_at(self.clock.after(HANG_THRESHOLD), saved).await;
+        }
+    }
+
     /// Whether the last write has failed.
     pub(crate) fn is_failing(&self) -> bool {
         self.is_failing.get()

@@ -127,13 +127,8 @@ impl Cluster {
     async fn of(network: Testbed, count: u16) -> Cluster {
         let began = Instant::now();
         let mut cluster = Cluster { network, machines: Vec::new(), nodes: Vec::new(), began };
-        for port in 1..=count {
-            let machine = Machine::default();
-            let mut settings = Settings::default();
-            settings.groups.push(Gid::new("web").unwrap());
-            settings.seeds.extend((port > 1).then(|| (&at(1)).into()));
-            cluster.nodes.push(machine.start(&cluster.network, &at(port), began, settings));
-            cluster.machines.push(machine);
+        for _ in 0..count {
+            cluster.add();
         }
         cluster.until_together().await;
         // a member is listed two round trips before rumors are due to it
@@ -141,6 +136,20 @@ impl Cluster {
             node.group("web").gossip().entered().await.unwrap();
         }
         cluster
+    }
+
+    /// Starts a node on a new machine.
+    fn add(&mut self) {
+        self.machines.push(Machine::default());
+        self.nodes.push(self.start(self.nodes.len()));
+    }
+
+    /// Starts a process with the group, and with the first node as its seed.
+    fn start(&self, index: usize) -> NodeHandle {
+        let mut settings = Settings::default();
+        settings.groups.push(Gid::new("web").unwrap());
+        settings.seeds.extend((index > 0).then(|| (&at(1)).into()));
+        self.machines[index].start(&self.network, &at(index as u16 + 1), self.began, settings)
     }
 
     async fn until_together(&self) {
@@ -339,6 +348,37 @@ fn a_node_that_crashes_at_any_moment_performs_nothing_twice() {
         let missing = times.values().filter(|times| **times == 0).count() as u64;
         assert!(missing <= skipped && missing < sent / 10, "{missing} of {sent} are missing, {skipped} reported");
         println!("{sent} messages, {missing} missing, {skipped} reported");
+    });
+}
+
+#[test]
+fn a_newcomer_or_its_seed_that_crashes_as_soon_as_both_are_ready_performs_what_it_missed() {
+    for (crashing, sender) in [(1, 0), (0, 1)] {
+        in_virtual_time(async |network| {
+            let mut cluster = Cluster::of(network, 1).await;
+            sleep(Duration::from_secs(1)).await;
+            cluster.add();
+            cluster.nodes[1].ready().await.unwrap();
+            cluster.crash(crashing);
+            cluster.send(sender, 1).await;
+            sleep(Duration::from_millis(100)).await;
+            cluster.nodes[crashing] = cluster.start(crashing);
+            cluster.until_performed(crashing, [1]).await;
+        });
+    }
+}
+
+#[test]
+fn a_node_that_crashes_as_soon_as_it_was_put_into_a_group_performs_what_it_missed() {
+    in_virtual_time(async |network| {
+        let mut cluster = Cluster::of(network, 2).await;
+        sleep(Duration::from_secs(1)).await;
+        let _ = cluster.nodes[0].group("all").groups().put("pair", [at(1), at(2)]).await.unwrap();
+        cluster.crash(1);
+        let _ = cluster.nodes[0].group("pair").gossip().send((1,), &Remote::new("journal", "write")).await.unwrap();
+        sleep(Duration::from_millis(100)).await;
+        cluster.restart(1);
+        cluster.until_performed(1, [1]).await;
     });
 }
 

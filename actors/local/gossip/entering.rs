@@ -37,11 +37,16 @@ impl Handler<Enter> for Gossip {
             group.input(entry, state, Input::Enter { through }, out);
             Ok(entered)
         });
+        let saving = self.state.saving.clone();
         Box::pin(async move {
             match entering {
                 // The receiver fails if the group is deleted meanwhile.
                 Ok((entered, _)) => drop(entered.await),
                 Err(why) => log::debug!(target: "chinwag::gossip", cause:% = why; "{gid} is not entered: {why}"),
+            }
+            // A process that finds no entry in its file enters anew, and takes the rumors since this entry for history.
+            if let Some(saving) = saving {
+                saving.saved_unless_hanging().await;
             }
         })
     }

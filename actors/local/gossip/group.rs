@@ -399,6 +399,10 @@ impl GroupGossip {
         self.machine.promise(now);
     }
 
+    pub(super) fn is_outside(&self) -> bool {
+        self.machine.is_outside()
+    }
+
     pub(super) fn has_entered(&self) -> bool {
         self.machine.has_entered()
     }

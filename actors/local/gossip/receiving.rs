@@ -79,6 +79,7 @@ impl Gossip {
             rumor::Request::Push(rumor) if rumor.message.is_bundle() => Some(rumor.id.clone()),
             _ => None,
         };
+        let mut own_entry = None;
         let (((answer, has_taken_arc), relays), mut performed) = self.drive(&gid, |group, entry, state, out| {
             if let Some(Member { nid, node }) = from {
                 group.note_sender(nid, node, method, &entry.members);
@@ -88,9 +89,21 @@ impl Gossip {
                 }
             }
             group.is_outcome_awaited = !quiet;
+            let was_outside = group.is_outside();
             let answer = group.respond(entry, state, nid, request, arc, out);
+            if method == peer::Method::Enter && was_outside && !group.is_outside() && !group.has_entered() {
+                own_entry = state.saving.clone().map(|saving| (group.wait_for_entry(), saving));
+            }
             Ok((answer, out.iter().any(|output| matches!(output, rumor::Output::Send { .. }))))
         })?;
+        // A node that was alone in the group enters it with the first newcomer, which must not be ready before that entry is stored.
+        // The newcomer is not outside any more, so it answers this node at once.
+        if let Some((entered, saving)) = own_entry {
+            return Ok(Response::Later(Box::pin(async move {
+                let _ = timeout_at(deadline, entered.then(|_| saving.saved_unless_hanging())).await;
+                peer::failed(answer).map(peer::Answer::Gossip)
+            })));
+        }
         let way = match answer {
             rumor::Answer::Fresh => Some(Way::Received),
             rumor::Answer::Had => Some(Way::Repeated),

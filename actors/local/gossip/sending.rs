@@ -107,7 +107,10 @@ impl Gossip {
                 Output::Timer { after, timer } => self.set_timer(gid, group, Wait::Machine(timer), after),
                 Output::Settled { id } => group.settle(&id),
                 Output::Reissued { from, to } => group.reissue(&from, &to),
-                Output::Entered => group.notify_entered(),
+                Output::Entered => {
+                    group.notify_entered();
+                    self.state.touch();
+                }
             }
         }
         if writer.is_some() {

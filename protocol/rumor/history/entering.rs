@@ -56,6 +56,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
+    /// Returns whether this node has not begun to enter, because it knows no other member.
+    #[doc(hidden)]
+    pub fn is_outside(&self) -> bool {
+        matches!(self.stage, Stage::Outside)
+    }
+
     /// Notes that a newcomer has come into the group only now, and not at the start of its process.
     pub fn comes_at(&mut self, now: Duration) {
         if let Some(entry) = self.entry.as_mut().filter(|entry| entry.promised == Birth::MAX) {
