@@ -119,6 +119,10 @@ async fn a_process_that_is_killed_while_it_writes_performs_nothing_twice() {
     let sender = Node::builder().port(0).group("town").start().await.unwrap();
     let mut member = start(&sender, folder.0.join("member"));
     member.until_up().await;
+    // A newcomer is listed before it has entered the group, and is not owed the rumors in between.
+    let address = member.node().authority().parse().unwrap();
+    let check = move || raw(address, b"GET /readyz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
+    until("it is ready", async || off_thread(check).await.starts_with("HTTP/1.1 200")).await;
     let town = sender.group("town");
     let mut sent = 0_u64;
     for _ in 0..number("CHINWAG_KILLS", sized(2, 5)) {
