@@ -96,6 +96,8 @@
 pub mod allowance;
 pub mod auth;
 pub mod backlog;
+#[doc(hidden)]
+pub mod bounds;
 mod bridge;
 pub mod call;
 mod chance;

@@ -2,11 +2,12 @@
 //!
 //! Methods that only the crate `chinwag` and the simulator call are hidden in the documentation.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use chinwag_protocol::{
     call::{Call, CallError, Client, Reply},
-    identity::NodeAddr,
+    group::Group,
+    identity::{Gid, NodeAddr},
     lifecycle::{self, Lifecycle},
     peer,
     swim::Input,
@@ -138,6 +139,20 @@ impl NodeHandle {
     #[doc(hidden)]
     pub fn message_failures(&self) -> Vec<crate::telemetry::metrics::MessageFailures> {
         self.wiring().reports.failures()
+    }
+
+    /// Shows each entry of the load to a visitor, without a call. It shows none on another thread than the node's.
+    #[doc(hidden)]
+    pub fn visit_load(&self, visitor: &mut dyn FnMut(&str, crate::limits::load::Fill)) {
+        if let Some(load) = self.wiring().shortcuts.load.get().and_then(|load| load.get()) {
+            load.visit(visitor);
+        }
+    }
+
+    /// Returns what `groups.get` would answer now, without a call.
+    #[doc(hidden)]
+    pub fn view(&self, gid: &Gid) -> Option<Arc<Group>> {
+        self.wiring().cluster.views.borrow().get(gid).ok()
     }
 
     /// Checks whether a call that arrives now is admitted.

@@ -11,6 +11,7 @@
 //! | `addresses` | running actors that `address_of` has given an address | 131,072 |
 //! | `serviceBytes` | the memory of the services that were put | [`Settings`](crate::settings::Settings) |
 //! | `groups` | groups that the node knows | [`MAX_GROUPS`](chinwag_protocol::group::MAX_GROUPS) |
+//! | `rosters` | the rosters of its groups, of deleted groups and of other nodes' groups | 8,192 |
 //! | `groupMembers` | the members of all groups but `all` | [`MAX_TOTAL_MEMBERS`](chinwag_protocol::group::MAX_TOTAL_MEMBERS) |
 //! | `groupArgumentBytes`, `groupAnswerBytes` | the memory of large arguments and answers of calls on groups | 256 MiB each |
 //! | `timerBytes` | the memory of the timers of `gossip.at`, and of the subscriptions and entries that calls have made | 64 MiB |
@@ -80,7 +81,7 @@ impl Fill {
 }
 
 /// The caches. A full one drops its oldest entries, so a healthy node fills them in time.
-const CACHES: [&str; 14] = [
+const CACHES: [&str; 16] = [
     "gossip.retained",
     "gossip.retainedBytes",
     "gossip.totalBytes",
@@ -94,6 +95,8 @@ const CACHES: [&str; 14] = [
     "gossip.strangers",
     "membership.gone",
     "membership.addresses",
+    "membership.missedEdits",
+    "rosters",
     "sessions",
 ];
 

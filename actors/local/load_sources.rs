@@ -7,7 +7,7 @@ use std::{
 };
 
 use chinwag_protocol::{
-    group::{MAX_GROUPS, MAX_TOTAL_MEMBERS, MAX_TOTAL_OPTION_BYTES},
+    group::{MAX_TOTAL_MEMBERS, MAX_TOTAL_OPTION_BYTES},
     value::{Object, Value},
 };
 
@@ -18,12 +18,15 @@ use crate::{
     limits::load::{Fill, Load, is_limit_of_node},
     outbound::lanes::Lanes,
     runtime::owner::Published,
-    wiring::{node_wiring::NodeWiring, state::NodeState},
+    wiring::{
+        node_wiring::{NodeWiring, ReportsLoad},
+        state::NodeState,
+    },
 };
 
 /// The parts of a node that hold something bounded.
-#[derive(Clone)]
 pub(crate) struct LoadSources {
+    pub state: Rc<NodeState>,
     pub table: Arc<Published<Table>>,
     pub gossip: Rc<GossipState>,
     pub membership: Option<PublishedMembership>,
@@ -50,15 +53,9 @@ impl LoadSources {
         parts.borrow().iter().map(|(name, part)| (name.to_string(), part.report())).collect()
     }
 
-    /// Reads the load, and the names of its entries that are no limits. Of a figure that every group has, the fullest group counts.
-    pub(crate) fn read(&self, state: &NodeState) -> (Load, BTreeSet<String>) {
-        let mut load = Load::new();
-        let mut put = |name: &str, fill: Fill| {
-            let fullest = load.entry(name.to_owned()).or_insert(fill);
-            if fill.share() > fullest.share() {
-                *fullest = fill;
-            }
-        };
+    /// Shows the entries that belong to no part.
+    fn visit_own(&self, put: &mut dyn FnMut(&str, Fill)) {
+        let state = &self.state;
         for (name, fill) in calls(state) {
             put(name, fill);
         }
@@ -72,7 +69,9 @@ impl LoadSources {
             put("scriptBytes", fill);
         }
         put("children", Fill::new(state.admission.children(), state.settings.children));
-        put("groups", Fill::new(state.groups.borrow().names().count(), MAX_GROUPS));
+        put("groups", Fill::new(state.groups.borrow().names().count(), state.groups.borrow().capacity()));
+        let (rosters, most_rosters) = state.rosters.borrow().fill();
+        put("rosters", Fill::new(rosters, most_rosters));
         put("groupMembers", Fill::new(state.groups.borrow().total_members(), MAX_TOTAL_MEMBERS));
         put("groupOptionBytes", Fill::new(state.groups.borrow().option_bytes(), MAX_TOTAL_OPTION_BYTES));
         for (name, fill) in self.table.borrow().load() {
@@ -111,6 +110,18 @@ impl LoadSources {
         for (name, fill) in state.saving.iter().flat_map(|saving| saving.load()) {
             put(name, fill);
         }
+    }
+
+    /// Reads the load, and the names of its entries that are no limits. Of a figure that every group has, the fullest group counts.
+    pub(crate) fn read(&self) -> (Load, BTreeSet<String>) {
+        let mut load = Load::new();
+        let mut put = |name: &str, fill: Fill| {
+            let fullest = load.entry(name.to_owned()).or_insert(fill);
+            if fill.share() > fullest.share() {
+                *fullest = fill;
+            }
+        };
+        self.visit_own(&mut put);
         let mut not_limits: BTreeSet<String> = load.keys().filter(|name| !is_limit_of_node(name)).cloned().collect();
         for (part, report) in self.reports() {
             for (name, fill, is_limit) in report.load() {
@@ -123,8 +134,8 @@ impl LoadSources {
     }
 
     /// Reads the load as the answer of `status.get("load")`.
-    pub(crate) fn to_value(&self, state: &NodeState) -> Value {
-        let (load, not_limits) = self.read(state);
+    pub(crate) fn to_value(&self) -> Value {
+        let (load, not_limits) = self.read();
         let entry = |name: &str, fill: &Fill| {
             let mut entry = Object::from_iter([("held", fill.held), ("most", fill.most)]);
             if not_limits.contains(name) {
@@ -133,5 +144,16 @@ impl LoadSources {
             Value::Object(entry)
         };
         Value::Object(load.iter().map(|(name, fill)| (name.as_str(), entry(name, fill))).collect())
+    }
+}
+
+impl ReportsLoad for LoadSources {
+    fn visit(&self, visitor: &mut dyn FnMut(&str, Fill)) {
+        self.visit_own(visitor);
+        for (part, report) in self.reports() {
+            for (name, fill, _) in report.load() {
+                visitor(&format!("{part}.{name}"), fill);
+            }
+        }
     }
 }

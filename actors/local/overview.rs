@@ -55,7 +55,7 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
         part_calls.extend(report.calls.map(|times| (part.clone(), times)));
         troubles.extend(report.trouble.map(|what| (part, what)));
     }
-    let (load, not_limits) = sources.read(state);
+    let (load, not_limits) = sources.read();
     Metrics {
         started: state.time_of_start,
         phase: Some(sources.wiring.stage.phase()),

@@ -66,12 +66,12 @@ const MAX_BOOTING_NODES: usize = 16;
 pub(crate) struct Status {
     state: Rc<NodeState>,
     caller: Caller,
-    load_sources: LoadSources,
+    load_sources: Rc<LoadSources>,
     booting: Rc<Semaphore>,
 }
 
 impl Status {
-    pub(crate) fn new(state: Rc<NodeState>, caller: Caller, load_sources: LoadSources) -> Status {
+    pub(crate) fn new(state: Rc<NodeState>, caller: Caller, load_sources: Rc<LoadSources>) -> Status {
         Status { state, caller, load_sources, booting: Rc::new(Semaphore::new(MAX_BOOTING_NODES)) }
     }
 
@@ -97,7 +97,7 @@ impl Status {
             Some("load") if argument.and_then(Value::as_str) == Some("calls") => {
                 overview::written(&Load::from(calls(state).map(|(name, fill)| (name.to_owned(), fill))))
             }
-            Some("load") => value(self.load_sources.to_value(state)),
+            Some("load") => value(self.load_sources.to_value()),
             Some("metrics") => overview::written(&overview::metrics(state, &self.load_sources)),
             Some("calls") => overview::written(&state.meters.read()),
             Some("groups") => value(overview::groups(state)),

@@ -26,6 +26,7 @@ use std::{
 
 use actix::{Actor, Context, Handler};
 use chinwag_protocol::{
+    bounds::Bounds,
     call::Rights,
     group::{Group, GroupConfig, Groups, Sharing},
     identity::{Gid, NodeAddr},
@@ -107,7 +108,8 @@ use crate::{
 /// ```
 pub fn start(environment: Environment) -> NodeHandle {
     let Environment { me, seed, clock, settings, services, group_services, on_stop, on_lost, .. } = environment;
-    let (mut known, founded) = known_groups(&me, environment.groups, environment.sharing, environment.founding);
+    let (mut known, founded) =
+        known_groups(&me, settings.bounds, environment.groups, environment.sharing, environment.founding);
     environment.members.serve(&mut known);
     let mut rosters = Rosters::new(me.key(), settings.membership.on, &known, &environment.members);
     let Restored { saving, returning, former, epoch, tags, permanent, values } = match environment.durable {
@@ -190,6 +192,7 @@ pub fn start(environment: Environment) -> NodeHandle {
             }),
             transport: ThreadBound::new(state.transport.clone()),
             gossip_here: Default::default(),
+            load: OnceLock::new(),
         },
         cluster: ClusterView {
             facts: state.facts.clone(),
@@ -235,7 +238,8 @@ pub fn start(environment: Environment) -> NodeHandle {
     let inbox = Rc::new(Inbox::new(pipeline.clone()));
     let lanes = Rc::new(Lanes::new(state.transport.clone(), caller.clone()));
     let parts = Rc::<Parts>::default();
-    let sources = LoadSources {
+    let sources = Rc::new(LoadSources {
+        state: state.clone(),
         parts: Rc::downgrade(&parts),
         table: table.publish(),
         gossip: gossip_state.clone(),
@@ -243,7 +247,8 @@ pub fn start(environment: Environment) -> NodeHandle {
         wiring: wiring.clone(),
         lanes: lanes.clone(),
         inbox: Rc::downgrade(&inbox),
-    };
+    });
+    wiring.shortcuts.load.get_or_init(|| ThreadBound::new(sources.clone()));
     let start_groups = starter(&groups, {
         let state = state.clone();
         let caller = caller.clone();
@@ -417,11 +422,12 @@ impl Drop for LastMembers {
 /// The groups that a node knows when it starts, and those of them that it has been in since their beginning.
 fn known_groups(
     me: &NodeAddr,
+    bounds: Bounds,
     groups: Vec<(Arc<GroupConfig>, Arc<Group>)>,
     sharing: Option<Sharing>,
     founding: bool,
 ) -> (Groups, Vec<Gid>) {
-    let mut known = Groups::new(me.clone());
+    let mut known = Groups::new(me.clone()).within(bounds);
     let mut founded = Vec::new();
     if let Some(sharing) = sharing {
         known = known.sharing(sharing);

@@ -8,6 +8,7 @@ mod seed;
 use std::time::Duration;
 
 use chinwag_protocol::{
+    bounds::Bounds,
     call::{MAX_DEADLINE, Rights},
     rumor::GossipConfig,
     tree::MOST_DIRECT,
@@ -59,6 +60,9 @@ pub struct Settings {
     /// The most relays that a node asks in such a call. The simulator lowers it, so that small groups have deep trees.
     #[doc(hidden)]
     pub tree_width: usize,
+    /// The tiny bounds of a simulated node.
+    #[doc(hidden)]
+    pub bounds: Bounds,
     /// The longest time that a caller from outside can set for a call. A longer one is shortened, and the error says so if the call then
     /// fails. A call that waits for something that never happens keeps its place among the calls under way for this long. Range: up to the
     /// default of 10 minutes.
@@ -164,6 +168,7 @@ impl Default for Settings {
             stall_time: defaults::STALL_TIME,
             most_direct: MOST_DIRECT,
             tree_width: chinwag_protocol::tree::WIDTH,
+            bounds: Bounds::default(),
             longest_deadline: MAX_DEADLINE,
             drain_delay: Duration::ZERO,
             children: defaults::CHILDREN,

@@ -27,7 +27,7 @@ use super::{
 };
 use crate::{
     cluster::{hub::Hubs, offered::Offers},
-    limits::budgets::Budgets,
+    limits::{budgets::Budgets, load::Fill},
     platform::transport::Transport,
     request::{FromPeer, Request, Response, Source},
     runtime::{
@@ -155,6 +155,13 @@ pub(crate) struct Shortcuts {
     pub transport: ThreadBound<dyn Transport>,
     /// Set while the actor of gossip runs.
     pub gossip_here: Mutex<Option<ThreadBound<dyn AnswersPeers>>>,
+    pub load: OnceLock<ThreadBound<dyn ReportsLoad>>,
+}
+
+/// The bounded parts of a node, as callers on its own thread read them without a message.
+pub(crate) trait ReportsLoad {
+    /// Shows each entry of the load to a visitor. An entry that every group has comes once for each group.
+    fn visit(&self, visitor: &mut dyn FnMut(&str, Fill));
 }
 
 impl Shortcuts {

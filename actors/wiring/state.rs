@@ -97,7 +97,7 @@ impl NodeState {
         let start_micros = wall_clock.read();
         let time_of_start = start_micros / 1_000;
         let setup = Setup::new(me.clone(), settings.scripts.clone());
-        let paths = Arc::new(Paths::default());
+        let paths = Arc::new(Paths::within(settings.bounds));
         given.facts.zones().inspect(|zones| paths.set_zones(zones));
         NodeState {
             paths,

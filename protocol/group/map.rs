@@ -10,6 +10,7 @@ use super::{
     table::Table,
 };
 use crate::{
+    bounds::{Bounded, Bounds},
     call::{CallError, ErrorKind},
     identity::{Gid, Nid, NodeAddr, SID_DIGITS, Sid},
     value::Text,
@@ -62,6 +63,7 @@ pub struct Groups {
     local: Arc<Group>,
     entries: BTreeMap<Gid, Entry>,
     common: Common,
+    bounds: Bounds,
 }
 
 /// What sets have in common with others.
@@ -76,7 +78,30 @@ impl Groups {
     pub fn new(me: NodeAddr) -> Groups {
         let local: Arc<Group> = Arc::new([me.clone()].into_iter().collect());
         let all = Entry { members: local.clone(), config: Arc::new(GroupConfig::new(Gid::all())) };
-        Groups { me, local, entries: BTreeMap::from([(Gid::all(), all)]), common: Common::default() }
+        Groups {
+            me,
+            local,
+            entries: BTreeMap::from([(Gid::all(), all)]),
+            common: Common::default(),
+            bounds: Bounds::default(),
+        }
+    }
+
+    /// Returns the map with other bounds, which also hold for its rosters.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn within(self, bounds: Bounds) -> Groups {
+        Groups { bounds, ..self }
+    }
+
+    pub(crate) fn bounds(&self) -> Bounds {
+        self.bounds
+    }
+
+    /// Returns the most groups.
+    #[doc(hidden)]
+    pub fn capacity(&self) -> usize {
+        self.bounds.or(Bounded::Groups, MAX_GROUPS)
     }
 
     /// Returns the map, which from now on shares its sets with the maps of other nodes of this program.
@@ -217,8 +242,8 @@ impl Groups {
     pub(crate) fn check_put(&self, config: &GroupConfig, members: &Group) -> Result<(), CallError> {
         let gid = &config.gid;
         self.nameable(gid)?;
-        if !self.entries.contains_key(gid) && self.entries.len() >= MAX_GROUPS {
-            return Err(CallError::new(ErrorKind::Busy, format!("a node keeps at most {MAX_GROUPS} groups")));
+        if !self.entries.contains_key(gid) && self.entries.len() >= self.capacity() {
+            return Err(CallError::new(ErrorKind::Busy, format!("a node keeps at most {} groups", self.capacity())));
         }
         let options = option_bytes(config);
         let bytes = options + members.extra_bytes();

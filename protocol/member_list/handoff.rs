@@ -18,6 +18,7 @@ use std::{
 };
 
 use crate::{
+    bounds::{Bounded, Bounds},
     call::{Call, Rights},
     group::{Group, GroupConfig, Groups},
     identity::{Gid, Nid, NodeAddr},
@@ -147,9 +148,25 @@ enum Step {
 pub struct Handoff {
     peers: BTreeMap<Nid, Waiting>,
     numbers: u64,
+    bounds: Bounds,
 }
 
 impl Handoff {
+    #[doc(hidden)]
+    pub fn within(bounds: Bounds) -> Handoff {
+        Handoff { bounds, ..Handoff::default() }
+    }
+
+    /// Returns how many changes wait, and their bound.
+    #[doc(hidden)]
+    pub fn fill(&self) -> (usize, usize) {
+        (self.peers.values().map(|waiting| waiting.hints.len()).sum(), self.capacity())
+    }
+
+    fn capacity(&self) -> usize {
+        self.bounds.or(Bounded::MissedEdits, MAX_HINTS)
+    }
+
     /// Notes that the members of `among` are about to make a change. Returns whether one of them is away.
     #[doc(hidden)]
     pub fn keep_for_absent(&mut self, among: &Gid, edit: MissedEdit, known: &dyn Membership) -> bool {
@@ -183,7 +200,7 @@ impl Handoff {
 
     fn drop_oldest(&mut self) {
         let mut numbers: Vec<u64> = self.peers.values().flat_map(|waiting| waiting.hints.keys().copied()).collect();
-        if let Some(excess) = numbers.len().checked_sub(MAX_HINTS) {
+        if let Some(excess) = numbers.len().checked_sub(self.capacity()) {
             let oldest = *numbers.select_nth_unstable(excess).1;
             for waiting in self.peers.values_mut() {
                 waiting.hints.retain(|number, _| *number >= oldest);

@@ -27,7 +27,13 @@ use std::{
 
 use self::patience::{Delay, Samples};
 pub use self::{outcome::Outcome, patience::Patience};
-use crate::{pause, peer_id::PeerId, ring::ZoneStarts, zone::Zones};
+use crate::{
+    bounds::{Bounded, Bounds},
+    pause,
+    peer_id::PeerId,
+    ring::ZoneStarts,
+    zone::Zones,
+};
 
 /// The most peers and zones with a record. Both are guesses: several times the links of a node, and more zones than a cluster has.
 const MAX_PATHS: usize = 4_096;
@@ -45,6 +51,7 @@ pub struct Paths<P>(Mutex<Table<P>>);
 struct Table<P> {
     /// In the order of their peers.
     paths: Vec<Path>,
+    max_paths: usize,
     stalls: BTreeMap<P, Stall<P>>,
     /// The keys of `stalls`, once somebody has asked for them.
     stalled: Option<Arc<BTreeSet<P>>>,
@@ -96,8 +103,16 @@ fn micros(time: Duration) -> u64 {
 
 impl<P> Default for Paths<P> {
     fn default() -> Paths<P> {
+        Paths::within(Bounds::default())
+    }
+}
+
+impl<P> Paths<P> {
+    /// Creates an empty table with these bounds.
+    pub fn within(bounds: Bounds) -> Paths<P> {
         Paths(Mutex::new(Table {
             paths: Vec::new(),
+            max_paths: bounds.or(Bounded::Paths, MAX_PATHS),
             stalls: BTreeMap::new(),
             stalled: None,
             starts: None,
@@ -343,12 +358,12 @@ impl<P: PeerId> Table<P> {
         zone.unanswered = None;
         let place = self.paths.binary_search_by_key(&peer.bits(), |path| path.peer).unwrap_or_else(|place| {
             let new = Path { peer: peer.bits(), round_trips: Samples::default(), sampled: 0, answered: 0 };
-            if self.paths.len() < MAX_PATHS {
+            if self.paths.len() < self.max_paths {
                 self.paths.insert(place, new);
                 return place;
             }
             // the neighbour is as good as a random record, and the order stays
-            let place = place.min(MAX_PATHS - 1);
+            let place = place.min(self.max_paths - 1);
             self.paths[place] = new;
             place
         });

@@ -252,8 +252,8 @@ impl Layer {
     ///
     /// A horizon drops every mark before it, so a node that was away cannot bring an old one back. The edit therefore renews the marks
     /// that have to stay.
-    pub(super) fn compaction(&self, matters: impl Fn(&Nid) -> bool) -> Option<Layer> {
-        if self.marks.len().max(self.overruled.len()) <= MAX_REMOVALS {
+    pub(super) fn compaction(&self, most: usize, matters: impl Fn(&Nid) -> bool) -> Option<Layer> {
+        if self.marks.len().max(self.overruled.len()) <= most {
             return None;
         }
         let stays =
@@ -263,7 +263,7 @@ impl Layer {
         let lives =
             self.overruled.iter().filter(|((nid, life), _)| !life_stays(nid, *life)).map(|(_, stamp)| stamp.time);
         let mut times: Vec<u64> = marks.chain(lives).collect();
-        if times.len() <= MAX_REMOVALS {
+        if times.len() <= most {
             return None;
         }
         let middle = times.len() / 2;

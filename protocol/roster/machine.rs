@@ -10,6 +10,7 @@ use super::{
     stamp::Stamp,
 };
 use crate::{
+    bounds::Bounds,
     call::CallError,
     group::{Group, Groups, Seat},
     identity::{Gid, Nid, NodeAddr},
@@ -37,6 +38,7 @@ pub struct Rosters {
     pub(super) version: u64,
     pub(super) services: ServiceChanges,
     pub(super) news: RosterNews,
+    pub(super) bounds: Bounds,
 }
 
 /// A node that has failed or left.
@@ -105,6 +107,7 @@ impl Rosters {
             version: 0,
             services: ServiceChanges::default(),
             news: RosterNews::default(),
+            bounds: groups.bounds(),
         }
     }
 

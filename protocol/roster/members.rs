@@ -10,6 +10,7 @@ use super::{
     stamp::Stamp,
 };
 use crate::{
+    bounds::Bounded,
     call::CallError,
     group::{Groups, Seat},
     identity::{Gid, Nid, NodeAddr, Sid},
@@ -86,7 +87,8 @@ impl Rosters {
     /// Forgets the nodes that the membership has forgotten, once there are many.
     pub fn prune(&mut self, swim: &Swim<Nid>) {
         let is_remembered = |nid: &Nid| *nid == self.me || swim.status(nid).is_some();
-        if self.declarations.len().max(self.absent.len() + swim.present()) > swim.size() + MAX_FORGOTTEN {
+        let most = swim.size() + self.bounds.or(Bounded::Declarations, MAX_FORGOTTEN);
+        if self.declarations.len().max(self.absent.len() + swim.present()) > most {
             self.absent.retain(|nid, _| is_remembered(nid));
             self.declarations.retain(is_remembered);
             for roster in self.rosters.values_mut() {

@@ -103,7 +103,7 @@ fn old_removals_are_forgotten_without_bringing_a_node_back_or_losing_one() {
     for number in 3..MAX_REMOVALS as u16 + 10 {
         layer.merge(rem(Stamp::relayed(number.into()), number));
     }
-    layer.merge(layer.compaction(|_| false).unwrap());
+    layer.merge(layer.compaction(MAX_REMOVALS, |_| false).unwrap());
     assert!(layer.marks.len() < MAX_REMOVALS);
     assert!(!layer.mentions(&node(3).key()));
     layer.merge(early);

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use super::{
-    layer::{Base, Layer},
+    layer::{Base, Layer, MAX_REMOVALS},
     layers::Side,
     machine::Rosters,
 };
 use crate::{
+    bounds::Bounded,
     call::CallError,
     group::{Entry, Group, GroupConfig, Groups, MAX_GROUPS},
     identity::{Gid, Nid},
@@ -17,6 +18,11 @@ use crate::{
 pub(super) const MAX_ROSTERS: usize = 2 * MAX_GROUPS;
 
 impl Rosters {
+    /// Returns how many rosters there are, and their bound.
+    pub fn fill(&self) -> (usize, usize) {
+        (self.rosters.len(), self.bounds.or(Bounded::Rosters, MAX_ROSTERS))
+    }
+
     /// Merges edits into a layer, and brings the view up to date.
     pub(super) fn write(&mut self, gid: &Gid, side: Side, edits: Layer, groups: &mut Groups) {
         let touched = self.merge(gid, side, edits, groups);
@@ -25,7 +31,8 @@ impl Rosters {
 
     /// Merges edits into a layer, within the bounds. Returns the nodes whose seats may have changed although the base has not.
     pub(super) fn merge(&mut self, gid: &Gid, side: Side, edits: Layer, groups: &Groups) -> Vec<Nid> {
-        if self.rosters.len() >= MAX_ROSTERS && !self.rosters.contains_key(gid) {
+        let (held, most) = self.fill();
+        if held >= most && !self.rosters.contains_key(gid) {
             self.forget_oldest_roster(groups);
         }
         let mut touched: Vec<Nid> = edits.marked().collect();
@@ -35,7 +42,8 @@ impl Rosters {
         }
         roster.merge(side, edits);
         let layer = self.rosters[gid].layer(side);
-        if let Some(compaction) = layer.compaction(|nid| self.declarations.of(nid).is_some() || groups.has_met(nid)) {
+        let matters = |nid: &Nid| self.declarations.of(nid).is_some() || groups.has_met(nid);
+        if let Some(compaction) = layer.compaction(self.bounds.or(Bounded::Removals, MAX_REMOVALS), matters) {
             touched.extend(layer.marked());
             self.roster_mut(gid).merge(side, compaction);
         }

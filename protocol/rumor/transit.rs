@@ -6,7 +6,10 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use crate::pause::MAX_BURST_TIME;
+use crate::{
+    bounds::{Bounded, Bounds},
+    pause::MAX_BURST_TIME,
+};
 
 /// The most lives whose clocks are remembered. A guess.
 const MAX_LIVES: usize = 1_024;
@@ -16,7 +19,10 @@ const MAX_TIMELY_DELAY: Duration = Duration::from_millis(50);
 
 /// The clocks of the peers that have sent requests. Each life has its own, because a socket delivers after its process has ended.
 #[derive(Clone, Debug)]
-pub struct Transits<P>(BTreeMap<(P, u64), Reading>);
+pub struct Transits<P> {
+    readings: BTreeMap<(P, u64), Reading>,
+    max_lives: usize,
+}
 
 #[derive(Clone, Copy, Debug)]
 struct Reading {
@@ -28,7 +34,14 @@ struct Reading {
 
 impl<P> Default for Transits<P> {
     fn default() -> Self {
-        Transits(BTreeMap::new())
+        Transits::within(Bounds::default())
+    }
+}
+
+impl<P> Transits<P> {
+    #[doc(hidden)]
+    pub fn within(bounds: Bounds) -> Self {
+        Transits { readings: BTreeMap::new(), max_lives: bounds.or(Bounded::Clocks, MAX_LIVES) }
     }
 }
 
@@ -36,7 +49,7 @@ impl<P: Copy + Ord> Transits<P> {
     /// Returns whether there has been a request from this life of a peer, with which the next one is compared.
     #[doc(hidden)]
     pub fn knows(&self, life: (P, u64)) -> bool {
-        self.0.contains_key(&life)
+        self.readings.contains_key(&life)
     }
 
     /// Notes a request that a peer has sent in this life, when its clock showed these milliseconds. Returns how long it has been under way,
@@ -44,12 +57,12 @@ impl<P: Copy + Ord> Transits<P> {
     pub fn note(&mut self, now: Duration, (peer, life): (P, u64), has_ended: bool, clock: u64) -> Duration {
         let clock = Duration::from_millis(clock);
         let new = Reading { clock, arrived: now, delayed: None };
-        let Some(last) = self.0.get_mut(&(peer, life)) else {
-            if self.0.len() >= MAX_LIVES {
-                let oldest = self.0.iter().min_by_key(|(_, reading)| reading.arrived).map(|(key, _)| *key);
-                oldest.and_then(|key| self.0.remove(&key));
+        let Some(last) = self.readings.get_mut(&(peer, life)) else {
+            if self.readings.len() >= self.max_lives {
+                let oldest = self.readings.iter().min_by_key(|(_, reading)| reading.arrived).map(|(key, _)| *key);
+                oldest.and_then(|key| self.readings.remove(&key));
             }
-            self.0.insert((peer, life), new);
+            self.readings.insert((peer, life), new);
             return Duration::ZERO;
         };
         let passed = now.saturating_sub(last.arrived);

@@ -11,6 +11,7 @@ use std::{
 };
 
 use chinwag_protocol::{
+    bounds::{Bounded, Bounds},
     identity::{Gid, Nid},
     peer::Shared,
     rumor::{Gossip, Memory},
@@ -34,6 +35,7 @@ pub(crate) struct DeletedGroups {
     sequence: u64,
     /// The latest deletion time of a group that was forgotten early.
     forgotten: Option<Duration>,
+    bounds: Bounds,
 }
 
 struct DeletedGroup {
@@ -44,6 +46,10 @@ struct DeletedGroup {
 }
 
 impl DeletedGroups {
+    pub(crate) fn within(bounds: Bounds) -> DeletedGroups {
+        DeletedGroups { bounds, ..DeletedGroups::default() }
+    }
+
     /// Remembers what the state machine of a deleted group has seen.
     pub(crate) fn remember(&mut self, gid: Gid, machine: Gossip<Nid, Shared>, now: Duration) {
         self.sequence = self.sequence.max(machine.last_sequence());
@@ -54,8 +60,9 @@ impl DeletedGroups {
         }
         let bytes = memory.bytes() + gid.as_str().len() + ENTRY_BYTES;
         self.remove(&gid);
+        let most = self.bounds.or(Bounded::DeletedGroups, usize::MAX);
         // The newest group is kept whatever its size, which its state machine bounds.
-        while !self.by_group.is_empty() && self.bytes + bytes > MAX_BYTES {
+        while self.by_group.len() >= most || self.bytes + bytes > MAX_BYTES {
             let Some((deleted, first)) = self.by_age.first().cloned() else { break };
             self.forgotten = self.forgotten.max(Some(deleted));
             self.remove(&first);

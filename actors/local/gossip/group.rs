@@ -9,6 +9,7 @@ use std::{
 };
 
 use chinwag_protocol::{
+    bounds::{Bounded, Bounds},
     call::{CallError, ErrorKind},
     durable::Recorder,
     fanout::Fanout,
@@ -72,6 +73,7 @@ pub(crate) struct GroupGossip {
     life: u64,
     /// The addresses of senders that are not members.
     external_senders: BTreeMap<Nid, NodeAddr>,
+    max_external_senders: usize,
     /// The broadcasts whose senders wait, by the life and the sequence of the rumor.
     broadcasts: BTreeMap<(u64, u64), PendingBroadcast>,
     pub(super) flow: Flow,
@@ -179,6 +181,7 @@ impl GroupGossip {
         machine: rumor::Gossip<Nid, Shared>,
         options: Options,
         lives: KnownLives,
+        bounds: Bounds,
     ) -> GroupGossip {
         GroupGossip {
             life: machine.incarnation(),
@@ -191,8 +194,9 @@ impl GroupGossip {
             computed_for: None,
             reference_nodes: BTreeSet::new(),
             external_senders: BTreeMap::new(),
+            max_external_senders: bounds.or(Bounded::Senders, MAX_EXTERNAL_SENDERS),
             broadcasts: BTreeMap::new(),
-            flow: Flow::default(),
+            flow: Flow::within(bounds),
             confirmed: Place::default(),
             is_outcome_awaited: false,
             links: LinkPlan::default(),
@@ -605,7 +609,7 @@ impl GroupGossip {
     /// Keeps the address of a node that is not a member.
     pub(super) fn note_external_sender(&mut self, nid: Nid, from: NodeAddr, group: &Group) {
         if !group.contains(&nid) {
-            if self.external_senders.len() >= MAX_EXTERNAL_SENDERS && !self.external_senders.contains_key(&nid) {
+            if self.external_senders.len() >= self.max_external_senders && !self.external_senders.contains_key(&nid) {
                 self.external_senders.pop_first();
             }
             self.external_senders.insert(nid, from);
@@ -665,7 +669,7 @@ impl GroupGossip {
             ("gossip.ownInFlight", Fill::new(load.own_in_flight, config.own_in_flight.max(1))),
             // A reissued rumor counts twice until its former pushes are answered.
             ("gossip.waiting", Fill::new(self.broadcasts.len(), 2 * config.own_in_flight.max(1))),
-            ("gossip.strangers", Fill::new(self.external_senders.len(), MAX_EXTERNAL_SENDERS)),
+            ("gossip.strangers", Fill::new(self.external_senders.len(), self.max_external_senders)),
             ("gossip.referenceNodes", Fill::new(self.reference_nodes.len(), MAX_MEMBERS)),
         ]
     }

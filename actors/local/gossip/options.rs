@@ -15,6 +15,7 @@
 use std::{sync::Arc, time::Duration};
 
 use chinwag_protocol::{
+    bounds::Bounded,
     call::{CallError, ErrorKind},
     fanout::Fanout,
     group::GroupConfig,
@@ -61,6 +62,8 @@ impl Options {
         config.retained_count = settings.retained_rumors.max(1);
         config.retained_bytes = settings.retained_bytes;
         config.retained_age = settings.retained_age.max(config.tick);
+        config.origins = settings.bounds.or(Bounded::Origins, config.origins);
+        config.lives = settings.bounds.or(Bounded::Lives, config.lives);
         Options::over(group, config)
     }
 

@@ -96,10 +96,10 @@ impl GossipState {
             questions: RefCell::default(),
             timers: RefCell::default(),
             waker: RefCell::default(),
-            deleted_groups: RefCell::default(),
+            deleted_groups: RefCell::new(DeletedGroups::within(settings.bounds)),
             outcomes: RefCell::default(),
             heard: RefCell::default(),
-            transits: RefCell::default(),
+            transits: RefCell::new(Transits::within(settings.bounds)),
             backlog: OnceCell::new(),
             former: RefCell::new(former),
             epoch,
@@ -152,7 +152,7 @@ impl GossipState {
         if state.saving.is_some() {
             machine = machine.noting_changes();
         }
-        let mut group = GroupGossip::new(self.last_instance.get(), machine, options, lives);
+        let mut group = GroupGossip::new(self.last_instance.get(), machine, options, lives, state.settings.bounds);
         group.has_left = state.rosters.borrow().has_left_gossip(gid);
         Box::new(group)
     }

@@ -224,7 +224,7 @@ impl MembershipState {
             event_capacity: settings.events.clamp(1, 65_536),
             ended: false,
             subscriptions: BTreeMap::new(),
-            handoff: Handoff::default(),
+            handoff: Handoff::within(state.settings.bounds),
             delivering: None,
             relays: Limiter::new(defaults::RELAYS),
             farewell: None,
@@ -549,13 +549,15 @@ impl MembershipState {
     }
 
     /// Returns how full each bounded collection is.
-    pub(crate) fn load(&self, config: &swim::SwimConfig) -> [(&'static str, Fill); 5] {
+    pub(crate) fn load(&self, config: &swim::SwimConfig) -> [(&'static str, Fill); 6] {
+        let (edits, most_edits) = self.handoff.fill();
         let (addresses, most_addresses) = self.addresses.fill(&self.swim);
         let gone = self.swim.size() - self.swim.present();
         [
             ("membership.members", Fill::new(self.swim.present(), config.members as usize)),
             ("membership.gone", Fill::new(gone, self.swim.most_remembered())),
             ("membership.addresses", Fill::new(addresses, most_addresses)),
+            ("membership.missedEdits", Fill::new(edits, most_edits)),
             ("membership.relays", Fill::new(self.relays.held(), defaults::RELAYS)),
             ("membership.subscribers", self.subscribers.fill()),
         ]

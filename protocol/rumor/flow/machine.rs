@@ -4,11 +4,13 @@ use std::{collections::BTreeSet, ops::Bound, time::Duration};
 
 use super::{
     interface::{Context, Host, Input, Output, Question, Reply},
-    positions::{Position, Positions, Record},
+    milestones::MAX_MILESTONES,
+    positions::{MAX_POSITIONS, Position, Positions, Record},
     sending::Sending,
     survey::{self, Survey},
 };
 use crate::{
+    bounds::{Bounded, Bounds},
     peer_id::PeerId,
     rumor::{Arrival, Content, GossipConfig, Id, Order, Place, Progress, Request, micros},
 };
@@ -34,10 +36,18 @@ pub struct Flow<P, T, W> {
     pub(super) survey: Option<Box<Survey<P>>>,
     pub(super) last_survey: Duration,
     timer: Option<Duration>,
+    max_milestones: usize,
 }
 
 impl<P, T, W> Default for Flow<P, T, W> {
     fn default() -> Self {
+        Flow::within(Bounds::default())
+    }
+}
+
+impl<P, T, W> Flow<P, T, W> {
+    #[doc(hidden)]
+    pub fn within(bounds: Bounds) -> Self {
         Flow {
             order: Order::default(),
             cursor: Bound::Unbounded,
@@ -45,11 +55,12 @@ impl<P, T, W> Default for Flow<P, T, W> {
             to_seek: Vec::new(),
             sought: BTreeSet::new(),
             last_sought: Duration::ZERO,
-            positions: Positions::default(),
+            positions: Positions::new(bounds.or(Bounded::Positions, MAX_POSITIONS)),
             sending: None,
             survey: None,
             last_survey: Duration::ZERO,
             timer: None,
+            max_milestones: bounds.or(Bounded::Milestones, MAX_MILESTONES),
         }
     }
 }
@@ -88,7 +99,8 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
                 self.sending().is_taken = false;
                 self.sending().window.started(now, (place, sequence), messages, bytes);
                 let next = place.after(sequence, messages);
-                self.sending().milestones.note(now, next);
+                let most = self.max_milestones;
+                self.sending().milestones.note(now, next, most);
                 self.positions.advance(Record::new(origin, next, micros(now)));
             }
             Input::Taken => self.sending.as_mut()?.is_taken = true,

@@ -9,7 +9,7 @@ use super::positions::Position;
 use crate::rumor::Place;
 
 /// With this many milestones, they are thinned out. A guess: at most about 400 remain, even after a year of rumors.
-const MAX_MILESTONES: usize = 1_024;
+pub(super) const MAX_MILESTONES: usize = 1_024;
 
 /// Thinning may leave a hole of this share of its age, or of [`MIN_HOLE`]. Both are guesses.
 const HOLE_PER_AGE: f64 = 0.125;
@@ -31,8 +31,8 @@ pub(super) struct Milestones(Vec<Milestone>);
 
 impl Milestones {
     /// Notes the place after an own rumor that starts now.
-    pub(super) fn note(&mut self, now: Duration, place: Place) {
-        if self.0.len() >= MAX_MILESTONES {
+    pub(super) fn note(&mut self, now: Duration, place: Place, most: usize) {
+        if self.0.len() >= most {
             self.thin_out(now);
         }
         self.0.push(Milestone { started: now, place });
@@ -74,7 +74,11 @@ mod tests {
     fn after(seconds: u64) -> Milestones {
         let mut milestones = Milestones::default();
         for second in 1..=seconds {
-            milestones.note(Duration::from_secs(second), Place { life: 1, previous: second, number: second });
+            milestones.note(
+                Duration::from_secs(second),
+                Place { life: 1, previous: second, number: second },
+                MAX_MILESTONES,
+            );
             assert!(milestones.0.len() <= MAX_MILESTONES);
         }
         milestones

@@ -65,25 +65,28 @@ impl<P: Copy> Record<P> {
 
 /// Sorted by origin and life. Most groups have few origins, for which a map would take many times the memory.
 #[derive(Debug)]
-pub(super) struct Positions<P>(Vec<Record<P>>);
+pub(super) struct Positions<P> {
+    records: Vec<Record<P>>,
+    capacity: usize,
+}
 
-impl<P> Default for Positions<P> {
-    fn default() -> Self {
-        Positions(Vec::new())
+impl<P> Positions<P> {
+    pub(super) fn new(capacity: usize) -> Self {
+        Positions { records: Vec::new(), capacity }
     }
 }
 
 impl<P: PeerId> Positions<P> {
     pub(super) fn records(&self) -> &[Record<P>] {
-        &self.0
+        &self.records
     }
 
     fn search(&self, key: (P, u64)) -> Result<usize, usize> {
-        self.0.binary_search_by_key(&key, Record::key)
+        self.records.binary_search_by_key(&key, Record::key)
     }
 
     pub(super) fn get(&self, key: (P, u64)) -> Option<&Record<P>> {
-        self.0.get(self.search(key).ok()?)
+        self.records.get(self.search(key).ok()?)
     }
 
     pub(super) fn is_behind(&self, record: &Record<P>) -> bool {
@@ -94,18 +97,18 @@ impl<P: PeerId> Positions<P> {
     pub(super) fn advance(&mut self, record: Record<P>) {
         match self.search(record.key()) {
             Ok(at) => {
-                let known = &mut self.0[at];
+                let known = &mut self.records[at];
                 let expired = known.expired.max(record.expired);
                 if known.place.previous <= record.place.previous {
                     *known = record;
                 }
                 known.expired = expired;
             }
-            Err(_) if self.0.is_empty() => self.0 = vec![record],
-            Err(at) => self.0.insert(at, record),
+            Err(_) if self.records.is_empty() => self.records = vec![record],
+            Err(at) => self.records.insert(at, record),
         }
-        if self.0.len() > MAX_POSITIONS
-            && let Some(oldest) = self.0.iter().min_by_key(|record| record.born)
+        if self.records.len() > self.capacity
+            && let Some(oldest) = self.records.iter().min_by_key(|record| record.born)
         {
             self.forget(oldest.key());
         }
@@ -113,13 +116,14 @@ impl<P: PeerId> Positions<P> {
 
     pub(super) fn forget(&mut self, key: (P, u64)) {
         if let Ok(at) = self.search(key) {
-            self.0.remove(at);
+            self.records.remove(at);
         }
     }
 
     /// Returns a number that is equal on members with the same positions.
     pub(super) fn digest(&self) -> u64 {
-        let numbers = self.0.iter().flat_map(|record| [record.origin.bits(), record.place.life, record.place.previous]);
+        let numbers =
+            self.records.iter().flat_map(|record| [record.origin.bits(), record.place.life, record.place.previous]);
         numbers.fold(0, |digest, number| mix(digest ^ number))
     }
 }
@@ -135,7 +139,7 @@ mod tests {
     #[test]
     fn positions_only_advance_in_any_order() {
         let digest_of = |records: &[(u32, u64)]| {
-            let mut positions = Positions::default();
+            let mut positions = Positions::new(MAX_POSITIONS);
             for (origin, previous) in records {
                 positions.advance(record(*origin, *previous));
             }
@@ -147,7 +151,7 @@ mod tests {
 
     #[test]
     fn the_oldest_positions_are_forgotten() {
-        let mut positions = Positions::default();
+        let mut positions = Positions::new(MAX_POSITIONS);
         for origin in 0..MAX_POSITIONS as u32 + 2 {
             positions.advance(record(origin, 1));
         }
