@@ -165,6 +165,7 @@ pub struct Simulation {
     has_handlers: bool,
     /// Whether nodes can spawn the nodes that run alone.
     has_edits: bool,
+    observed: Vec<Gid>,
     tracing: Tracing,
 }
 
@@ -205,6 +206,7 @@ impl Simulation {
             is_early: false,
             has_handlers: false,
             has_edits: false,
+            observed: Vec::new(),
             tracing: Tracing::Off,
         }
     }
@@ -656,6 +658,7 @@ impl Simulation {
                 acquainted: self.acquainted,
                 has_handlers: self.has_handlers,
                 has_edits: self.has_edits,
+                observed: self.observed,
                 sharing: Sharing::default(),
                 members: Default::default(),
                 settings,

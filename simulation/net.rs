@@ -26,9 +26,10 @@ use chinwag_actors::{
     transport::Transport,
 };
 use chinwag_protocol::{
+    bounds::{Bounded, Bounds},
     call::{CallError, GroupReply, IntoArguments, Remote},
     group::{Group, GroupConfig, Sharing},
-    identity::NodeAddr,
+    identity::{Gid, NodeAddr},
     overlay::Neighbours,
     roster::MemberTable,
     wire::Limits,
@@ -111,6 +112,7 @@ pub(super) struct Overrides {
     pub max_members: Option<u32>,
     /// The most members that a node calls itself, and the most relays.
     pub tree_width: Option<usize>,
+    pub bounds: Bounds,
 }
 
 impl Overrides {
@@ -118,6 +120,13 @@ impl Overrides {
         if let Some(width) = self.tree_width {
             settings.most_direct = width;
             settings.tree_width = width;
+        }
+        settings.bounds = self.bounds;
+        if let Some(gone) = self.bounds.get(Bounded::GoneMembers) {
+            settings.membership.detection.remembered = gone.into();
+        }
+        if let Some(seconds) = self.bounds.get(Bounded::RetainedSeconds) {
+            settings.retained_age = Duration::from_secs(seconds.into());
         }
         settings.retained_rumors = self.retained_rumors.unwrap_or(settings.retained_rumors);
         settings.membership.detection.members = self.max_members.unwrap_or(settings.membership.detection.members);
@@ -156,6 +165,8 @@ pub(super) struct Inner {
     pub acquainted: bool,
     pub has_handlers: bool,
     pub has_edits: bool,
+    /// The groups whose views the checks follow over time.
+    pub observed: Vec<Gid>,
     /// What the views share after they change.
     pub sharing: Sharing,
     /// The records of members, to which all nodes point.
@@ -221,9 +232,12 @@ impl Net {
     fn end(&self, index: usize, state: NodeState) {
         let (life, has_stopped) = self.slot(index, |slot| (slot.life, slot.has_stopped));
         self.0.timeline.borrow_mut().end(self.now(), (index, life), !has_stopped);
+        if index >= self.0.seeded || self.is_missing(index) {
+            self.0.timeline.borrow_mut().retire(self.now(), index, !has_stopped);
+        }
         self.chronicle(Occurrence::End { node: index, is_clean: has_stopped });
-        if self.lives(index) && self.0.seeded > 0 {
-            self.0.timeline.borrow_mut().losses.insert((index, life), Losses::of(&self.node(index)));
+        if self.lives(index) && (self.0.seeded > 0 || self.0.has_handlers) {
+            self.0.timeline.borrow_mut().losses.insert((index, life), Losses::of(&self.node(index), self.now()));
         }
         self.0.network.end(index, state);
     }
@@ -249,9 +263,9 @@ impl Net {
         self.0.missing.borrow().contains(&index)
     }
 
-    /// Iterates over the nodes that have arrived, and have not departed.
+    /// Iterates over the nodes that have arrived, and have not departed. Healing does not start a newcomer that has ended.
     pub(crate) fn present(&self) -> impl Iterator<Item = usize> {
-        (0..self.len()).filter(|index| !self.is_missing(*index))
+        (0..self.len()).filter(|index| !self.is_missing(*index) && (*index < self.0.seeded || self.lives(*index)))
     }
 
     pub(crate) fn timeline(&self) -> Ref<'_, Timeline> {

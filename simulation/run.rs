@@ -38,7 +38,7 @@ use super::{
         clients::{Client, Operation},
         handlers::{self, BURST, Handler, Sending, Work},
         lies::lie,
-        sharing, singletons,
+        sessions, sharing, singletons,
         streams::{self, Streams},
     },
 };
@@ -154,7 +154,7 @@ impl Scenario {
             checked: results.checked,
             told: (history.told.len() + of_clients) as u64,
             untold: history.untold,
-            exemptions: Vec::from_iter(results.exemptions.iter().chain(&self.exemptions()).map(Exemption::name)),
+            exemptions: Vec::from_iter(results.exemptions.iter().map(Exemption::name)),
             crossings: self.zones.map(|_| trial.counts.crossings),
             healed_after: if violations.is_empty() { healed_after } else { None },
             trace: trial.recording.map_or(trial.lines, |recording| recording.to_json()),
@@ -209,32 +209,28 @@ impl Scenario {
         if self.has_client(|what| what == Operation::Chain) {
             simulation.setup.on_start(chains::start);
         }
-        if self.has_client(|what| what == Operation::Lead) {
+        if self.has_client(Operation::needs_singleton) {
             simulation.setup.on_start(singletons::start);
         }
+        if self.has_client(Operation::needs_desk) {
+            simulation.setup.on_start(sessions::start);
+        }
         simulation
-    }
-
-    /// Returns why some checks do not apply.
-    fn exemptions(&self) -> Vec<Exemption> {
-        let reasons = [
-            self.has_lies().then_some(Exemption::MemberLies),
-            self.has_edits().then_some(Exemption::GroupsAreEdited),
-            self.retained.map(|_| Exemption::FewRumorsAreRetained),
-        ];
-        reasons.into_iter().flatten().collect()
     }
 
     fn history(&self) -> History {
         let mut history = History::new(self.nodes, &self.beside, self.watch.is_some(), self.demands.clone());
         history.edited = self.edited();
+        history.changes_group = !self.keeps_group();
+        history.retained = self.retained;
         history.settled = Duration::from_millis(SETTLED * self.watch.unwrap_or_default());
         history.latency = Duration::from_secs_f64(self.slowest() / 1_000.0);
         let later = self
             .events
             .iter()
             .filter_map(|event| if let Action::Clock(skew) = &event.what { Some(skew) } else { None });
-        history.has_wrong_rates = self.clocks.iter().chain(later).any(|skew| skew.rate != 1.0);
+        let rates = self.clocks.iter().chain(later).map(|skew| skew.rate);
+        history.drift = rates.clone().fold(1.0, f64::max) / rates.fold(1.0, f64::min) - 1.0;
         history
     }
 
@@ -316,6 +312,7 @@ impl Scenario {
         }
         self.heal(net).await;
         let healed = net.now();
+        history.healed = healed;
         application.finish(net, witness, |activity| matches!(activity, Activity::Action(..))).await;
         let own = application.eventual(witness);
         let idle = net.now();
@@ -326,19 +323,22 @@ impl Scenario {
             Duration::from_millis(if net.len() > LARGE_CLUSTER || !self.seeds.is_empty() { 10 * TICK } else { TICK });
         // messages under way arrive, and the last rumors are sent
         net.advance(Duration::from_millis(2 * TICK)).await;
-        while results.violations.is_empty() && !results.holds(&checks, net, history).await {
+        while !results.holds(&checks, net, history).await {
             if application.is_tested && net.now() - idle >= REST_TIMEOUT {
                 checks.retain(|check| is_own(check) || check.name() == READY);
             }
-            let late = net.now() - idle >= self.time_limit(history) + self.waiting_time(net, history);
-            if late || results.failed_finally {
+            if net.now() - idle >= self.time_limit(history) + self.waiting_time(net, history) {
                 results.all(checks.iter(), net, history).await;
-            } else {
-                if net.now() - healed >= SEEDED_WITHIN {
-                    results.all(checks.iter().filter(|check| check.name() == SEEDED.name), net, history).await;
-                }
-                net.advance(step).await;
+                break;
             }
+            if net.now() - healed >= SEEDED_WITHIN {
+                results.all(checks.iter().filter(|check| check.name() == SEEDED.name), net, history).await;
+                // most other checks assume one cluster
+                if results.violations.iter().any(|violation| violation.check == SEEDED.name) {
+                    break;
+                }
+            }
+            net.advance(step).await;
         }
         *healed_after = Some(net.now() - healed);
     }
@@ -450,6 +450,9 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
     {
         history.end(net, *node);
     }
+    if let Action::Edit { .. } | Action::Groups { .. } | Action::Start { .. } = action {
+        history.introduce(net, &action.nodes());
+    }
     match action {
         Action::Tell { node, bytes } if is_member(history, *node) => {
             let mut message = format!("message {}", history.told.len());
@@ -552,10 +555,11 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
             Streams::of(net).throttled.borrow_mut().insert((*node, net.life(*node)), (each, net.now() + lasts));
         }
         Action::Quit { node } => _ = Streams::of(net).quitting.borrow_mut().insert((*node, net.life(*node))),
-        Action::Client { node, what, every, lasts } => {
+        Action::Client { node, what, every, lasts } | Action::Use { node, what, every, lasts, .. } => {
+            let group = gid(if let Action::Use { group, .. } = action { group } else { net.group() });
             let journal = history.journal.clone();
             let ledger = history.ledger.clone();
-            let client = Client { net: net.clone(), journal, ledger, node: *node, what: *what };
+            let client = Client { net: net.clone(), journal, ledger, node: *node, group, what: *what };
             let [every, lasts] = [*every, *lasts].map(Duration::from_millis);
             return Some(runtime::spawn(client.run(every, lasts)));
         }

@@ -4,7 +4,7 @@ use std::{future::ready, time::Duration};
 
 use chinwag_protocol::call::{CallError, Performed};
 
-use super::future::CheckFuture;
+use super::{future::CheckFuture, stays::Stays};
 use crate::{
     Net,
     checks::{
@@ -12,6 +12,7 @@ use crate::{
         history::History,
         timeline::{Fault, Span},
     },
+    edits::periods::Standing,
     workloads::clients::{Entry, Operation, Seen},
 };
 
@@ -21,22 +22,36 @@ const MAX_HARMLESS_PAUSE: Duration = Duration::from_secs(2);
 /// No call fails because other nodes drain and restart, even if its caller is busy for a moment.
 pub(super) fn failed_calls<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     let journal = history.journal.borrow();
+    let mut calls = journal.of(Operation::Call).chain(journal.of(Operation::Any));
+    Box::pin(ready(calls.find_map(|entry| {
+        let why = entry.error()?;
+        let is_named = |node: &usize| why.message.contains(&net.addr(*node).to_string());
+        // an error that names no member may concern any
+        let callees = (0..net.len()).find(is_named).map_or(0..net.len(), |callee| callee..callee + 1);
+        (!meets_fault(net, history, entry, callees, entry.end)).then(|| format!("{entry} has failed: {why}"))
+    })))
+}
+
+/// Whether a caller or its callees have had a fault that can cost a call, from its start until some time.
+pub(super) fn meets_fault(
+    net: &Net,
+    history: &History,
+    entry: &Entry,
+    callees: impl IntoIterator<Item = usize>,
+    until: Duration,
+) -> bool {
+    let caller = entry.process.0;
     let timeline = net.timeline();
-    Box::pin(ready(
-        journal.entries.iter().filter(|entry| matches!(entry.what, Operation::Call | Operation::Any)).find_map(
-            |entry| {
-                let why = entry.result.as_ref()?.as_ref().err()?;
-                let caller = entry.process.0;
-                let is_harmless = |span: &Span| match span.fault {
-                    Fault::Drain(node) => node != caller,
-                    Fault::Pause(node) => node == caller && span.to - span.from < MAX_HARMLESS_PAUSE,
-                    _ => false,
-                };
-                let has_fault = !timeline.faults(entry.start, entry.end).all(is_harmless);
-                (!history.exempts(Exemption::CallDuringFault, has_fault)).then(|| format!("{entry} has failed: {why}"))
-            },
-        ),
-    ))
+    let is_harmless = |span: &Span| match span.fault {
+        Fault::Drain(node) => node != caller,
+        Fault::Down(node) => {
+            node != caller && timeline.lives.get(&(node, 0)).is_some_and(|first| span.to == first.ready)
+        }
+        Fault::Pause(node) => node == caller && span.to - span.from < MAX_HARMLESS_PAUSE,
+        _ => false,
+    };
+    let nodes = Vec::from_iter(callees.into_iter().chain([caller]));
+    history.exempts(Exemption::CallDuringFault, !timeline.faults_among(&nodes, entry.start, until).all(is_harmless))
 }
 
 /// Returns how often a node has run an operation, in all of its lives.
@@ -79,8 +94,9 @@ pub(super) fn wrong_replies<'a>(net: &'a Net, history: &'a History) -> CheckFutu
     let journal = history.journal.borrow();
     let mut polls = journal.entries.iter().filter(|entry| entry.what == Operation::Poll);
     Box::pin(ready(polls.find_map(|entry| {
-        let has_fault = net.timeline().faults(entry.start, entry.end).next().is_some();
         (0..net.len()).find_map(|node| {
+            let has_fault =
+                net.timeline().faults_among(&[entry.process.0, node], entry.start, entry.end).next().is_some();
             let sid = net.addr(node).sid();
             let answer = match &entry.result {
                 Some(Ok(Seen::Replies(replies))) if replies.values.contains_key(&sid) => Performed::Yes,
@@ -90,10 +106,50 @@ pub(super) fn wrong_replies<'a>(net: &'a Net, history: &'a History) -> CheckFutu
                 _ => performed(entry),
             };
             let count = runs(net, node, entry);
-            let is_due = net.timeline().lives.get(&(node, 0)).is_some_and(|life| life.started <= entry.start);
+            let is_due = net.timeline().lives.get(&(node, 0)).is_some_and(|life| life.started <= entry.start)
+                && !(net.is_missing(node) && net.timeline().lives[&(node, net.life(node))].ended < entry.start);
             let is_right = agrees(answer, count)
                 && (answer == Performed::Yes || !is_due || history.exempts(Exemption::CallDuringFault, has_fault));
             (!is_right).then(|| format!("node {node} has run {entry} {count} times, and its reply says {answer:?}"))
+        })
+    })))
+}
+
+/// Once its node has had time to hear of the edits, a call that succeeds has run on each member that runs, and on no other node.
+pub(super) fn wrong_audiences<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
+    let stays = Stays::of_clients(net, history);
+    let journal = history.journal.borrow();
+    let timeline = net.timeline();
+    Box::pin(ready(journal.of(Operation::Census).find_map(|entry| {
+        let Some(Ok(Seen::Replies(replies))) = &entry.result else { return None };
+        let caller = entry.process.0;
+        let stays = &stays[&entry.group];
+        let time = entry.start..=entry.end;
+        let is_starting = timeline.lives[&entry.process].ready > entry.start;
+        (0..net.len()).find_map(|node| {
+            let is_ready = timeline
+                .lives
+                .range((node, 0)..(node + 1, 0))
+                .any(|(_, life)| life.ready < entry.start && entry.end < life.stopping.min(life.ended));
+            let what = match (stays.settled(caller, node, &time), runs(net, node, entry)) {
+                (_, 2..) => return Some(format!("{entry} has run twice on node {node}")),
+                (Standing::Out, 1) => "has run on the outsider",
+                (Standing::In, 0) if is_ready && replies.errors.is_empty() => "has left out the member",
+                _ => return None,
+            };
+            // a node that starts has to wait, or to refuse the call
+            let has_fault = timeline
+                .faults_among(&[caller, node], entry.start, entry.end)
+                .any(|span| !(is_starting && span.fault.is_absence_of(caller)));
+            let state = if is_starting {
+                "starting"
+            } else if stays.has_listed(caller, caller, &time) {
+                "a member"
+            } else {
+                "outside"
+            };
+            (!history.exempts(Exemption::CallDuringFault, has_fault))
+                .then(|| format!("{entry} {what} {node}, while its node was {state}"))
         })
     })))
 }

@@ -7,7 +7,11 @@ use chinwag_protocol::call::ErrorKind;
 use super::future::CheckFuture;
 use crate::{
     Net,
-    checks::{exemptions::Exemption, history::History, timeline::Process},
+    checks::{
+        exemptions::Exemption,
+        history::History,
+        timeline::{Process, Timeline},
+    },
     workloads::chains::{Chains, Leg},
 };
 
@@ -37,10 +41,15 @@ pub(super) fn broken_chains<'a>(net: &'a Net, history: &'a History) -> CheckFutu
         };
         accounts.insert(*process, account);
     }
-    Box::pin(ready(audit(&record.legs, &accounts, history).err()))
+    Box::pin(ready(audit(&record.legs, &accounts, &net.timeline(), history).err()))
 }
 
-fn audit(legs: &[Leg], accounts: &BTreeMap<Process, Account>, history: &History) -> Result<(), String> {
+fn audit(
+    legs: &[Leg],
+    accounts: &BTreeMap<Process, Account>,
+    timeline: &Timeline,
+    history: &History,
+) -> Result<(), String> {
     let involved = |from: Process, to: Option<usize>| {
         let is_involved = move |process: &Process| *process == from || to.is_none_or(|to| to == process.0);
         accounts.iter().filter(move |(process, _)| is_involved(process)).map(|(_, account)| account)
@@ -61,9 +70,14 @@ fn audit(legs: &[Leg], accounts: &BTreeMap<Process, Account>, history: &History)
         if leg.refusal.is_some() || leg.runs > 0 {
             continue;
         }
-        let ended = || involved(leg.from, leg.to).filter(|account| account.lost_all_at >= Some(leg.at));
+        let delivered = timeline.spread_despite(leg.at, leg.at + history.trips(), |span| {
+            leg.to.is_none_or(|to| timeline.concerns(span, &[leg.from.0, to]))
+        });
+        let may_have_held =
+            |account: &Account| account.lost_all_at.is_some_and(|at| (leg.at..=delivered).contains(&at));
+        let ended = || involved(leg.from, leg.to).filter(|account| may_have_held(account));
         let is_exempt = history.exempts(Exemption::ReportedByDrain, ended().any(|account| account.has_drained))
-            || history.exempts(Exemption::SenderHasEnded, sender.lost_all_at >= Some(leg.at))
+            || history.exempts(Exemption::SenderHasEnded, may_have_held(&sender))
             || history.exempts(Exemption::ReceiverWasKilled, ended().next().is_some());
         if history.exempts(Exemption::Counted, !is_exempt) {
             *missing.entry((leg.from, leg.to)).or_default() += 1;
@@ -92,8 +106,13 @@ mod tests {
         let lost =
             Leg { from: (0, 0), to: Some(1), at: Duration::from_secs(5), is_onward: true, refusal: None, runs: 0 };
         let passes = |legs: &[&Leg], node, account| {
-            audit(&Vec::from_iter(legs.iter().copied().cloned()), &[((node, 0), account)].into(), &History::default())
-                .is_ok()
+            audit(
+                &Vec::from_iter(legs.iter().copied().cloned()),
+                &[((node, 0), account)].into(),
+                &Timeline::default(),
+                &History::default(),
+            )
+            .is_ok()
         };
         let counting = Account { counted: 1, ..Account::default() };
         assert!(passes(&[&lost], 0, counting) && passes(&[&lost], 1, counting));
@@ -102,6 +121,7 @@ mod tests {
         assert!(!passes(&[&Leg { runs: 2, ..lost.clone() }], 0, counting));
         let killed = |at| Account { lost_all_at: Some(Duration::from_secs(at)), ..Account::default() };
         assert!(passes(&[&lost], 1, killed(6)) && !passes(&[&lost], 1, killed(4)));
+        assert!(!passes(&[&lost], 1, killed(60)) && !passes(&[&lost], 2, killed(6)));
         let refused = Leg { refusal: Some(ErrorKind::Stopping), ..lost };
         assert!(passes(&[&refused], 0, counting) && !passes(&[&refused], 0, Account { has_drained: true, ..counting }));
     }

@@ -15,12 +15,7 @@ use super::future::CheckFuture;
 use crate::{
     GROUP, Net,
     checks::{exemptions::Exemption, history::History},
-    edits::{
-        change::GroupChange,
-        chronicle::Chronicle,
-        intent::Listing,
-        replay::{Founders, Replay},
-    },
+    edits::{change::GroupChange, chronicle::Chronicle, intent::Listing, replay::Replay},
     network::address,
 };
 
@@ -55,6 +50,20 @@ pub(super) fn wrong_members<'a>(net: &'a Net, history: &'a History) -> CheckFutu
     Box::pin(async move { check(net, history).await.err() })
 }
 
+/// Checks the groups in which the cluster begins and that nobody edits, after starts that have declared other groups.
+pub(super) async fn wrong_views(net: &Net, history: &History) -> Option<String> {
+    for group in unedited(net, history) {
+        if let Err(wrong) = Survey::checked(net, history, group).await {
+            return Some(wrong);
+        }
+    }
+    None
+}
+
+fn unedited(net: &Net, history: &History) -> Vec<&'static str> {
+    [GROUP, "all"].into_iter().filter(|group| net.0.seeded > 0 && !history.edited.contains(*group)).collect()
+}
+
 async fn check(net: &Net, history: &History) -> Result<(), String> {
     if let Some(leak) = net.state::<Leak>().0.borrow().clone() {
         return Err(leak);
@@ -63,23 +72,18 @@ async fn check(net: &Net, history: &History) -> Result<(), String> {
     if let Some((at, call)) = chronicle.edits().iter().find(|(_, call)| call.ended.is_none()) {
         return Err(format!("node {} has not answered the edit of {at:?}", call.node));
     }
-    let founders = Founders { total: net.len(), formed: history.founders(), seeds: net.timeline().seeds.clone() };
     let mut groups = Vec::from_iter(history.edited.iter().map(String::as_str));
-    groups.extend(
-        [GROUP, "all"].into_iter().filter(|group| !founders.seeds.is_empty() && !history.edited.contains(*group)),
-    );
+    groups.extend(unedited(net, history));
     let mut surveys = Vec::new();
     for group in groups {
-        let replay = Replay::of(group, &founders, &chronicle.0.borrow());
-        let mut survey = Survey { net, group, replay, views: BTreeMap::new() };
-        survey.check_views().await?;
-        surveys.push(survey);
+        surveys.push(Survey::checked(net, history, group).await?);
     }
     let mut canaries = Vec::new();
     for survey in &surveys {
         let is_edited = history.edited.contains(survey.group);
         canaries.push(if is_edited { survey.send_rumors().await? } else { Vec::new() });
     }
+    history.canaries.borrow_mut().extend(canaries.iter().flatten().map(|canary| canary.message.clone()));
     net.advance(OBSERVING).await;
     for (survey, canaries) in surveys.iter_mut().zip(canaries) {
         survey.check_views().await?;
@@ -89,7 +93,14 @@ async fn check(net: &Net, history: &History) -> Result<(), String> {
     Ok(())
 }
 
-impl Survey<'_> {
+impl<'a> Survey<'a> {
+    async fn checked(net: &'a Net, history: &History, group: &'a str) -> Result<Survey<'a>, String> {
+        let replay = Replay::of(group, &history.founders(net), &net.state::<Chronicle>().0.borrow());
+        let mut survey = Survey { net, group, replay, views: BTreeMap::new() };
+        survey.check_views().await?;
+        Ok(survey)
+    }
+
     fn note_exemptions(&self, history: &History) {
         for &viewer in self.views.keys() {
             history.exempts(Exemption::LocalEdits, self.replay.intent.has_local_edits(viewer));

@@ -1,97 +1,179 @@
 //! [`Exemption`]: each reason for which a check lets something pass that it would otherwise report.
+//!
+//! Each one holds only for the time and the nodes concerned, and quotes the words of the manual that allow it. A test looks them up.
 
 use crate::edits::allowance::Allowance;
 
 /// A swarm counts the seeds in which each one applies. One that applies in most seeds may hide faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Exemption {
-    // Some checks do not apply.
-    /// A member sends messages in the names of others, so order and gaps are not checked. A lie can also take a node out of its groups.
-    MemberLies,
-    /// The check of edits takes the place of those that assume one fixed group.
-    GroupsAreEdited,
-    /// Members can miss rumors, so only the rumors of clients are traced to each member.
-    FewRumorsAreRetained,
-
     // Views and clusters.
-    /// A node has moved to another cluster while its former one could still find it.
+    /// A member has lied about the origin, or has said that a node which was down had left.
+    ///
+    /// `SECURITY.md`: "It can also lie"
+    MemberLies,
+    /// A node has moved from or to this node's cluster while its former one could still find it.
+    ///
+    /// `docs/semantics.md`: "Two clusters merge in only three cases"
     ClustersMayHaveMerged,
-    /// A node has ended before it can have introduced its neighbours to each other.
+    /// The nodes between these two have ended before they can have introduced them to each other.
+    ///
+    /// `docs/semantics.md`: "Each node has its own view of every group"
     OverlayMayBeCut,
-    /// An address that has never answered stays in its groups.
+    /// The dead member has never answered.
+    ///
+    /// `docs/semantics.md`: "that never answered, stays there as `unreachable`"
     NeverHeardOfDeadMember,
-    /// The seed of a newcomer has ended, so that one may not have joined.
+    /// The seed of this newcomer has ended, so it may not have joined.
+    ///
+    /// `docs/lifecycle.md`: "A silent seed keeps new nodes waiting"
     SeedHasEnded,
-    /// A node that first hears of a member after its restart cannot know that it has lost its groups.
+    /// The node with the local put first heard of the member after its restart, and cannot know that it has lost the group.
+    ///
+    /// `docs/semantics.md`: "An edit by `local.groups` stays on its node"
     RestartWasUnnoticed,
-    /// A node with local edits has a view of its own.
+    /// No shared edit has replaced the private edits of this node.
+    ///
+    /// `docs/groups.md`: "Private edits let views differ on purpose"
     LocalEdits,
-    /// Without membership, nobody notices that a node has ended.
+    /// Nobody notices that this node has ended.
+    ///
+    /// `docs/scenarios.md`: "Without it, nodes detect no failures"
     NoMembership,
     /// Nodes keep trying a silent member through others while its group lists it.
+    ///
+    /// `docs/semantics.md`: "Messages bypass a cut link through a third node"
     DetourToSilentMember,
+    /// An edit has just named the dead node, which is probed again.
+    ///
+    /// `docs/groups.md`: "named by a `put` or an `add`, and not removed since"
+    NamedByEdit,
+    /// A member may have missed the farewell, and has passed its verdict on.
+    ///
+    /// `docs/failures.md`: "A refused connection is evidence"
+    FarewellDuringFault,
 
     // Messages that have not run.
-    /// The message was sent before its receiver was ready, or to a former life.
+    /// The message was sent before its receiver was ready and certainly in the group, or to a former life.
+    ///
+    /// `docs/semantics.md`: "performs the rumors that are sent from then on, and no older ones"
     BeforeEntry,
-    /// Clocks that disagree on the age of a rumor can make it look older than a newcomer.
+    /// The rumor was sent so soon after a newcomer's entry that the drift of the clocks can make it look older.
+    ///
+    /// `docs/semantics.md`: "Clocks need only run at about the same rate"
     WrongClockRate,
     /// The receiver has reported a gap of that origin, of which the message uses up one unit.
+    ///
+    /// `docs/semantics.md`: "A member misses a rumor, and reports a gap"
     WithinGap,
+    /// The rumor has not expired, and the receiver cannot know yet that nobody holds it.
+    ///
+    /// `docs/semantics.md`: "It takes longer if the rumors are younger than the retention age"
+    GapIsAwaited,
     /// The message uses up one unit of a counter of its sender or its receiver.
+    ///
+    /// `docs/semantics.md`: "A message that cannot be delivered or read is logged and"
     Counted,
     /// The message uses up one unit of `data.skipped`.
+    ///
+    /// `docs/semantics.md`: "A crash can lose the rumors that the node was performing"
     SkippedInCrash,
-    /// The sender or the receiver had left the cluster.
+    /// The sender or the receiver was outside the cluster while the message was under way.
+    ///
+    /// `docs/semantics.md`: "refuses messages, rumors and writes"
     NodeHasLeft,
-    /// The origin has ended without handing the rumor over, and no member that ran all the time has it.
+    /// The origin is gone without having handed the rumor over, and no member that runs has performed it or a later one.
+    ///
+    /// `docs/limits.md`: "nobody reports the loss of these rumors"
     HoldersHaveEnded,
-    /// A crash can lose the node's own rumors that it has sent during its last write.
+    /// The origin itself lacks a rumor that it has sent just before its crash.
+    ///
+    /// `docs/semantics.md`: "omits the rumors that the node itself sent during its last write"
     OwnRumorInCrash,
-    /// The sender was killed or stopped with its queue.
+    /// The sender was killed while the message can have been in its queue.
+    ///
+    /// `docs/semantics.md`: "its own rumors that still waited to be sent"
     SenderHasEnded,
-    /// The receiver was killed with its mailbox.
+    /// The receiver was killed while the message can have been in its mailbox.
+    ///
+    /// `docs/semantics.md`: "ends with the actor, as in actix"
     ReceiverWasKilled,
-    /// A drain has reported that it could not hand over its messages.
+    /// The sender or the receiver has ended while the message was under way, and has said that it kept some.
+    ///
+    /// `docs/semantics.md`: "reports what it could not hand over"
     ReportedByDrain,
-    /// No seed could tell a newcomer which rumors predate it, so its gap may include them.
-    NewcomerWithoutSeed,
+    /// No seed, or no origin, could tell a newcomer that the rumor predates it.
+    ///
+    /// `docs/semantics.md`: "its gap may also count some from before it entered"
+    UndatedRumor,
 
     // Calls and delays.
     /// A start was slow during a fault, other than one member that hangs.
+    ///
+    /// `docs/lifecycle.md`: "waits until each silent member answers or is declared failed"
     SlowStartDuringFault,
-    /// `gossip.send` was slow during a fault, other than a cut link that its origin knows of.
+    /// `gossip.send` was slow during the fault of a member, other than a cut link that its origin knows of.
+    ///
+    /// `docs/semantics.md`: "answers with the results of the members to which the origin itself has sent"
     SlowSendDuringFault,
-    /// A member has lagged during a fault, other than cuts that a third node bridges.
+    /// A flood was slow during the fault of a member, other than cuts that a third node bridges.
+    ///
+    /// `docs/semantics.md`: "When an unreachable member lags by half of the retained rumors, the origin waits"
     FloodDuringFault,
-    /// Origins wait for a member with a backlog.
+    /// A member had a backlog at that time.
+    ///
+    /// `docs/semantics.md`: "wait without a deadline if a member lags"
     SlowMember,
-    /// The node that was late was paused.
+    /// The node that was late was paused at that time.
+    ///
+    /// `docs/scenarios.md`: "The node is suspended, or continues"
     NodeWasPaused,
-    /// A call has failed during a fault, other than drains of other nodes and a short pause of its caller.
+    /// The caller, the callee or the network between them had a fault during the call.
+    ///
+    /// `docs/semantics.md`: "`DeadlineExceeded` for each member that has not answered"
     CallDuringFault,
-    /// Two instances of a singleton have run during a fault other than drains.
+    /// The hosts of two instances, or the network between them, had a fault other than a drain.
+    ///
+    /// `docs/semantics.md`: "During a partition, each side runs an instance"
     OverlapDuringFault,
-    /// Two instances have run while the first nodes were still finding each other.
+    /// The first nodes were still finding each other.
+    ///
+    /// `docs/semantics.md`: "nodes that start together can each run one until they have met"
     OverlapWhileForming,
-    /// The process with a higher term has ended, and may have told nobody of it.
-    TermOfEndedNode,
 
     // Values and topics.
     /// A writer without a disk has ended during a fault, or so has each holder of a replicated write.
+    ///
+    /// `docs/values.md`: "They also succeed if no member answers"
     WriterHasEnded,
-    /// A write has had no time to spread since the last fault.
+    /// The write has had no time to spread since the last fault.
+    ///
+    /// `docs/values.md`: "A read can be stale"
     WriteIsSpreading,
-    /// Nodes have started while no seed was ready, and could not find the members that had the write.
+    /// No seed was ready at some time since the write, and the node that lacks it has started since.
+    ///
+    /// `docs/lifecycle.md`: "Such a node answers as an empty cluster"
     NoSeedWasReady,
-    /// A wrong clock has stamped a write to the key, or has begun a term.
+    /// A wrong clock has stamped a write to this key.
+    ///
+    /// `docs/values.md`: "can win over later writes for up to two hours"
     WrongClock,
-    /// Nothing tells a subscriber of a publisher that is cut off from it since before its first message.
+    /// A wrong clock has begun the survivor's term, or a higher one.
+    ///
+    /// `docs/semantics.md`: "a singleton's term can decrease"
+    TermOfWrongClock,
+    /// The subscriber has had no message of a publisher that is cut off from it.
+    ///
+    /// `docs/topics.md`: "One loss has no gap"
     PublisherWasCutOff,
-    /// A subscriber learns that a publisher is out of reach only when the members remove it, which can take longer than the stall time.
+    /// The publisher was out of reach, and the gap has come within the time of its removal.
+    ///
+    /// `docs/topics.md`: "The gap for a publisher that has fallen silent comes when"
     GapCameWithVerdict,
 
     /// History leaves open whether a node is in an edited group.
+    ///
+    /// `docs/scenarios.md`: "Sometimes the history does not decide whether a node is a member"
     Edit(Allowance),
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chinwag_protocol::{identity::Nid, swim::Status};
 
-use super::future::CheckFuture;
+use super::{edits::wrong_views, future::CheckFuture};
 use crate::{
     Net,
     checks::{
@@ -41,11 +41,12 @@ impl Statuses {
             return false;
         }
         let knows = |(other, statuses): (&usize, &BTreeMap<Nid, Status>)| {
-            history.same_cluster(net, *other, node) && statuses.contains_key(dead) && !pending(statuses)
+            history.same_cluster(net, *other, node)
+                && statuses.contains_key(dead)
+                && !pending(statuses)
+                && !history.exempts(Exemption::OverlayMayBeCut, history.overlay_may_separate(net, *other, node))
         };
-        !history.demands.contains(&Demand::Liveness)
-            || history.exempts(Exemption::OverlayMayBeCut, history.overlay_may_be_cut(net))
-            || !self.0.iter().any(knows)
+        !history.demands.contains(&Demand::Liveness) || !self.0.iter().any(knows)
     }
 }
 
@@ -84,6 +85,10 @@ impl<'a> Excuses<'a> {
     }
 }
 
+fn may_have_merged(net: &Net, history: &History, node: usize) -> bool {
+    history.exempts(Exemption::ClustersMayHaveMerged, history.cluster_may_have_joined(net, node))
+}
+
 fn everyone(net: &Net) -> Vec<(usize, Nid)> {
     (0..net.len()).map(|node| (node, net.addr(node).nid())).collect()
 }
@@ -92,8 +97,8 @@ fn everyone(net: &Net) -> Vec<(usize, Nid)> {
 /// heard from may stay, because it may never have existed.
 pub(super) fn views<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
-        if history.exempts(Exemption::ClustersMayHaveMerged, history.clusters_may_have_joined(net)) {
-            return None;
+        if history.changes_group {
+            return wrong_views(net, history).await;
         }
         let everyone = everyone(net);
         let mut excuses = Excuses::new(net, history);
@@ -116,7 +121,12 @@ pub(super) fn views<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
                     let held = view.contains(nid);
                     let up = net.is_up(*other);
                     let missed = up && !held && (known.contains(other) || *other == node);
-                    if missed && (gid == "all" || *other == node || !has_left_by_a_lie(net, *other)) {
+                    if missed
+                        && !may_have_merged(net, history, node)
+                        && (gid == "all"
+                            || *other == node
+                            || !history.exempts(Exemption::MemberLies, has_left_by_a_lie(net, *other)))
+                    {
                         return Some(format!("in {gid}, node {node} misses node {other}, which is alive"));
                     }
                     if held
@@ -220,11 +230,6 @@ pub(super) async fn unknown_groups_after_restart(net: &Net, history: &History) -
 /// node. After a merge, each cluster keeps its own group, and the nodes that joined it are in it.
 pub(super) fn joins<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
-        if history.exempts(Exemption::ClustersMayHaveMerged, history.clusters_may_have_joined(net))
-            || history.exempts(Exemption::OverlayMayBeCut, history.overlay_may_be_cut(net))
-        {
-            return None;
-        }
         let lists = async |node: usize, gid: &str, other: usize| -> bool {
             let view = net.node(node).group(gid).members().await;
             view.is_ok_and(|view| view.contains(&net.addr(other).nid()))
@@ -252,7 +257,12 @@ pub(super) fn joins<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
                 for gid in ["all"].into_iter().chain(group) {
                     for (one, two) in [(node, other), (other, node)] {
                         let left_open = gid != "all" && given(two);
-                        if !left_open && !lists(one, gid, two).await {
+                        if !left_open
+                            && !lists(one, gid, two).await
+                            && !may_have_merged(net, history, one)
+                            && !history
+                                .exempts(Exemption::OverlayMayBeCut, history.overlay_may_separate(net, through, other))
+                        {
                             return Some(format!(
                                 "in {gid}, node {one} misses node {two}; node {node} joined through node {through}"
                             ));
@@ -290,9 +300,6 @@ pub(super) fn apart_from_seeds<'a>(net: &'a Net, history: &'a History) -> CheckF
 /// No node may have a node of another cluster in a group.
 pub(super) fn mixed_clusters<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
-        if history.exempts(Exemption::ClustersMayHaveMerged, history.clusters_may_have_joined(net)) {
-            return None;
-        }
         let everyone = everyone(net);
         let unsure =
             |node: &usize| history.exempts(Exemption::SeedHasEnded, history.may_be_in_either_cluster(net, *node));
@@ -303,7 +310,9 @@ pub(super) fn mixed_clusters<'a>(net: &'a Net, history: &'a History) -> CheckFut
                 let strange = |other: &usize| history.cluster(net, *other) != cluster && !unsure(other);
                 let strangers = everyone.iter().filter(|(other, _)| strange(other));
                 for (other, nid) in strangers {
-                    if view.contains(nid) {
+                    if view.contains(nid)
+                        && !(may_have_merged(net, history, node) && may_have_merged(net, history, *other))
+                    {
                         return Some(format!("in {gid}, node {node} has node {other}, which is in another cluster"));
                     }
                 }

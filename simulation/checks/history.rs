@@ -12,6 +12,7 @@ use chinwag_protocol::swim::Status;
 use super::exemptions::Exemption;
 use crate::{
     Net,
+    edits::replay::Founders,
     scenario::Demand,
     workloads::{
         clients::Journal,
@@ -39,15 +40,23 @@ pub(crate) struct History {
     pub exemptions: RefCell<BTreeSet<Exemption>>,
     /// The longest mean latency.
     pub latency: Duration,
-    /// Whether a clock runs at a wrong rate.
-    pub has_wrong_rates: bool,
+    /// By what share the fastest clock outruns the slowest one.
+    pub drift: f64,
+    /// When the network has last healed.
+    pub healed: Duration,
+    /// How many rumors a node retains, if these are few.
+    pub retained: Option<u32>,
+    /// Whether nodes may enter or leave the group in which the cluster begins.
+    pub changes_group: bool,
+    /// The rumors that checks have sent.
+    pub canaries: RefCell<Vec<String>>,
     /// Whether nodes have membership.
     pub watched: bool,
     /// The time from which on each cluster of more than one node has an id.
     pub settled: Duration,
-    /// Whether a node has joined another cluster on its old address while one of the two clusters may have had no id.
+    /// The clusters between which a node has moved on its old address while one of the two may have had no id.
     /// The two may then be one cluster, or not.
-    may_have_joined: bool,
+    may_have_joined: BTreeSet<usize>,
     /// The nodes that ended within the first five periods, in which they may have told none of their neighbours of the others.
     ended_at_once: BTreeSet<usize>,
     /// The demands of the scenario.
@@ -198,9 +207,17 @@ impl History {
         self.replaced.extend(self.puts.insert((group.to_owned(), on), put));
     }
 
-    /// Returns the number of nodes that begin in the first cluster.
-    pub(crate) fn founders(&self) -> usize {
-        self.clusters.iter().filter(|cluster| **cluster == 0).count()
+    /// Records that an edit or a start names these nodes, which may bring them into one cluster with the seeds.
+    pub(crate) fn introduce(&mut self, net: &Net, nodes: &[usize]) {
+        let Some(&first) = net.timeline().seeds.first().or(nodes.first()) else { return };
+        for node in nodes {
+            self.merge(self.cluster(net, *node), self.cluster(net, first));
+        }
+    }
+
+    pub(crate) fn founders(&self, net: &Net) -> Founders {
+        let formed = self.clusters.iter().filter(|cluster| **cluster == 0).count();
+        Founders { total: net.len(), formed, seeds: net.timeline().seeds.clone() }
     }
 
     pub(crate) fn join(&mut self, net: &Net, node: usize, through: &[usize], ungrouped: bool) {
@@ -216,7 +233,7 @@ impl History {
             && self.is_clique(node)
             && (net.now() < self.settled || !self.is_clique_of(after) || (0..net.len()).any(has_never_heard))
         {
-            self.may_have_joined = true;
+            self.may_have_joined.extend([before, after]);
         }
         let through = through.iter().map(|seed| (*seed, net.life(*seed))).collect();
         self.joins.insert(node, Joined { life: net.life(node), through, ungrouped });
@@ -255,29 +272,32 @@ impl History {
         moved || (gone && self.is_clique(node) && self.cluster_of_address(node) != self.cluster(net, node))
     }
 
-    /// Whether two clusters may have become one without a merge: a node is in one of them, and may have joined the
-    /// other through a restarted member.
-    pub(crate) fn clusters_may_have_joined(&self, net: &Net) -> bool {
-        let rejoined = |node: usize| {
-            let seed = self.joined(net, node).and_then(|joined| joined.through.first());
-            self.may_be_in_either_cluster(net, node) && seed.is_some_and(|(seed, _)| net.is_up(*seed))
+    /// Whether the cluster of a node may have become one with another without a merge: some node is in one of them, and may have
+    /// joined the other through a restarted member.
+    pub(crate) fn cluster_may_have_joined(&self, net: &Net, node: usize) -> bool {
+        let own = [self.cluster(net, node), self.cluster_of_address(node)];
+        let links_it = |other: usize| {
+            let Some(&(seed, _)) = self.joined(net, other).and_then(|joined| joined.through.first()) else {
+                return false;
+            };
+            let linked = [self.cluster_of_address(other), self.cluster(net, other), self.cluster(net, seed)];
+            self.may_be_in_either_cluster(net, other)
+                && net.is_up(seed)
+                && linked.iter().any(|cluster| own.contains(cluster))
         };
-        self.may_have_joined || (0..net.len()).any(rejoined)
+        self.may_have_joined.iter().any(|cluster| own.contains(&self.merged[*cluster])) || (0..net.len()).any(links_it)
     }
 
-    /// Whether the overlay may have fallen into parts that have never heard of each other, and that nothing can bring together.
-    pub(crate) fn overlay_may_be_cut(&self, net: &Net) -> bool {
-        let is_left = |node: &usize| self.clusters.get(*node) == Some(&0) && !self.ended_at_once.contains(node);
-        let mut apart: BTreeSet<usize> = (0..self.clusters.len()).filter(is_left).collect();
-        let mut reached = Vec::from_iter(apart.pop_first());
-        while let Some(node) = reached.pop()
-            && !self.ended_at_once.is_empty()
-        {
-            reached.extend(
-                net.neighbours().of(node as u32).map(|other| other as usize).filter(|other| apart.remove(other)),
-            );
+    /// Whether the overlay may have fallen into parts that have never heard of each other, and two nodes may be in different ones.
+    pub(crate) fn overlay_may_separate(&self, net: &Net, one: usize, other: usize) -> bool {
+        if self.ended_at_once.is_empty() {
+            return false;
         }
-        !self.ended_at_once.is_empty() && !apart.is_empty()
+        let is_left = |node: usize| self.clusters.get(node) == Some(&0) && !self.ended_at_once.contains(&node);
+        let left = Vec::from_iter((0..self.clusters.len()).filter(|node| is_left(*node)));
+        let Some(&start) = left.iter().find(|node| **node == one).or(left.first()) else { return false };
+        let part = net.neighbours().reachable(start as u32, |node| is_left(node as usize));
+        part.len() < left.len() && ![one, other].iter().all(|node| part.contains(&(*node as u32)))
     }
 
     /// Whether two nodes are certainly in the same cluster.

@@ -20,8 +20,7 @@ const DRAINED_WITHIN: Duration = Duration::from_secs(10);
 
 pub(super) fn unready_nodes<'a>(net: &'a Net, _: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
-        // healing does not start a newcomer that has ended
-        for node in net.present().filter(|node| *node < net.0.seeded || net.lives(*node)) {
+        for node in net.present() {
             let health = net.node(node).health().await;
             if !health.is_ready() {
                 return Some(format!(
@@ -42,8 +41,8 @@ pub(super) fn slow_starts_and_drains<'a>(net: &'a Net, history: &'a History) -> 
     Box::pin(ready(timeline.lives.iter().find_map(|(&(node, number), life)| {
         let due = life.started.max(formed.unwrap_or_default()).saturating_add(READY_WITHIN + history.trips());
         if life.ready.min(life.stopping).min(life.ended).min(net.now()) > due {
-            let is_own = |fault| fault == Fault::Down(node) || fault == Fault::Drain(node);
-            let faults = timeline.faults(life.started, due).map(|span| span.fault).filter(|fault| !is_own(*fault));
+            let faults =
+                timeline.faults(life.started, due).map(|span| span.fault).filter(|fault| !fault.is_absence_of(node));
             let has_seed = |but| timeline.seeds.iter().any(|seed| ![node, but].contains(seed));
             let is_due = match faults.collect::<Vec<_>>()[..] {
                 [] => has_seed(node),

@@ -1,6 +1,8 @@
 //! Checks of the load of nodes: no limit is exceeded, and all work ends.
 
-use chinwag_actors::load::Load;
+use std::{future::ready, time::Duration};
+
+use chinwag_actors::load::Fill;
 
 use super::future::CheckFuture;
 use crate::{
@@ -14,35 +16,53 @@ fn reporting(net: &Net) -> impl Iterator<Item = usize> {
     (0..net.len()).filter(|&node| net.is_up(node) && !net.node(node).is_stopping())
 }
 
-/// The load of a node.
-pub(super) async fn load_of(net: &Net, node: usize) -> Result<Load, String> {
-    net.node(node).status().load().await.map_err(|why| format!("node {node} does not report its load: {why}"))
+/// Returns the first finding in the entries of a node's load.
+pub(super) fn find_in_load(net: &Net, node: usize, find: impl Fn(&str, Fill) -> Option<String>) -> Option<String> {
+    let mut found = None;
+    let mut has_entries = false;
+    net.node(node).visit_load(&mut |name, fill| {
+        has_entries = true;
+        if found.is_none() {
+            found = find(name, fill);
+        }
+    });
+    if has_entries {
+        found.map(|what| format!("node {node} {what}"))
+    } else {
+        Some(format!("node {node} does not report its load"))
+    }
 }
 
 pub(super) fn exceeded_limits<'a>(net: &'a Net, _: &'a History) -> CheckFuture<'a> {
-    Box::pin(async move {
-        for node in reporting(net) {
-            // a strike can hit the node while it is asked
-            let load = tokio::select! {
-                biased;
-                () = net.0.network.interrupted(node, net.life(node)) => continue,
-                load = load_of(net, node) => load,
-            };
-            let load = match load {
-                Ok(load) => load,
-                Err(why) => return Some(why),
-            };
-            if let Some(excess) = excess(&load) {
-                return Some(format!("node {node} has {excess}"));
-            }
-        }
-        None
-    })
+    Box::pin(ready(reporting(net).find_map(|node| find_in_load(net, node, excess))))
 }
 
-pub(super) fn excess(load: &Load) -> Option<String> {
-    let (name, fill) = load.iter().find(|(_, fill)| fill.held > fill.most)?;
-    Some(format!("{} {name}, more than the limit of {}", fill.held, fill.most))
+pub(super) fn excess(name: &str, fill: Fill) -> Option<String> {
+    (fill.held > fill.most).then(|| format!("has {} {name}, more than the limit of {}", fill.held, fill.most))
+}
+
+/// How long the traffic of a cluster at rest is counted.
+const RESTING: Duration = Duration::from_secs(5);
+
+/// What a node at rest sends at most in a second.
+const MAX_IDLE_REQUESTS: u64 = 3;
+const MAX_IDLE_BYTES: u64 = 2_000;
+
+pub(super) fn restless_cluster<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
+    Box::pin(async move {
+        let before = net.counts();
+        net.advance(RESTING).await;
+        let sent = net.counts().since(before);
+        let node_seconds = (reporting(net).count() as u64 * RESTING.as_secs()).max(1);
+        let detection = &net.0.settings.membership.detection;
+        // a probe that is slower than its timeout is repeated through each relay
+        let tries = if 4 * history.latency > detection.probe_timeout { 1 + u64::from(detection.relays) } else { 1 };
+        let periods = tries * Duration::from_secs(1).div_duration_f64(detection.probe_interval).ceil() as u64;
+        let requests = sent.requests / node_seconds;
+        let bytes = sent.bytes / node_seconds;
+        (requests > periods * MAX_IDLE_REQUESTS || bytes > periods * MAX_IDLE_BYTES)
+            .then(|| format!("each node still sends {requests} requests and {bytes} bytes a second"))
+    })
 }
 
 pub(super) fn unfinished_changes<'a>(net: &'a Net, _: &'a History) -> CheckFuture<'a> {
@@ -68,15 +88,15 @@ pub(super) fn unfinished_work<'a>(net: &'a Net, history: &'a History) -> CheckFu
         let has_detours = (history.ledger.borrow().uses_topics || waits_for_values) && lists_silent_member(net).await;
         history.exempts(Exemption::DetourToSilentMember, has_detours);
         let names = MUST_EMPTY.into_iter().filter(|name| !has_detours || !matches!(*name, "calls" | "relayedCalls"));
-        let relays = unfinished_relays(net, history).await;
-        remaining(net, reporting(net), &names.collect::<Vec<_>>()).await.or(relays)
+        let relays = unfinished_relays(net, history);
+        remaining(net, reporting(net), &names.collect::<Vec<_>>()).or(relays)
     })
 }
 
-pub(super) async fn unfinished_relays(net: &Net, history: &History) -> Option<String> {
+pub(super) fn unfinished_relays(net: &Net, history: &History) -> Option<String> {
     let mut found = None;
     for node in reporting(net).filter(|node| !history.seen_without_relays.borrow().contains(node)) {
-        match remaining(net, [node], &[RELAYS]).await {
+        match remaining(net, [node], &[RELAYS]) {
             Some(what) => found = found.or(Some(what)),
             None => history.seen_without_relays.borrow_mut().extend([node]),
         }
@@ -98,27 +118,13 @@ async fn lists_silent_member(net: &Net) -> bool {
 }
 
 pub(super) fn unsent_requests<'a>(net: &'a Net, _: &'a History) -> CheckFuture<'a> {
-    Box::pin(remaining(net, reporting(net), &["gossip.requests"]))
+    Box::pin(ready(remaining(net, reporting(net), &["gossip.requests"])))
 }
 
 /// What is left of these parts on these nodes.
-async fn remaining(net: &Net, nodes: impl IntoIterator<Item = usize>, names: &[&str]) -> Option<String> {
-    for node in nodes {
-        let load = match load_of(net, node).await {
-            Ok(load) => load,
-            Err(why) => return Some(why),
-        };
-        for name in names {
-            match load.get(*name) {
-                Some(fill) if fill.held > 0 => {
-                    return Some(format!("node {node} still has {} {name}", fill.held));
-                }
-                // a node without peers has no gossip, and a node without membership has no membership
-                Some(_) => {}
-                None if name.contains('.') => {}
-                None => return Some(format!("node {node} does not report {name}")),
-            }
-        }
-    }
-    None
+fn remaining(net: &Net, nodes: impl IntoIterator<Item = usize>, names: &[&str]) -> Option<String> {
+    let left = |name: &str, fill: Fill| {
+        (fill.held > 0 && names.contains(&name)).then(|| format!("still has {} {name}", fill.held))
+    };
+    nodes.into_iter().find_map(|node| find_in_load(net, node, left))
 }

@@ -7,22 +7,28 @@ use std::{
 
 use chinwag_protocol::call::DEFAULT_DEADLINE;
 
-use super::{future::CheckFuture, reports::use_up};
+use super::{future::CheckFuture, reports::use_up, stays::Stays};
 use crate::{
     Net,
     checks::{
         exemptions::Exemption,
-        history::{History, Sent},
-        timeline::{Fault, Losses},
+        history::{History, Sent, Told},
+        timeline::{Fault, Losses, MOMENT, Process, SPREAD},
     },
+    gid,
     workloads::{
+        clients::Operation,
         handlers::{Handler, Sending},
+        lies::was_lied_about,
         streams::Streams,
     },
 };
 
 /// The character that pads messages to their length. No name in a call contains it.
 pub(in super::super) const PADDING: char = '~';
+
+/// The longest time until a message has run or is counted: a minute for a silent node, and half a minute for a missing actor.
+const MAX_WAITING_TIME: Duration = Duration::from_secs(90);
 
 pub(super) fn duplicates<'a>(net: &'a Net, _: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
@@ -46,10 +52,13 @@ pub(super) fn duplicates<'a>(net: &'a Net, _: &'a History) -> CheckFuture<'a> {
 /// A node that was to start a message, and is still in the same life, must have performed it.
 pub(super) fn unperformed_own_messages<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
+        let stays = Stays::of(net, history, &gid(net.group()));
         history.told.iter().filter(|told| net.is_up(told.node) && net.life(told.node) == told.life).find_map(|told| {
+            let is_member = !history.changes_group || stays.since(told.node).is_some_and(|since| since < told.at);
             let heard = net.heard(told.node);
             let has = heard.iter().any(|heard| heard.life == told.life && *heard.message == *told.message);
-            (!has).then(|| format!("node {} was to start {:?} and has not heard it", told.node, shown(&told.message)))
+            (is_member && !has)
+                .then(|| format!("node {} was to start {:?} and has not heard it", told.node, shown(&told.message)))
         })
     })
 }
@@ -58,32 +67,37 @@ pub(super) fn unperformed_own_messages<'a>(net: &'a Net, history: &'a History) -
 /// own node. The sender of a rumor for a missing method has counted that, too.
 pub(super) fn unreported_messages<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
-        let runs = |node: usize, life: u32| net.is_up(node) && net.life(node) == life && !net.node(node).is_stopping();
-        let mut open: BTreeMap<(usize, &str), u64> = BTreeMap::new();
+        let timeline = net.timeline();
+        let has_ended_with = |process: Process, told: &Told| {
+            timeline.losses.get(&process).is_some_and(|losses| losses.at < told.at + MAX_WAITING_TIME)
+        };
+        let mut open: BTreeMap<(Process, &str), u64> = BTreeMap::new();
         for Sent { told, to: (to, life), how, handler } in &history.sent {
+            let sender = (told.node, told.life);
             let has_run = net.heard(*to).iter().any(|heard| *heard.message == *told.message);
             if has_run
                 || *how == Sending::Call
-                || history.exempts(Exemption::SenderHasEnded, !runs(told.node, told.life))
+                || history.exempts(Exemption::SenderHasEnded, has_ended_with(sender, told))
             {
                 continue;
             }
             match how {
-                Sending::Gossip => *open.entry((told.node, "rumor")).or_default() += 1,
-                Sending::Post if !history.exempts(Exemption::ReceiverWasKilled, !runs(*to, *life)) => {
+                Sending::Gossip => *open.entry((sender, "rumor")).or_default() += 1,
+                Sending::Post if !history.exempts(Exemption::ReceiverWasKilled, has_ended_with((*to, *life), told)) => {
                     if *to == told.node && *handler == Handler::Slow && told.life == 0 && !told.at.is_zero() {
                         return Some(format!(
                             "node {to} has accepted {:?} for its own actor, which has not run it",
                             told.message
                         ));
                     }
-                    *open.entry((told.node, "message")).or_default() += 1;
+                    *open.entry((sender, "message")).or_default() += 1;
                 }
                 Sending::Post | Sending::Call => {}
             }
         }
-        for ((node, kind), count) in open {
-            let losses = Losses::of(&net.node(node));
+        for ((process @ (node, _), kind), count) in open {
+            let losses =
+                timeline.losses.get(&process).copied().unwrap_or_else(|| Losses::of(&net.node(node), net.now()));
             let reported = if kind == "rumor" { losses.rumors } else { losses.messages };
             if !history.exempts(Exemption::Counted, reported >= count) {
                 return Some(format!("{count} {kind}s of node {node} have not run, and it has reported {reported}"));
@@ -116,6 +130,10 @@ async fn seeing(net: &Net, nodes: Vec<usize>, others: &[usize]) -> Vec<usize> {
 /// earlier life performs also what was sent while it was down, except for as many messages as it was performing when it crashed.
 pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
+        if history.told.is_empty() {
+            return None;
+        }
+        let stays = Stays::of(net, history, &gid(net.group()));
         let has = |node: usize| -> BTreeSet<_> {
             let life = net.life(node);
             net.heard(node).into_iter().filter(|heard| heard.life == life).map(|heard| heard.message).collect()
@@ -126,9 +144,16 @@ pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckF
             net.heard(node).iter().any(|heard| heard.life >= remembers && *heard.message == *message)
         };
         let mut skipped: Vec<u64> = (0..net.len()).map(|node| net.skipped_in_crashes(node)).collect();
+        let mut gaps: Vec<u64> = (0..net.len()).map(|node| reported_gaps(net, node)).collect();
+        let rumors = history.told.len()
+            + history.sent.len()
+            + history.ledger.borrow().writes as usize
+            + history.journal.borrow().entries.len();
+        let may_be_dropped = history.retained.is_some_and(|retained| rumors > retained as usize);
         let mut done = BTreeSet::new();
         // newcomers may or may not hear messages that are older than their entry
-        let counts = |node: usize| net.is_up(node) && history.joined(net, node).is_none();
+        let counts =
+            |node: usize| net.is_up(node) && history.joined(net, node).is_none() && stays.since(node).is_some();
         for start in 0..net.len() {
             if !counts(start) || done.contains(&start) {
                 continue;
@@ -136,26 +161,46 @@ pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckF
             let same_cluster = net.neighbours().reachable(start as u32, |node| counts(node as usize));
             let same_cluster: Vec<usize> = same_cluster.into_iter().map(|node| node as usize).collect();
             done.extend(same_cluster.iter().copied());
-            for told in &history.told {
+            for (place, told) in history.told.iter().enumerate() {
                 let (with, mut without): (Vec<usize>, Vec<usize>) =
                     same_cluster.iter().copied().partition(|&node| has[node].contains(told.message.as_str()));
                 without.retain(|&node| {
-                    let entered = net.entered_at(node).unwrap_or(Duration::MAX);
+                    if has_performed(node, &told.message) {
+                        return false;
+                    }
+                    let entered = stays.since(node).unwrap_or(Duration::MAX);
                     let is_newcomer = !entered.is_zero();
-                    !has_performed(node, &told.message)
-                        && !history.exempts(Exemption::HoldersHaveEnded, with.is_empty())
+                    let is_later = |other: &&Told| {
+                        other.node == told.node && other.life == told.life && other.service == told.service
+                    };
+                    // an earlier process may have reported the gap
+                    let has_gone_on = net.remembers(node) == net.life(node)
+                        && history.told[place..]
+                            .iter()
+                            .filter(is_later)
+                            .any(|later| has[node].contains(later.message.as_str()));
+                    let is_unavailable = with.is_empty() || may_be_dropped;
+                    let misjudged = (history.healed + SPREAD).saturating_sub(told.at).mul_f64(history.drift);
+                    !history.exempts(Exemption::HoldersHaveEnded, with.is_empty() && !has_gone_on)
+                        && !history.exempts(Exemption::GapIsAwaited, may_be_dropped && !has_gone_on)
+                        && !history
+                            .exempts(Exemption::MemberLies, is_unavailable && was_lied_about(net, told.node, net.now()))
                         && !history.exempts(Exemption::BeforeEntry, is_newcomer && entered >= told.at)
-                        && !history.exempts(Exemption::WrongClockRate, is_newcomer && history.has_wrong_rates)
+                        && !history.exempts(Exemption::WrongClockRate, is_newcomer && entered + misjudged >= told.at)
+                        && !history.exempts(Exemption::WithinGap, is_unavailable && use_up(&mut gaps[node], &mut 1))
                         && !history.exempts(Exemption::SkippedInCrash, use_up(&mut skipped[node], &mut 1))
                 });
-                if history.exempts(Exemption::ClustersMayHaveMerged, history.clusters_may_have_joined(net)) {
+                if !without.is_empty()
+                    && history.exempts(Exemption::ClustersMayHaveMerged, history.cluster_may_have_joined(net, start))
+                {
                     without = seeing(net, without, &with).await;
                 }
-                if let (Some(with), Some(without)) = (with.first(), without.first()) {
-                    return Some(format!(
-                        "node {with} has heard {:?} and node {without} has not",
-                        shown(&told.message)
-                    ));
+                if let Some(without) = without.first() {
+                    let message = shown(&told.message);
+                    return Some(match with.first() {
+                        Some(with) => format!("node {with} has heard {message:?} and node {without} has not"),
+                        None => format!("node {without} has skipped {message:?} without a gap"),
+                    });
                 }
             }
         }
@@ -180,7 +225,7 @@ pub(super) fn overtaken_messages<'a>(net: &'a Net, history: &'a History) -> Chec
                 let (place, sender) = *sent.get(&*heard.message)?;
                 let (before, earlier) =
                     last.insert((heard.life.min(net.remembers(node)), sender), (place, heard.message.clone()))?;
-                (before > place)
+                (before > place && !history.exempts(Exemption::MemberLies, was_lied_about(net, sender.0, heard.at)))
                     .then(|| format!("node {node} has heard {:?} after {:?}", shown(&heard.message), shown(&earlier)))
             })
         })
@@ -213,8 +258,7 @@ pub(super) fn false_gaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
             let is_told = timeline.seeds.is_empty()
                 || seeds.any(|((seed, _), life)| life.ready <= began && entered < life.ended && !is_paused(*seed));
             drop(timeline);
-            let is_due =
-                |started: Duration| started >= began || history.exempts(Exemption::NewcomerWithoutSeed, !is_told);
+            let is_due = |started: Duration| started >= began || history.exempts(Exemption::UndatedRumor, !is_told);
             let is_missed = |message: &str| {
                 !heard.contains(message) && net.reach(message).curve.first().is_none_or(|(first, _)| is_due(*first))
             };
@@ -228,8 +272,20 @@ pub(super) fn false_gaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
                 .filter(|sent| sent.how == Sending::Gossip && is_due(sent.told.at + DEFAULT_DEADLINE));
             // a write to a shared value is a rumor, too
             let old_writes = ledger.written.iter().filter(|at| !is_due(**at - net.0.network.started));
+            let stays = Stays::of_clients(net, history);
+            let canaries = history.canaries.borrow().iter().filter(|canary| is_missed(canary)).count();
             let of_clients = journal.entries.iter().filter(|entry| {
-                is_due(entry.end) && (entry.what.is_write() || entry.what.is_rumor() && is_missed(&entry.message()))
+                if entry.what == Operation::Replay {
+                    return !heard.contains(entry.message().as_str());
+                }
+                let sending = entry.start..=entry.end.saturating_add(MOMENT + history.trips());
+                is_due(entry.end)
+                    && (entry.what.is_write() || entry.what.is_rumor() && is_missed(&entry.message()))
+                    && (!stays[&entry.group].was_outside(node, &sending)
+                        || history.exempts(
+                            Exemption::UndatedRumor,
+                            net.timeline().lives[&entry.process].ended < Duration::MAX,
+                        ))
             });
             let streams = Streams::of(net);
             let spread = journal.entries.iter().filter(|entry| entry.what.is_spread());
@@ -241,8 +297,10 @@ pub(super) fn false_gaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
             }
             let missed = told.count() + sent.count() + ledger.writes as usize - old_writes.count()
                 + of_clients.count()
+                + canaries
                 + of_streams as usize;
-            if reported > missed as u64 {
+            let has_heard_lies = (0..net.len()).any(|origin| origin != node && was_lied_about(net, origin, net.now()));
+            if reported > missed as u64 && !history.exempts(Exemption::MemberLies, has_heard_lies) {
                 return Some(format!("node {node} has reported a gap of {reported} rumors, and has missed {missed}"));
             }
         }

@@ -2,6 +2,7 @@
 
 mod calls;
 mod chains;
+mod deaths;
 mod edits;
 pub(crate) mod exemptions;
 mod future;
@@ -12,8 +13,10 @@ mod load;
 mod messages;
 mod reports;
 mod rumors;
+mod sessions;
 mod sharing;
 mod singletons;
+mod stays;
 mod streams;
 mod subscriptions;
 #[cfg(test)]
@@ -31,7 +34,7 @@ use messages::{duplicates, false_gaps, missing_messages, overtaken_messages, unp
 use self::{exemptions::Exemption, history::History};
 use super::{
     Net,
-    scenario::{Action, Operation, Scenario},
+    scenario::{Action, Demand, Operation, Scenario},
 };
 
 pub(super) use messages::PADDING;
@@ -94,16 +97,11 @@ pub(super) const READY: &str = "every node becomes ready";
 pub const ORDER_CHECKS: [Check; 2] = [
     Check {
         name: "messages keep the order of their sender",
-        applies: |scenario| !scenario.has_lies(),
+        applies: |_| true,
         is_final: true,
         find: overtaken_messages,
     },
-    Check {
-        name: TRUE_GAPS,
-        applies: |scenario| !scenario.has_lies() && !scenario.has_edits(),
-        is_final: true,
-        find: false_gaps,
-    },
+    Check { name: TRUE_GAPS, applies: |_| true, is_final: true, find: false_gaps },
 ];
 
 /// The checks of the network, beside [`ORDER_CHECKS`] and that nothing panics.
@@ -117,19 +115,19 @@ pub const CHECKS: [Check; 11] = [
     Check { name: "no limit is exceeded", applies: |_| true, is_final: true, find: exceeded_limits },
     Check {
         name: "the sender of a message performs it",
-        applies: Scenario::keeps_group,
+        applies: |_| true,
         is_final: false,
         find: unperformed_own_messages,
     },
     Check {
         name: "connected nodes have heard the same messages",
-        applies: |scenario| scenario.retained.is_none() && scenario.keeps_group(),
+        applies: |_| true,
         is_final: false,
         find: missing_messages,
     },
     Check {
         name: "each view lists the known nodes without the dead",
-        applies: |scenario| scenario.watch.is_some() && scenario.keeps_group(),
+        applies: |scenario| scenario.watch.is_some(),
         is_final: false,
         find: views,
     },
@@ -147,7 +145,7 @@ pub const CHECKS: [Check; 11] = [
     },
     Check {
         name: "clusters stay separate unless they are merged",
-        applies: |scenario| !scenario.beside.is_empty() && !scenario.has_edits(),
+        applies: |scenario| !scenario.beside.is_empty(),
         is_final: false,
         find: mixed_clusters,
     },
@@ -160,7 +158,7 @@ pub const CHECKS: [Check; 11] = [
     Check { name: "nothing is under way any more", applies: |_| true, is_final: false, find: unfinished_work },
     Check {
         name: "nothing is left to send",
-        // a node offers a message for as long as it holds it, also to nodes that have dropped it
+        // the check of a cluster at rest finds the offers of rumors that their receivers have dropped
         applies: |scenario| scenario.retained.is_none(),
         is_final: false,
         find: unsent_requests,
@@ -181,6 +179,14 @@ pub(super) const EDITED: Check = Check {
     applies: |scenario| scenario.has_edits() && scenario.watch.is_some(),
     is_final: false,
     find: edits::wrong_members,
+};
+
+/// The check of a cluster at rest. It lets time pass, too.
+const QUIET: Check = Check {
+    name: "a cluster at rest is quiet",
+    applies: |scenario| scenario.demands(Demand::Forgetting),
+    is_final: false,
+    find: load::restless_cluster,
 };
 
 /// The checks of scenarios with topics and values.
@@ -212,7 +218,7 @@ pub(super) const SHARED: [Check; 4] = [
 ];
 
 /// The checks of a cluster with seeds, and of what its clients have seen. They run only after healing.
-pub(super) const CLIENTS: [Check; 21] = [
+pub(super) const CLIENTS: &[Check] = &[
     Check {
         name: "a call runs at most once, as its answer says",
         applies: |scenario| scenario.has_client(Operation::is_call),
@@ -227,13 +233,13 @@ pub(super) const CLIENTS: [Check; 21] = [
     },
     Check {
         name: "instances of a singleton overlap only during faults",
-        applies: |scenario| scenario.has_client(|what| what == Operation::Lead),
+        applies: |scenario| scenario.has_client(Operation::needs_singleton),
         is_final: true,
         find: singletons::overlaps,
     },
     Check {
         name: "one instance of a singleton remains, in the highest term",
-        applies: |scenario| scenario.has_client(|what| what == Operation::Lead),
+        applies: |scenario| scenario.has_client(Operation::needs_singleton),
         is_final: false,
         find: singletons::wrong_survivors,
     },
@@ -311,7 +317,7 @@ pub(super) const CLIENTS: [Check; 21] = [
     },
     Check {
         name: "nodes start and drain in time",
-        applies: |scenario| !scenario.seeds.is_empty() && scenario.keeps_group(),
+        applies: |scenario| !scenario.seeds.is_empty(),
         is_final: true,
         find: lifecycle::slow_starts_and_drains,
     },
@@ -329,7 +335,7 @@ pub(super) const CLIENTS: [Check; 21] = [
     },
     Check {
         name: "no acknowledged write is lost",
-        applies: |scenario| scenario.has_client(|what| what.is_write()),
+        applies: |scenario| scenario.has_client(|what| what.is_write() && what != Operation::Mark),
         is_final: false,
         find: values::lost_writes,
     },
@@ -338,6 +344,84 @@ pub(super) const CLIENTS: [Check; 21] = [
         applies: |scenario| scenario.has_client(|what| what == Operation::Replace),
         is_final: false,
         find: values::earlier_winners,
+    },
+    Check {
+        name: "no node performs a rumor from outside its stay",
+        applies: |scenario| scenario.has_client(Operation::is_rumor),
+        is_final: true,
+        find: rumors::stray_rumors,
+    },
+    Check {
+        name: "a call on a group runs on exactly its members",
+        applies: |scenario| scenario.has_client(|what| what == Operation::Census),
+        is_final: true,
+        find: calls::wrong_audiences,
+    },
+    Check {
+        name: "the values of a group last until it is deleted",
+        applies: |scenario| scenario.has_client(|what| what == Operation::Mark),
+        is_final: false,
+        find: values::wrong_marks,
+    },
+    Check {
+        name: "an end is reported once, and a clean one as such",
+        applies: |scenario| scenario.demands(Demand::Forgetting),
+        is_final: true,
+        find: deaths::wrong_reports,
+    },
+    Check {
+        name: "a process that has ended comes back into no view",
+        applies: |scenario| scenario.demands(Demand::Forgetting),
+        is_final: true,
+        find: deaths::revivals,
+    },
+    Check {
+        name: "each observer reports an end, and forgets the process",
+        applies: |scenario| scenario.demands(Demand::Forgetting),
+        is_final: false,
+        find: deaths::unnoticed_deaths,
+    },
+    Check {
+        name: "the term of a singleton never falls",
+        applies: |scenario| scenario.demands(Demand::Succession) && scenario.has_client(Operation::needs_singleton),
+        is_final: false,
+        find: singletons::fallen_terms,
+    },
+    Check {
+        name: "no call on a singleton fails because a node drains",
+        applies: |scenario| scenario.demands(Demand::Succession) && scenario.has_client(|what| what == Operation::Lead),
+        is_final: true,
+        find: singletons::failed_calls,
+    },
+    Check {
+        name: "a singleton loses no message when nodes drain or join",
+        applies: |scenario| scenario.has_client(|what| what == Operation::Post),
+        is_final: false,
+        find: singletons::lost_posts,
+    },
+    Check {
+        name: "an early address reaches a singleton",
+        applies: |scenario| scenario.has_client(|what| what == Operation::Visit),
+        is_final: true,
+        find: singletons::failed_visits,
+    },
+    Check {
+        name: "a drain lets a handler get its reply",
+        applies: |scenario| scenario.has_client(|what| what == Operation::Converse),
+        is_final: true,
+        find: sessions::broken_conversations,
+    },
+    Check {
+        name: "a drain lets an actor say goodbye",
+        applies: |scenario| scenario.has_client(Operation::needs_desk),
+        is_final: true,
+        find: sessions::refused_goodbyes,
+    },
+    Check {
+        name: "an address is delayed neither by others nor by panics",
+        applies: |scenario| scenario.has_client(|what| matches!(what, Operation::Broadcast | Operation::Provoke)),
+        is_final: false,
+        find: sessions::stalled_addresses,
     },
 ];
 
@@ -354,7 +438,13 @@ pub(super) const SEEDED_WITHIN: std::time::Duration = std::time::Duration::from_
 
 /// Iterates over all checks.
 pub(super) fn all() -> impl Iterator<Item = &'static Check> {
-    CHECKS.iter().chain(&ORDER_CHECKS).chain([&ACCEPTED, &SEEDED]).chain(&SHARED).chain(&CLIENTS).chain([&EDITED])
+    CHECKS
+        .iter()
+        .chain(&ORDER_CHECKS)
+        .chain([&ACCEPTED, &SEEDED])
+        .chain(&SHARED)
+        .chain(CLIENTS)
+        .chain([&EDITED, &QUIET])
 }
 
 /// The results of checks.
@@ -364,14 +454,16 @@ pub(super) struct CheckResults {
     pub violations: Vec<Violation>,
     /// Those with which a check has passed.
     pub exemptions: BTreeSet<Exemption>,
-    /// Whether a final check has failed.
-    pub failed_finally: bool,
-    /// The place of the check that has failed last in [`holds`](CheckResults::holds).
-    awaited: Option<usize>,
+    /// The check that has failed last in [`holds`](CheckResults::holds).
+    awaited: Option<&'static str>,
 }
 
 impl CheckResults {
+    /// Makes a check, unless it has been reported already.
     async fn one(&mut self, check: &dyn Property, net: &Net, history: &History) -> Option<Violation> {
+        if self.violations.iter().any(|reported| reported.check == check.name()) {
+            return None;
+        }
         self.checked += 1;
         let found = check.find(net, history).await;
         let exemptions = history.exemptions.take();
@@ -379,19 +471,22 @@ impl CheckResults {
             self.exemptions.extend(exemptions);
             return None;
         };
-        self.failed_finally |= check.is_final();
         Some(Violation { check: check.name(), what, at: net.now() })
     }
 
-    /// Whether all checks hold. It stops at the first that does not.
+    /// Whether no check has to be waited for. One that has failed finally is reported, and hides no other.
     pub(crate) async fn holds(&mut self, checks: &[&dyn Property], net: &Net, history: &History) -> bool {
         // While the network heals, the same check fails many times in a row. The others that may fail for a while need not run then.
         let always = checks.iter().take_while(|check| check.is_final()).count();
-        let awaited = self.awaited.filter(|awaited| (always..checks.len()).contains(awaited));
+        let awaited = checks.iter().position(|check| Some(check.name()) == self.awaited);
         for index in (0..always).chain(awaited).chain((always..checks.len()).filter(|index| Some(*index) != awaited)) {
-            if self.one(checks[index], net, history).await.is_some() {
-                self.awaited = Some(index);
-                return false;
+            match self.one(checks[index], net, history).await {
+                Some(violation) if checks[index].is_final() => self.violations.push(violation),
+                Some(violation) => {
+                    self.awaited = Some(violation.check);
+                    return false;
+                }
+                None => {}
             }
         }
         true

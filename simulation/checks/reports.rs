@@ -17,14 +17,16 @@ pub(super) struct Reports<'a> {
 impl<'a> Reports<'a> {
     pub(super) fn of(net: &'a Net, history: &'a History, node: usize) -> Reports<'a> {
         let lives = (node, net.remembers(node))..=(node, net.life(node));
-        let gaps = net.timeline().gaps.iter().filter(|gap| lives.contains(&gap.process)).copied().collect();
+        let gaps = net.timeline().gaps.iter().filter(|gap| lives.contains(&gap.process)).cloned().collect();
         Reports { net, history, gaps, skipped: net.skipped_in_crashes(node) }
     }
 
     /// Puts missing rumors of an operation into the later gaps of its origin. Returns how many do not fit.
     pub(super) fn take_from_gaps(&mut self, entry: &Entry, mut missing: u64) -> u64 {
         let origin = self.net.addr(entry.process.0).nid();
-        for gap in self.gaps.iter_mut().filter(|gap| gap.origin == origin && gap.at >= entry.start) {
+        for gap in
+            self.gaps.iter_mut().filter(|gap| gap.group == entry.group && gap.origin == origin && gap.at >= entry.start)
+        {
             self.history.exempts(Exemption::WithinGap, use_up(&mut gap.missed, &mut missing));
         }
         missing

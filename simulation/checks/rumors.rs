@@ -6,15 +6,21 @@ use std::{
     time::Duration,
 };
 
-use super::{future::CheckFuture, reports::Reports};
+use chinwag_protocol::identity::Gid;
+
+use super::{future::CheckFuture, reports::Reports, stays::Stays};
 use crate::{
     Net,
     checks::{
         exemptions::Exemption,
         history::History,
-        timeline::{Fault, MOMENT, SPREAD, Span},
+        timeline::{Fault, MOMENT, REMOVED_WITHIN, SPREAD, Span},
     },
-    workloads::clients::Operation,
+    edits::periods::Standing,
+    workloads::{
+        clients::{Entry, Journal, Operation},
+        handlers::{self, Handler},
+    },
 };
 
 /// The time that `gossip.send` takes at most while no member fails.
@@ -29,14 +35,39 @@ pub(super) fn old_rumors<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
                 journal.find(&heard.message).filter(|entry| entry.what.is_rumor() && entry.is_acknowledged())?;
             let started = timeline.lives.get(&(node, heard.life.min(net.remembers(node))))?.started;
             let is_new = heard.life >= net.remembers(node) || !net.has_disk(node);
-            (is_new && entry.end + MOMENT + history.trips() < started).then(|| {
+            (is_new && entry.what != Operation::Replay && entry.end + MOMENT + history.trips() < started).then(|| {
                 format!("node {node}, which has started at {started:?}, has performed {entry} at {:?}", heard.at)
             })
         })
     })))
 }
 
-/// The rumors of one client to one actor keep their order, also through the restarts of a member that has a disk.
+/// A node performs no rumor that was sent while it was outside the group, unless that has `replay` and the node has entered since.
+pub(super) fn stray_rumors<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
+    let stays = Stays::of_clients(net, history);
+    let journal = history.journal.borrow();
+    Box::pin(ready((0..net.len()).find_map(|node| {
+        net.heard(node).into_iter().find_map(|heard| {
+            let entry = journal.find(&heard.message).filter(|entry| entry.what.is_rumor())?;
+            let stays = &stays[&entry.group];
+            let began = entry.end.saturating_add(MOMENT + history.trips());
+            let when = if stays.was_outside(node, &(entry.start..=heard.at)) {
+                if stays.has_listed(node, node, &(Duration::ZERO..=entry.start)) {
+                    "is no member any more"
+                } else {
+                    "has never been a member"
+                }
+            } else if entry.what != Operation::Replay && stays.was_outside(node, &(entry.start..=began)) {
+                "has entered later"
+            } else {
+                return None;
+            };
+            Some(format!("node {node}, which {when}, has performed {entry} at {:?}", heard.at))
+        })
+    })))
+}
+
+/// The rumors of one origin to one actor keep their order, also through the restarts of a member that has a disk.
 pub(super) fn swapped_rumors<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     let journal = history.journal.borrow();
     Box::pin(ready((0..net.len()).find_map(|node| {
@@ -44,8 +75,14 @@ pub(super) fn swapped_rumors<'a>(net: &'a Net, history: &'a History) -> CheckFut
         net.heard(node).into_iter().find_map(|heard| {
             let entry =
                 journal.find(&heard.message).filter(|entry| entry.what.is_rumor() && entry.is_acknowledged())?;
-            let earlier = last.insert((heard.life.min(net.remembers(node)), entry.client, entry.process), entry)?;
-            (earlier.number > entry.number).then(|| format!("node {node} has performed {entry} after {earlier}"))
+            let actor = entry.what.handler().map(Handler::names);
+            let stream = (heard.life.min(net.remembers(node)), entry.process, &entry.group, actor);
+            // operations that overlap in time have no order
+            let latest: &mut &Entry = last.entry(stream).or_insert(entry);
+            if entry.start > latest.start {
+                *latest = entry;
+            }
+            (entry.end < latest.start).then(|| format!("node {node} has performed {entry} after {latest}"))
         })
     })))
 }
@@ -56,10 +93,16 @@ pub(super) fn slow_sends<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
     let journal = history.journal.borrow();
     let timeline = net.timeline();
     // origins wait for a member with a backlog
-    let has_backlog = journal.entries.iter().any(|entry| matches!(entry.what, Operation::Backlog | Operation::Late));
+    let backlog_time = handlers::LATEST_OFFER + handlers::SLOW * journal.of(Operation::Backlog).count() as u32;
+    let meets_backlog = |send: &Entry| {
+        let mut backlog = journal.of(Operation::Backlog).chain(journal.of(Operation::Late));
+        backlog.any(|slow| {
+            slow.start <= send.end && send.start <= timeline.spread(slow.start, slow.start).saturating_add(backlog_time)
+        })
+    };
     let rumors: usize = journal.entries.iter().map(|entry| entry.what.most_rumors()).sum();
     let retains_few = net.0.settings.retained_rumors < 2 * rumors;
-    let may_wait = has_backlog && net.0.settings.retained_rumors < rumors;
+    let may_wait = net.0.settings.retained_rumors < rumors;
     let sends = journal.entries.iter().filter(|entry| entry.what == Operation::Gossip && entry.result.is_some());
     let slow: Vec<_> = sends.filter(|entry| entry.end - entry.start > MAX_SEND_TIME + history.trips()).collect();
     Box::pin(ready(slow.iter().find_map(|entry| {
@@ -74,12 +117,12 @@ pub(super) fn slow_sends<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
             _ => false,
         };
         let is_exempt = history.exempts(Exemption::SlowSendDuringFault, !is_due)
-            || history.exempts(Exemption::SlowMember, may_wait);
+            || history.exempts(Exemption::SlowMember, may_wait && meets_backlog(entry));
         (!is_exempt).then(|| format!("{entry} took {:?}", entry.end - entry.start))
     })))
 }
 
-/// A member performs each rumor that was sent after it was first ready. A clean stop loses none.
+/// A member performs each rumor that was sent during its stay. A clean stop loses none.
 pub(super) fn missing_rumors<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(ready(account_for_rumors(net, history).err()))
 }
@@ -90,45 +133,155 @@ pub(super) fn account_for_rumors<'a>(
     history: &'a History,
 ) -> Result<BTreeMap<usize, Reports<'a>>, String> {
     let journal = history.journal.borrow();
-    let timeline = net.timeline();
+    let mut all = BTreeMap::from_iter(net.present().map(|node| (node, Reports::of(net, history, node))));
     let performed = |node: usize, since: u32| -> BTreeSet<usize> {
         let heard = net.heard(node).into_iter().filter(|heard| heard.life >= since);
         heard.filter_map(|heard| Some(journal.find(&heard.message)?.number)).collect()
     };
     let held = Vec::from_iter((0..net.len()).map(|node| performed(node, net.life(node))));
-    let runs_since = |node: usize| timeline.lives.get(&(node, net.life(node))).map(|life| life.ready);
-    let mut all = BTreeMap::from_iter(net.present().map(|node| (node, Reports::of(net, history, node))));
-    for (&node, reports) in &mut all {
-        let has = performed(node, net.remembers(node));
-        let entered = net.entered_at(node).unwrap_or(Duration::MAX);
-        // for each origin, when it sent the first rumor that this node may lack; a write is a rumor, too
-        let mut first_lacking = BTreeMap::new();
-        let rumors = journal.entries.iter().filter(|entry| entry.what.is_rumor() || entry.what.is_write());
-        for entry in rumors.filter(|entry| !has.contains(&entry.number)) {
-            if history.exempts(Exemption::BeforeEntry, entry.start <= entered) {
-                continue;
-            }
-            let first = *first_lacking.entry(entry.process).or_insert(entry.start);
-            if entry.what.is_write() || !entry.is_acknowledged() {
-                continue;
-            }
-            let origin = &timeline.lives[&entry.process];
-            let has_left = |span: &Span| [Fault::Left(node), Fault::Left(entry.process.0)].contains(&span.fault);
-            let holds = |other: usize| held[other].contains(&entry.number) && runs_since(other) < Some(first);
-            let was_handed_over =
-                origin.has_drained && timeline.has_only_drains(first, origin.ended) && runs_since(node) < Some(first);
-            let is_held = origin.ended == Duration::MAX || was_handed_over || net.present().any(holds);
-            let is_own_loss = node == entry.process.0 && origin.was_killed && origin.ended < entry.end + SPREAD;
-            let is_explained = history
-                .exempts(Exemption::NodeHasLeft, timeline.faults(entry.start, entry.end).any(has_left))
-                || history.exempts(Exemption::OwnRumorInCrash, is_own_loss)
-                || history.exempts(Exemption::HoldersHaveEnded, !is_held)
-                || reports.take_from_gaps(entry, 1) == 0
-                || reports.take_skipped();
-            if !is_explained {
-                return Err(format!("node {node} has not performed {entry}"));
-            }
+    for (group, stays) in Stays::of_clients(net, history) {
+        let entered = (0..net.len()).map(|node| stays.since(node).unwrap_or(Duration::MAX)).collect();
+        let audit = RumorAudit { net, history, journal: &journal, group, stays, entered, held: &held };
+        for (&node, reports) in &mut all {
+            audit.account(node, &performed(node, net.remembers(node)), reports)?;
         }
     }
     Ok(all)
+}
+
+/// The rumors of one group.
+struct RumorAudit<'a> {
+    net: &'a Net,
+    history: &'a History,
+    journal: &'a Journal,
+    group: Gid,
+    stays: Stays<'a>,
+    /// By node, when its present stay began.
+    entered: Vec<Duration>,
+    /// By node, the operations that its present process has performed.
+    held: &'a [BTreeSet<usize>],
+}
+
+impl RumorAudit<'_> {
+    /// A write is a rumor, too.
+    fn rumors(&self) -> impl Iterator<Item = &Entry> {
+        self.journal
+            .entries
+            .iter()
+            .filter(|entry| entry.group == self.group && (entry.what.is_rumor() || entry.what.is_write()))
+    }
+
+    fn account(&self, node: usize, performed: &BTreeSet<usize>, reports: &mut Reports) -> Result<(), String> {
+        // for each origin, the last rumor that this node has performed, and when it sent the first one that this node may lack
+        let mut last_performed = BTreeMap::new();
+        let mut first_lacking = BTreeMap::new();
+        for entry in self.rumors() {
+            if performed.contains(&entry.number) {
+                if entry.what != Operation::Replay {
+                    last_performed.insert(entry.process, entry);
+                }
+                continue;
+            }
+            let Some(why) = self.why_owed(node, entry, last_performed.get(&entry.process).copied()) else { continue };
+            let first = *first_lacking.entry(entry.process).or_insert(entry.start);
+            if entry.what.is_rumor()
+                && entry.is_acknowledged()
+                && !self.is_exempt(node, entry, first)
+                && reports.take_from_gaps(entry, 1) > 0
+                && !reports.take_skipped()
+            {
+                return Err(format!("node {node} has not performed {entry}, {why}"));
+            }
+        }
+        Ok(())
+    }
+
+    fn why_owed(&self, node: usize, entry: &Entry, previous: Option<&Entry>) -> Option<&'static str> {
+        let origin = entry.process.0;
+        let sending = entry.start..=entry.start;
+        let entered = self.entered[node];
+        if entered == Duration::MAX {
+            return None;
+        }
+        if self.stays.holds(origin, node, Standing::In, &sending) && self.stays.reaches(origin, node, entry.start) {
+            if entered < entry.start {
+                return Some("which was sent during its stay");
+            }
+            if previous.is_some_and(|previous| {
+                previous.end < entry.start
+                    && self.held[node].contains(&previous.number)
+                    && self.stays.holds(node, node, Standing::In, &(previous.start..=self.net.now()))
+            }) {
+                return Some("which follows one that it has performed");
+            }
+        }
+        if entry.what == Operation::Replay
+            && origin != node
+            && self.is_retained(entry)
+            && self.fellows(node, entry.start).any(|other| self.held[other].contains(&entry.number))
+        {
+            return Some("which a member retains");
+        }
+        self.history.exempts(Exemption::BeforeEntry, true);
+        None
+    }
+
+    fn is_retained(&self, entry: &Entry) -> bool {
+        self.history.retained.is_none() && self.net.now() < entry.start + self.net.0.settings.retained_age
+    }
+
+    /// Iterates over the members that list a node, and have run in the group since before some time.
+    fn fellows(&self, node: usize, since: Duration) -> impl Iterator<Item = usize> {
+        let net = self.net;
+        net.present().filter(move |other| {
+            self.entered[*other] < since
+                && net.timeline().lives.get(&(*other, net.life(*other))).is_some_and(|life| life.ready < since)
+                && self.stays.holds(*other, node, Standing::In, &(net.now()..=net.now()))
+        })
+    }
+
+    /// `first` is when the origin sent the first rumor that the node lacks.
+    fn is_exempt(&self, node: usize, entry: &Entry, first: Duration) -> bool {
+        let RumorAudit { net, history, .. } = *self;
+        let timeline = net.timeline();
+        let sender = entry.process.0;
+        let origin = &timeline.lives[&entry.process];
+        let has_left = |span: &Span| [Fault::Left(node), Fault::Left(sender)].contains(&span.fault);
+        let is_own_loss = node == sender && origin.was_killed && origin.ended < entry.end + SPREAD;
+        let has_run = self.fellows(node, first).any(|other| other == node);
+        let was_handed_over = has_run
+            && (origin.has_drained && timeline.has_only_drains(first, origin.ended)
+                || timeline.faults(first, entry.end + SPREAD).next().is_none()
+                    && self.stays.has_listed(sender, node, &(first..=first)));
+        let is_with_origin = origin.ended == Duration::MAX && self.entered[sender] <= entry.start;
+        let is_held = is_with_origin
+            || was_handed_over
+            || self.fellows(node, first).any(|other| self.held[other].contains(&entry.number));
+        history.exempts(Exemption::NodeHasLeft, timeline.faults(entry.start, entry.end).any(has_left))
+            || history.exempts(Exemption::OwnRumorInCrash, is_own_loss)
+            || history.exempts(Exemption::HoldersHaveEnded, !is_held && !self.is_number_known(node, entry))
+            || history.exempts(Exemption::GapIsAwaited, !is_with_origin && self.may_wait_for_silent_node(first))
+    }
+
+    /// Whether a member that runs has performed a rumor, or a later one of its origin.
+    fn is_number_known(&self, node: usize, entry: &Entry) -> bool {
+        let mut since = self.rumors().filter(|other| {
+            other.process == entry.process && (other.number == entry.number || other.start > entry.end)
+        });
+        since.any(|other| self.fellows(node, other.start).any(|member| self.held[member].contains(&other.number)))
+    }
+
+    /// Whether a node that has gone for ever may hold a rumor that has not expired.
+    fn may_wait_for_silent_node(&self, sent: Duration) -> bool {
+        let net = self.net;
+        let timeline = net.timeline();
+        let has_gone = |node: usize| {
+            !net.lives(node)
+                && timeline
+                    .lives
+                    .get(&(node, net.life(node)))
+                    .is_some_and(|life| life.was_killed && sent <= life.ended + REMOVED_WITHIN)
+        };
+        net.now() < sent + net.0.settings.retained_age && (0..net.len()).any(has_gone)
+    }
 }

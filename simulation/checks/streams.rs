@@ -50,7 +50,7 @@ pub(super) fn lagging_members<'a>(net: &'a Net, history: &'a History) -> CheckFu
             let was_ready = timeline.lives.get(&process)?.ready < entry.start;
             let is_late = (lacking > 0 || last > due)
                 && !history.exempts(Exemption::BeforeEntry, !was_ready)
-                && !history.exempts(Exemption::SlowMember, !streams.throttled.borrow().is_empty())
+                && !history.exempts(Exemption::SlowMember, streams.slow_until() > entry.start)
                 && !history.exempts(Exemption::FloodDuringFault, !has_third);
             is_late
                 .then(|| format!("node {node} lacks {lacking} messages of {entry}, and had its last one at {last:?}"))
@@ -63,7 +63,7 @@ pub(super) fn lagging_members<'a>(net: &'a Net, history: &'a History) -> CheckFu
 pub(super) fn incomplete_streams<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
         let mut losses = net.timeline().losses.clone();
-        losses.extend(net.present().map(|node| ((node, net.life(node)), Losses::of(&net.node(node)))));
+        losses.extend(net.present().map(|node| ((node, net.life(node)), Losses::of(&net.node(node), net.now()))));
         let journal = history.journal.borrow();
         // another check reports a single rumor that is missing
         for (node, mut reports) in account_for_rumors(net, history).ok()? {
@@ -72,10 +72,11 @@ pub(super) fn incomplete_streams<'a>(net: &'a Net, history: &'a History) -> Chec
                 entry.what.is_spread() || entry.what == Operation::Tell && receiver_of(net, entry.process.0) == node
             };
             for entry in journal.entries.iter().filter(is_for_node) {
-                let mut missing = u64::from(Streams::of(net).lacking(entry.number, process));
-                if missing == 0 || is_exempt(net, history, entry, node) {
+                let lacking = Streams::of(net).lacking(entry.number, process);
+                if lacking == 0 {
                     continue;
                 }
+                let mut missing = u64::from(lacking.saturating_sub(exempt(net, history, entry, node)));
                 if entry.what.is_spread() {
                     missing = reports.take_from_gaps(entry, missing);
                     history.exempts(
@@ -97,24 +98,37 @@ pub(super) fn incomplete_streams<'a>(net: &'a Net, history: &'a History) -> Chec
     })
 }
 
-/// Returns whether a stream is not owed to the present life of a node.
-fn is_exempt(net: &Net, history: &History, entry: &Entry, node: usize) -> bool {
+/// Returns how many messages of a stream are not owed to the present life of a node.
+fn exempt(net: &Net, history: &History, entry: &Entry, node: usize) -> u32 {
     let timeline = net.timeline();
     let sender = &timeline.lives[&entry.process];
-    let has_ended = sender.ended < Duration::MAX;
-    let mut faults = timeline.faults(entry.start, net.now());
-    let has_left = faults.any(|span| [Fault::Left(node), Fault::Left(entry.process.0)].contains(&span.fault));
+    let streams = Streams::of(net);
+    let ends = [entry.process.0, node];
+    // an origin waits for each member, and the sender of one-way messages only for their receiver
+    let delivered = timeline.spread_despite(
+        entry.start,
+        entry.end.max(streams.slow_until()).saturating_add(FLOOD_LATENCIES * history.latency),
+        |span| entry.what.is_spread() || timeline.concerns(span, &ends),
+    );
+    let under_way = entry.start..delivered;
+    let has_ended = under_way.contains(&sender.ended);
+    let has_left =
+        timeline.faults_among(&ends, entry.start, delivered).any(|span| matches!(span.fault, Fault::Left(_)));
     let has_kept_some = timeline.losses.get(&entry.process).is_some_and(|losses| losses.has_kept_some);
     // the member to which a drain hands its rumors can end in turn
-    let another_has_ended = timeline
-        .lives
-        .iter()
-        .any(|(process, life)| *process != entry.process && (entry.start..Duration::MAX).contains(&life.ended));
+    let another_has_ended =
+        timeline.lives.iter().any(|(process, life)| *process != entry.process && under_way.contains(&life.ended));
     let is_undisturbed_flood = entry.what == Operation::Flood && timeline.has_only_drains(entry.start, sender.ended);
-    history.exempts(Exemption::BeforeEntry, timeline.lives[&(node, net.life(node))].ready >= entry.start)
+    if history.exempts(Exemption::BeforeEntry, timeline.lives[&(node, net.life(node))].ready >= entry.start)
         || history.exempts(Exemption::NodeHasLeft, has_left)
-        || history.exempts(Exemption::SenderHasEnded, has_ended && !sender.has_drained)
-        || history.exempts(Exemption::ReportedByDrain, has_kept_some && !is_undisturbed_flood)
+    {
+        return u32::MAX;
+    }
+    let has_lost_queue = history.exempts(Exemption::SenderHasEnded, has_ended && sender.was_killed)
+        || history.exempts(Exemption::ReportedByDrain, has_ended && has_kept_some && !is_undisturbed_flood)
         || history
-            .exempts(Exemption::HoldersHaveEnded, entry.what == Operation::Spread && has_ended && another_has_ended)
+            .exempts(Exemption::HoldersHaveEnded, entry.what == Operation::Spread && has_ended && another_has_ended);
+    // only the messages after the last one that a survivor has performed can be lost so
+    let tails = net.present().map(|other| streams.after_last(entry.number, (other, net.life(other))));
+    if has_lost_queue { tails.min().unwrap_or(0) } else { 0 }
 }

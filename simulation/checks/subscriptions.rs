@@ -8,7 +8,7 @@ use crate::{
     checks::{
         exemptions::Exemption,
         history::History,
-        timeline::{Fault, Process},
+        timeline::{Fault, Process, REMOVED_WITHIN},
     },
     workloads::{
         clients::{Seen, TOPIC},
@@ -18,9 +18,6 @@ use crate::{
 
 /// The time after the stall time within which a subscriber has its gap.
 const GAP_WITHIN: Duration = Duration::from_secs(3);
-
-/// The time within which members are removed, even if many fall silent at once.
-const REMOVED_WITHIN: Duration = Duration::from_secs(20);
 
 /// Within the stall time, a subscriber has a message, a gap in its place, or the end of its subscription.
 pub(super) fn silent_subscriptions<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {

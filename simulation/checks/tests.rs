@@ -3,11 +3,12 @@ use std::{
     time::Duration,
 };
 
+use chinwag_actors::load::Fill;
 use chinwag_protocol::swim::Status;
 
 use super::{
     groups::{Statuses, joins, mixed_clusters, puts, unknown_groups_after_restart},
-    load::{MUST_EMPTY, RELAYS, excess, load_of, unfinished_relays},
+    load::{MUST_EMPTY, RELAYS, excess, find_in_load, unfinished_relays},
     messages::unperformed_own_messages,
 };
 use crate::{
@@ -23,7 +24,7 @@ fn nodes_report_every_part_of_the_load_that_must_empty() {
     let loads = Simulation::new(1).settings(settings).run(|net| async move {
         net.tell(0, "news");
         net.advance(Duration::from_millis(2_000)).await;
-        load_of(&net, 0).await.unwrap()
+        net.node(0).status().load().await.unwrap()
     });
     let load = loads.unwrap();
     for name in MUST_EMPTY.iter().chain(&["gossip.requests", RELAYS]) {
@@ -44,8 +45,8 @@ fn probes_for_others_are_unfinished_only_until_each_node_was_without_one() {
                 break;
             }
             net.advance(Duration::from_millis(100)).await;
-            if unfinished_relays(&net, &new()).await.is_some() {
-                found.push(unfinished_relays(&net, &history).await.is_some());
+            if unfinished_relays(&net, &new()).is_some() {
+                found.push(unfinished_relays(&net, &history).is_some());
             }
         }
         // each of these times had a node with such a probe
@@ -171,7 +172,8 @@ fn only_an_early_end_between_other_nodes_may_cut_an_overlay() {
             let mut history = History::new(4, &[], true, BTreeSet::new());
             history.settled = Duration::from_secs(settled);
             history.end(&net, node);
-            history.overlay_may_be_cut(&net)
+            assert!(!history.overlay_may_separate(&net, 2, 3));
+            history.overlay_may_separate(&net, 0, 3)
         })
     });
     assert_eq!(found.unwrap(), [false, true, false]);
@@ -203,9 +205,10 @@ fn a_listed_dead_member_is_excused_unless_liveness_is_demanded() {
 
 #[test]
 fn an_exceeded_limit_is_found() {
-    let mut load = Simulation::new(1).run(async |net| load_of(&net, 0).await.unwrap()).unwrap();
-    assert_eq!(excess(&load), None);
-    let calls = load.get_mut("calls").unwrap();
-    calls.held = calls.most + 1;
-    assert!(excess(&load).unwrap().contains("calls, more than the limit"));
+    let test = Simulation::new(1).run(async |net| {
+        assert_eq!(find_in_load(&net, 0, excess), None);
+        let overfull = |name: &str, fill: Fill| excess(name, Fill { held: fill.most.saturating_add(1), ..fill });
+        assert!(find_in_load(&net, 0, overfull).unwrap().contains("calls, more than the limit"));
+    });
+    test.unwrap();
 }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use chinwag_actors::handle::NodeHandle;
-use chinwag_protocol::identity::Nid;
+use chinwag_protocol::identity::{Gid, Nid};
 
 /// A node, and its life.
 pub(crate) type Process = (usize, u32);
@@ -15,6 +15,12 @@ const REPAIR: Duration = Duration::from_secs(20);
 /// How long a cluster takes at most to recover from a fault of the network: members that were removed are tried again at intervals.
 const RECOVERY: Duration = Duration::from_secs(15);
 
+/// The time within which members are removed, even if many fall silent at once.
+pub(crate) const REMOVED_WITHIN: Duration = Duration::from_secs(20);
+
+/// The time after which a disk has what its node knows. It is a guess.
+pub(crate) const SAVED_WITHIN: Duration = Duration::from_secs(3);
+
 /// Two moments that are closer than this have no order for nodes, which do not know how long a message was under way.
 pub(crate) const MOMENT: Duration = Duration::from_millis(100);
 
@@ -24,8 +30,8 @@ pub(crate) enum Fault {
     Partition,
     /// Messages are lost at random: everywhere, or from one node to another.
     Loss(Option<(usize, usize)>),
-    /// Links break.
-    Reset,
+    /// The links of a node break.
+    Reset(usize),
     /// Two nodes cannot reach each other in at least one direction. The lower number comes first.
     Cut(usize, usize),
     /// Messages from one node to another are slow.
@@ -40,6 +46,13 @@ pub(crate) enum Fault {
     Clock(usize),
     /// No seed is ready, so that the nodes that start cannot know of any other members.
     NoSeed,
+}
+
+impl Fault {
+    /// Whether a node ends, is down or starts.
+    pub(crate) fn is_absence_of(self, node: usize) -> bool {
+        self == Fault::Down(node) || self == Fault::Drain(node)
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -72,11 +85,14 @@ pub(crate) struct Life {
     /// Whether it has ended by itself after a drain.
     pub has_drained: bool,
     pub was_killed: bool,
+    /// The first life that it remembers.
+    pub remembers: u32,
 }
 
 /// Rumors of one origin that a process has reported as missed.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct ReportedGap {
+    pub group: Gid,
     pub process: Process,
     pub origin: Nid,
     pub at: Duration,
@@ -86,6 +102,8 @@ pub(crate) struct ReportedGap {
 /// What a process has counted as not performed, apart from gaps.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Losses {
+    /// When they were read.
+    pub at: Duration,
     pub rumors: u64,
     pub messages: u64,
     /// Whether its drain has said that it could not hand over its messages.
@@ -93,11 +111,12 @@ pub(crate) struct Losses {
 }
 
 impl Losses {
-    pub(crate) fn of(node: &NodeHandle) -> Losses {
+    pub(crate) fn of(node: &NodeHandle, at: Duration) -> Losses {
         let mut failures = node.message_failures();
         failures.retain(|failures| !["gap", "failed"].contains(&failures.reason.as_str()));
         let count = |kind: &str| failures.iter().filter(|of| of.kind == kind).map(|of| of.count).sum();
         Losses {
+            at,
             rumors: count("rumor"),
             messages: count("message"),
             has_kept_some: node.not_handed_over().contains_key("gossip"),
@@ -178,7 +197,7 @@ impl Timeline {
         self.spans.retain(|span| span.to == Duration::MAX);
     }
 
-    pub(crate) fn start(&mut self, now: Duration, process: Process) {
+    pub(crate) fn start(&mut self, now: Duration, process: Process, remembers: u32) {
         if !self.seeds.is_empty() {
             let never = Duration::MAX;
             let life = Life {
@@ -188,6 +207,7 @@ impl Timeline {
                 ended: never,
                 has_drained: false,
                 was_killed: false,
+                remembers,
             };
             self.lives.insert(process, life);
             if !self.has(Fault::Drain(process.0)) {
@@ -234,6 +254,49 @@ impl Timeline {
         }
     }
 
+    /// Notes that nobody waits for the return of a node that has ended. It disturbs the cluster only until it is removed.
+    pub(crate) fn retire(&mut self, now: Duration, node: usize, is_killed: bool) {
+        let removed = if is_killed { now + REMOVED_WITHIN } else { now };
+        for span in self.spans.iter_mut().filter(|span| span.fault.is_absence_of(node)) {
+            span.to = span.to.min(removed);
+        }
+    }
+
+    /// Whether a process has run without a pause during a time.
+    pub(crate) fn has_run(&self, process: Process, from: Duration, to: Duration) -> bool {
+        self.lives.get(&process).is_some_and(|life| life.started <= from && to <= life.ended)
+            && self.faults(from, to).all(|span| span.fault != Fault::Pause(process.0))
+    }
+
+    /// Those faults of a time that hit one of these nodes, or the network between them.
+    pub(crate) fn faults_among(&self, nodes: &[usize], from: Duration, to: Duration) -> impl Iterator<Item = &Span> {
+        self.faults(from, to).filter(move |span| self.concerns(span, nodes))
+    }
+
+    pub(crate) fn concerns(&self, span: &Span, nodes: &[usize]) -> bool {
+        let has_started = || {
+            self.lives
+                .iter()
+                .any(|((node, _), life)| nodes.contains(node) && life.started <= span.to && span.from <= life.ready)
+        };
+        match span.fault {
+            Fault::Loss(None) => true,
+            Fault::Partition => {
+                nodes.iter().any(|node| self.are_apart(nodes[0], *node, span.from, span.to)) || has_started()
+            }
+            Fault::NoSeed => has_started(),
+            Fault::Loss(Some((one, other))) | Fault::Cut(one, other) | Fault::Lag(one, other) => {
+                nodes.contains(&one) || nodes.contains(&other)
+            }
+            Fault::Reset(node)
+            | Fault::Pause(node)
+            | Fault::Drain(node)
+            | Fault::Down(node)
+            | Fault::Left(node)
+            | Fault::Clock(node) => nodes.contains(&node),
+        }
+    }
+
     /// The faults that last at some moment of a time, or from which the cluster still recovers then.
     pub(crate) fn faults(&self, from: Duration, to: Duration) -> impl Iterator<Item = &Span> {
         self.spans.iter().filter(move |span| span.from <= to && from <= span.over())
@@ -254,9 +317,14 @@ impl Timeline {
 
     /// When all members surely have a write that was made during a time, unless it was lost. This can be in the future.
     pub(crate) fn spread(&self, from: Duration, to: Duration) -> Duration {
+        self.spread_despite(from, to, |_| true)
+    }
+
+    /// The same, if only some faults can delay it.
+    pub(crate) fn spread_despite(&self, from: Duration, to: Duration, delays: impl Fn(&Span) -> bool) -> Duration {
         let mut from = from;
         let mut to = to.saturating_add(SPREAD);
-        while let Some(over) = self.faults(from, to).map(Span::over).max() {
+        while let Some(over) = self.faults(from, to).filter(|span| delays(span)).map(Span::over).max() {
             if over == Duration::MAX {
                 return over;
             }

@@ -2,7 +2,7 @@
 
 use std::{future::ready, time::Duration};
 
-use super::future::CheckFuture;
+use super::{future::CheckFuture, stays::Stays};
 use crate::{
     Net,
     checks::{
@@ -10,7 +10,8 @@ use crate::{
         history::History,
         timeline::{Fault, MOMENT, SPREAD, Span, Timeline},
     },
-    workloads::clients::{Entry, Operation, Seen, Values, has_replica, read, read_replaced},
+    edits::periods::Standing,
+    workloads::clients::{Entry, MARKS, Operation, Seen, Values, has_replica, read, read_replaced},
 };
 
 /// Whether an acknowledged write has reached the other members before its writer ended.
@@ -65,10 +66,11 @@ pub(super) fn empty_reads<'a>(net: &'a Net, history: &'a History) -> CheckFuture
         let Some(Ok(Seen::Values(values))) = &read.result else { return None };
         let is_exempt = |write: &Entry| {
             let has_spread = timeline.spread(write.start, write.end) < read.start;
+            let is_newer = timeline.lives[&read.process].ready > write.start;
             let is_handed_over = write.end + SPREAD < read.start && timeline.has_only_drains(write.start, read.end);
             history.exempts(Exemption::WriteIsSpreading, !has_spread && !is_handed_over)
                 || history.exempts(Exemption::WriterHasEnded, !has_left_writer(&timeline, write))
-                || history.exempts(Exemption::NoSeedWasReady, !had_seed(&timeline, write.start, read.end))
+                || history.exempts(Exemption::NoSeedWasReady, is_newer && !had_seed(&timeline, write.start, read.end))
         };
         Some(format!("{read} {}", find_lacking(values, &journal.entries[..read.number], is_exempt)?))
     })))
@@ -144,5 +146,29 @@ pub(super) fn lost_replicas<'a>(net: &'a Net, history: &'a History) -> CheckFutu
         let lacking = net.present().find(|node| !has_replica(net, *node, write))?;
         let is_held = holders.iter().any(|holder| timeline.lives[holder].ended == Duration::MAX);
         (is_held || !may_be_lost(net, history, write)).then(|| format!("node {lacking} lacks {write}"))
+    })))
+}
+
+/// Each member has the keys of the writers that have stayed in the group, and no key from before its last deletion.
+pub(super) fn wrong_marks<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
+    let stays = Stays::of_clients(net, history);
+    let now = net.now()..=net.now();
+    let journal = history.journal.borrow();
+    Box::pin(ready(journal.of(Operation::Mark).filter(|write| write.is_acknowledged()).find_map(|write| {
+        let stays = &stays[&write.group];
+        let writer = write.process.0;
+        let is_kept = stays.since(writer).is_some_and(|since| since < write.start);
+        net.present().filter(|node| stays.since(*node).is_some()).find_map(|node| {
+            let marks = net.node(node).group(write.group.as_str()).map::<String, u32>(MARKS);
+            if marks.get(write.message()).is_ok_and(|value| value.is_some()) {
+                stays
+                    .was_deleted_after(write.end)
+                    .then(|| format!("node {node} has {write}, although the group was deleted since"))
+            } else {
+                let are_together =
+                    stays.holds(writer, node, Standing::In, &now) && stays.holds(node, writer, Standing::In, &now);
+                (is_kept && are_together).then(|| format!("node {node} lacks {write}"))
+            }
+        })
     })))
 }

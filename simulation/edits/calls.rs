@@ -1,7 +1,7 @@
 //! Makes the edits of a scenario, and records their answers.
 
 use chinwag_protocol::{
-    call::{Answer, CallError, ErrorKind},
+    call::{CallError, ErrorKind, Remote},
     group::{Group, GroupConfig},
     identity::{Gid, Sid},
     value::Value,
@@ -102,22 +102,29 @@ async fn call_groups(net: Net, call: EditCall) -> Result<Receipt, CallError> {
         }
         GroupChange::Del => ("del", vec![name]),
     };
-    let audience = match call.on {
-        Audience::Local => Gid::local(),
-        Audience::Group => gid,
-        Audience::All => Gid::all(),
+    let reply = match call.on {
+        Audience::Local => node.call(Gid::local(), "groups", method, arguments).await,
+        Audience::Group => node.call(gid, "groups", method, arguments).await,
+        Audience::All => node.call(Gid::all(), "groups", method, arguments).await,
+        Audience::Command => node.call(Gid::all(), "groups", "change", [vec![method.into()], arguments].concat()).await,
+        Audience::Relayed => {
+            let remote = Remote::new("groups", method).on(net.addr(call.node));
+            node.call(Gid::local(), "comm", "send", vec![Value::from(arguments), remote.to_value()]).await
+        }
     };
     let node_of = |key: &Sid| match view.get(key.as_str()) {
         Some(member) => address::index(&member.node),
         None => (0..net.len()).find(|node| net.addr(*node).sid() == *key),
     };
-    match node.call(audience, "groups", method, arguments).await {
-        Ok(answer @ Answer::Group { .. }) => {
+    match reply {
+        Ok(_) if call.on.is_private() => receipt.confirmed = [call.node].into(),
+        Ok(answer) => {
             if let Value::Object(values) = answer.into_value() {
-                receipt.confirmed = values.iter().filter_map(|(key, _)| node_of(&key.parse().ok()?)).collect();
+                // a command answers with null or an error for each member
+                let done = values.iter().filter(|(_, value)| call.on != Audience::Command || value.is_nullish());
+                receipt.confirmed = done.filter_map(|(key, _)| node_of(&key.parse().ok()?)).collect();
             }
         }
-        Ok(_) => receipt.confirmed = [call.node].into(),
         Err(why) => receipt.is_refused = why.kind == ErrorKind::UnknownGroup,
     }
     Ok(receipt)

@@ -13,6 +13,16 @@ pub enum Audience {
     Group,
     /// That of `all`.
     All,
+    /// That of the nodes which `chinwag groups` calls.
+    Command,
+    /// That of one node, which is reached by `comm.send`.
+    Relayed,
+}
+
+impl Audience {
+    pub(crate) fn is_private(self) -> bool {
+        matches!(self, Audience::Local | Audience::Relayed)
+    }
 }
 
 /// A method of `groups`, with its arguments.
@@ -49,6 +59,10 @@ pub enum GroupChange {
 }
 
 impl GroupChange {
+    pub(crate) fn put_of(members: impl IntoIterator<Item = usize>) -> GroupChange {
+        GroupChange::Put { members: members.into_iter().collect(), array: false, subset: None }
+    }
+
     /// Returns the nodes that the call names.
     pub(crate) fn named(&self) -> &[usize] {
         match self {

@@ -1,6 +1,6 @@
 //! What an operator can know of a run: starts, ends, faults, and edits with their answers.
 
-use std::{cell::RefCell, collections::BTreeSet, time::Duration};
+use std::{cell::RefCell, collections::BTreeSet, ops::Range, time::Duration};
 
 use chinwag_protocol::identity::Gid;
 
@@ -24,6 +24,8 @@ pub(crate) enum Occurrence {
     Stop {
         node: usize,
         has_disk: bool,
+        /// Whether the operator has no answer before the node has ended, as in a drain or a pause.
+        answers_late: bool,
     },
     End {
         node: usize,
@@ -80,6 +82,33 @@ impl Chronicle {
             call.ended = Some(at);
             call.receipt = receipt;
         }
+    }
+
+    /// Returns a number that rises with each occurrence and each answer.
+    pub(crate) fn version(&self) -> usize {
+        let all = self.0.borrow();
+        all.len()
+            + all.iter().filter(|(_, what)| matches!(what, Occurrence::Edit(call) if call.ended.is_some())).count()
+    }
+
+    /// Returns the times of the calls that have named a node as a member of some group.
+    pub(crate) fn admissions(&self, node: usize) -> Vec<Range<Duration>> {
+        let all = self.0.borrow();
+        let admissions = all.iter().filter_map(|(at, what)| match what {
+            Occurrence::Edit(call) if call.change.admitted().contains(&node) => Some(*at..call.ended.unwrap_or(*at)),
+            Occurrence::Puts { members, .. } if members.contains(&node) => Some(*at..*at),
+            _ => None,
+        });
+        admissions.collect()
+    }
+
+    /// Whether an operator has removed a node from `all` since some time.
+    pub(crate) fn has_expelled(&self, node: usize, since: Duration) -> bool {
+        self.edits().iter().any(|(at, call)| {
+            call.group == "all"
+                && call.ended.unwrap_or(*at) >= since
+                && matches!(call.change, GroupChange::Rem { member, .. } if member == node)
+        })
     }
 
     /// Returns the edits, with the times at which they began.

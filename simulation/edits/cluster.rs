@@ -22,6 +22,12 @@ pub(super) struct Host {
     pub introduced: Duration,
 }
 
+impl Host {
+    pub(super) fn may_be_stray(&self) -> bool {
+        !self.has_seeds && self.sponsors.is_empty()
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Cluster {
     pub hosts: Vec<Host>,
@@ -43,7 +49,7 @@ impl Cluster {
 
     /// Returns the nodes that run, and are certainly in the cluster once it has healed.
     pub(super) fn present(&self) -> BTreeSet<usize> {
-        let is_present = |host: &Host| host.runs && (host.has_seeds || !host.sponsors.is_empty());
+        let is_present = |host: &Host| host.runs && !host.may_be_stray();
         (0..self.hosts.len()).filter(|node| is_present(&self.hosts[*node])).collect()
     }
 

@@ -12,30 +12,37 @@ use crate::{
 };
 
 /// A pause after which the check has little to excuse, in milliseconds.
-const REST: u64 = CALM.as_millis() as u64 + 1_000;
+pub(super) const REST: u64 = CALM.as_millis() as u64 + 1_000;
+
+/// The group in which no node begins.
+pub(super) const CREW: &str = "crew";
 
 /// A scenario that is being drawn.
-struct Draft {
-    scenario: Scenario,
-    rng: ChaCha8Rng,
-    group: &'static str,
-    now: u64,
+pub(super) struct Draft {
+    pub scenario: Scenario,
+    pub rng: ChaCha8Rng,
+    pub group: &'static str,
+    pub now: u64,
     /// The likely members, through which most calls go.
-    members: Vec<usize>,
+    pub members: Vec<usize>,
     /// Local edits excuse much, so most scenarios have none.
-    has_local_edits: bool,
+    pub has_local_edits: bool,
+    /// How shared edits are made, and how private ones are.
+    pub shared: &'static [Audience],
+    pub private: Audience,
 }
 
 pub(crate) fn draw(seed: u64, mut rng: ChaCha8Rng) -> Scenario {
-    let nodes = rng.random_range(3..=5);
-    let scenario = Scenario { realistic: true, shuffle: true, watch: Some(1_000), ..Scenario::new(seed, nodes) };
-    let has_local_edits = rng.random_ratio(1, 3);
-    let mut draft = Draft { scenario, rng, group: GROUP, now: 0, members: (0..nodes).collect(), has_local_edits };
-    draft.found();
+    let mut draft = Draft::new(seed, rng.random_range(3..=5), rng);
+    draft.set_up();
+    draft.group = draft.pick(&["all", GROUP, GROUP, GROUP, CREW, CREW, CREW, CREW, CREW, CREW]);
+    if draft.group == CREW {
+        draft.found_by_put();
+    }
     let steps = draft.rng.random_range(3..=9);
     let certain_edit = draft.rng.random_range(0..steps);
     for step in 0..steps {
-        draft.now += draft.pick(&[0, 5, 100, 100, 500, 1_500, 4_000, 8_000, REST]);
+        draft.pause();
         match draft.rng.random_range(0..12) {
             _ if step == certain_edit => draft.edit(),
             0..5 => draft.edit(),
@@ -44,24 +51,45 @@ pub(crate) fn draw(seed: u64, mut rng: ChaCha8Rng) -> Scenario {
             _ => draft.newcomer(),
         }
     }
-    draft.scenario.events.sort_by_key(|event| event.at);
-    draft.scenario
+    draft.finish()
 }
 
 impl Draft {
-    fn pick<T: Copy>(&mut self, of: &[T]) -> T {
+    pub(super) fn new(seed: u64, nodes: usize, mut rng: ChaCha8Rng) -> Draft {
+        Draft {
+            scenario: Scenario { realistic: true, shuffle: true, watch: Some(1_000), ..Scenario::new(seed, nodes) },
+            has_local_edits: rng.random_ratio(1, 3),
+            rng,
+            group: GROUP,
+            now: 0,
+            members: (0..nodes).collect(),
+            shared: &[Audience::Group, Audience::Group, Audience::All],
+            private: Audience::Local,
+        }
+    }
+
+    pub(super) fn finish(mut self) -> Scenario {
+        self.scenario.events.sort_by_key(|event| event.at);
+        self.scenario
+    }
+
+    pub(super) fn pause(&mut self) {
+        self.now += self.pick(&[0, 5, 100, 100, 500, 1_500, 4_000, 8_000, REST]);
+    }
+
+    pub(super) fn pick<T: Copy>(&mut self, of: &[T]) -> T {
         of[self.rng.random_range(0..of.len())]
     }
 
-    fn add(&mut self, after: u64, what: Action) {
+    pub(super) fn add(&mut self, after: u64, what: Action) {
         self.scenario.events.push(ScenarioEvent { at: self.now + after, what });
     }
 
-    fn any(&mut self) -> usize {
+    pub(super) fn any(&mut self) -> usize {
         self.rng.random_range(0..self.scenario.total())
     }
 
-    fn likely_member(&mut self) -> usize {
+    pub(super) fn likely_member(&mut self) -> usize {
         if self.members.is_empty() || self.rng.random_ratio(1, 5) {
             self.any()
         } else {
@@ -69,11 +97,11 @@ impl Draft {
         }
     }
 
-    fn some(&mut self, count: usize) -> Vec<usize> {
+    pub(super) fn some(&mut self, count: usize) -> Vec<usize> {
         index::sample(&mut self.rng, self.scenario.total(), count).into_vec()
     }
 
-    fn put(&mut self) -> GroupChange {
+    pub(super) fn put(&mut self) -> GroupChange {
         let count = self.rng.random_range(2..=self.scenario.total());
         GroupChange::Put {
             members: self.some(count),
@@ -82,35 +110,30 @@ impl Draft {
         }
     }
 
-    fn call(&mut self, node: usize, on: Audience, change: GroupChange) {
-        if on != Audience::Local {
+    pub(super) fn call(&mut self, node: usize, on: Audience, change: GroupChange) {
+        if !on.is_private() {
             self.members.retain(|member| !change.concerns(*member));
             self.members.extend(change.admitted());
         }
         self.add(0, Action::Groups { node, on, group: self.group.to_owned(), change });
     }
 
-    /// Draws the cluster, and how its group begins.
-    fn found(&mut self) {
+    /// Draws the seeds, the network and the disks.
+    pub(super) fn set_up(&mut self) {
         let nodes = self.scenario.nodes;
         self.scenario.seeds = (0..self.pick(&[1, 2])).collect();
         self.scenario.latency = self.pick(&[Latency::Constant(1), Latency::Uniform(1, 5), Latency::Uniform(1, 30)]);
         let disks = self.pick(&[0, nodes / 2, nodes - 1, nodes]);
         self.scenario.disks =
             self.some(disks).into_iter().map(|node| Disk::new(node, Latency::Uniform(1, 20))).collect();
-        self.group = self.pick(&["all", GROUP, GROUP, GROUP, "crew", "crew", "crew", "crew", "crew", "crew"]);
-        if self.group != "crew" {
-            return;
-        }
+    }
+
+    pub(super) fn found_by_put(&mut self) {
         let node = self.any();
         let put = self.put();
         match self.rng.random_range(0..3) {
             0 => self.call(node, Audience::All, put),
-            1 => {
-                self.call(node, Audience::Local, put.clone());
-                self.now += 10;
-                self.call(node, Audience::Group, put);
-            }
+            1 => self.put_locally_and_on_group(node, put),
             _ => {
                 self.members = put.named().to_vec();
                 self.add(
@@ -126,7 +149,13 @@ impl Draft {
         self.now += self.pick(&[100, 4_000]);
     }
 
-    fn edit(&mut self) {
+    pub(super) fn put_locally_and_on_group(&mut self, node: usize, put: GroupChange) {
+        self.call(node, Audience::Local, put.clone());
+        self.now += 10;
+        self.call(node, Audience::Group, put);
+    }
+
+    pub(super) fn edit(&mut self) {
         let node = self.likely_member();
         if self.group == "all" {
             let member = self.rng.random_range(self.scenario.seeds.len()..self.scenario.nodes);
@@ -146,7 +175,7 @@ impl Draft {
             _ => GroupChange::Del,
         };
         let is_local = self.has_local_edits && self.rng.random();
-        let on = if is_local { Audience::Local } else { self.pick(&[Audience::Group, Audience::Group, Audience::All]) };
+        let on = if is_local { self.private } else { self.pick(self.shared) };
         self.call(node, on, change);
     }
 
@@ -159,21 +188,25 @@ impl Draft {
         self.add(after, Action::Start { node, through, groups, blank });
     }
 
-    fn restart(&mut self) {
-        let node = self.any();
+    pub(super) fn end(&mut self, node: usize) {
         let end = match self.rng.random_range(0..5) {
             0 | 1 => Action::Stop { node },
             2 => Action::Vanish { node },
             _ => Action::Crash { node },
         };
         self.add(0, end);
+    }
+
+    pub(super) fn restart(&mut self) {
+        let node = self.any();
+        self.end(node);
         if self.rng.random_ratio(5, 6) {
             let down = self.pick(&[10, 500, 3_000, 10_000]);
             self.start(down, node);
         }
     }
 
-    fn fault(&mut self) {
+    pub(super) fn fault(&mut self) {
         let node = self.rng.random_range(0..self.scenario.nodes);
         let count = self.rng.random_range(1..=self.scenario.total() / 2);
         let (fault, repair) = match self.rng.random_range(0..8) {

@@ -9,10 +9,10 @@ use super::{
     cluster::{CALM, Cluster},
     intent::{Binds, Declaration, Extent, Intent, Listing, Order},
 };
-use crate::{GROUP, checks::timeline::Fault};
-
-/// The time after which a disk has what its node knows. It is a guess.
-const SAVED_WITHIN: Duration = Duration::from_secs(3);
+use crate::{
+    GROUP,
+    checks::timeline::{Fault, SAVED_WITHIN},
+};
 
 /// The nodes of a run at its beginning.
 pub(crate) struct Founders {
@@ -36,6 +36,16 @@ pub(crate) struct Replay<'a> {
 
 impl<'a> Replay<'a> {
     pub(crate) fn of(group: &'a str, founders: &Founders, chronicle: &[(Duration, Occurrence)]) -> Replay<'a> {
+        Replay::observed(group, founders, chronicle, |_, _| {})
+    }
+
+    /// Also shows the replay to an observer: at the beginning, after each occurrence that can change it, and in the end.
+    pub(super) fn observed(
+        group: &'a str,
+        founders: &Founders,
+        chronicle: &[(Duration, Occurrence)],
+        mut observe: impl FnMut(Duration, &Replay),
+    ) -> Replay<'a> {
         let declaration = Declaration { at: Duration::ZERO, may_be_unsaved: false };
         let declares = |node| group == "all" || group == GROUP && node < founders.formed;
         let declarations = (0..founders.total).map(|node| declares(node).then_some(declaration)).collect();
@@ -47,15 +57,26 @@ impl<'a> Replay<'a> {
             added: vec![None; founders.total],
             named_while_down: BTreeSet::new(),
         };
+        observe(Duration::ZERO, &replay);
         for (place, (at, occurrence)) in chronicle.iter().enumerate() {
             if replay.cluster.is_calm(*at) {
                 replay.spread(*at);
             }
             replay.follow(*at, occurrence, &chronicle[place + 1..]);
             replay.cluster.follow(*at, occurrence);
+            match occurrence {
+                Occurrence::Fault { .. } | Occurrence::Heal => {}
+                Occurrence::Edit(call) if call.group != group => {}
+                _ => observe(*at, &replay),
+            }
         }
         replay.doubt_lost(&replay.present());
+        observe(chronicle.last().map_or(Duration::ZERO, |(at, _)| *at), &replay);
         replay
+    }
+
+    pub(super) fn may_be_stray(&self, node: usize) -> bool {
+        self.cluster.hosts[node].may_be_stray()
     }
 
     /// Returns the nodes that run, and are no [strays](Allowance::Stray).
@@ -99,7 +120,9 @@ impl<'a> Replay<'a> {
                     }
                 }
             }
-            Occurrence::Stop { node, has_disk: false } if self.group != "all" => self.farewell(at, *node, later),
+            Occurrence::Stop { node, has_disk: false, answers_late } if self.group != "all" => {
+                self.farewell(at, *node, *answers_late, later)
+            }
             Occurrence::Fault { fault: Fault::Left(node), lasts: false } => self.readmit(at..at, *node),
             Occurrence::Edit(call) if !call.receipt.is_refused => {
                 let during = at..call.ended.unwrap_or(at);
@@ -254,7 +277,7 @@ impl<'a> Replay<'a> {
         self.intent.orders.push(order);
     }
 
-    fn farewell(&mut self, at: Duration, node: usize, later: &[(Duration, Occurrence)]) {
+    fn farewell(&mut self, at: Duration, node: usize, answers_late: bool, later: &[(Duration, Occurrence)]) {
         let end =
             later.iter().position(|(_, what)| matches!(what, Occurrence::End { node: ended, .. } if *ended == node));
         let is_undisturbed = end == Some(0) && matches!(later[0].1, Occurrence::End { is_clean: true, .. });
@@ -263,7 +286,8 @@ impl<'a> Replay<'a> {
         let is_member =
             told.remove(&node) && self.intent.deciding(node, node).is_some_and(|last| last.admitted().contains(&node));
         told.retain(|other| !self.intent.has_local_edits(*other));
-        let during = at..end.map_or(at, |end| later[end].0);
+        // an edit that begins after a stop has answered is the later one
+        let during = at..end.filter(|_| answers_late).map_or(at, |end| later[end].0);
         let mut order = self.order(during, GroupChange::Rem { member: node, by_key: false }, Extent::Shared, &told);
         if !(is_undisturbed && knows && is_member && self.cluster.is_calm(at)) || self.intent.has_local_edits(node) {
             order.doubt(Allowance::Farewell);
@@ -288,6 +312,17 @@ impl<'a> Replay<'a> {
         sets.len() > 1 || self.nodes().any(is_dropped)
     }
 
+    /// Whether a call replaces a shared put by the set that its node has just put locally, as the course does.
+    fn repeats_local_put(&self, call: &EditCall) -> bool {
+        self.has_shared_put()
+            && self.intent.orders.last().is_some_and(|last| {
+                last.extent == Extent::Local
+                    && last.change.is_put()
+                    && last.change == call.change
+                    && last.holders.contains_key(&call.node)
+            })
+    }
+
     /// Whether a call must not change a member, because the caller knows it to be alive and has removed it locally.
     fn is_left_out(&self, now: Duration, call: &EditCall, member: usize) -> bool {
         let [removal] = self.intent.last(call.node, member)[..] else { return false };
@@ -306,11 +341,12 @@ impl<'a> Replay<'a> {
     fn edit(&mut self, during: Range<Duration>, call: &EditCall, later: &[(Duration, Occurrence)]) {
         let confirmed = &call.receipt.confirmed;
         let extent = match call.on {
-            Audience::Local => Extent::Local,
+            Audience::Local | Audience::Relayed => Extent::Local,
+            Audience::Group if self.repeats_local_put(call) => Extent::Shared,
             Audience::Group if self.may_be_narrowed(call.node) || is_narrowed_during_spawn(call, later) => {
                 Extent::Narrowed
             }
-            Audience::Group | Audience::All => Extent::Shared,
+            Audience::Group | Audience::All | Audience::Command => Extent::Shared,
         };
         let mut order = self.order(during.clone(), call.change.clone(), extent, confirmed);
         for member in self.members().into_iter().filter(|member| !self.intent.is_local(*member, *member)) {
@@ -324,9 +360,10 @@ impl<'a> Replay<'a> {
         if extent == Extent::Local && Some(during.start) <= self.added[call.node] {
             order.doubt_on(call.node, Allowance::Overlap);
         }
-        if call.on == Audience::Group {
+        if matches!(call.on, Audience::Group | Audience::Command) {
+            let may_be_apart = call.on == Audience::Command || self.has_shared_put();
             for node in self.nodes().filter(|node| !confirmed.contains(node) && !call.change.named().contains(node)) {
-                if self.is_outsider_with_view(node) || self.may_have_missed_last_put(node) {
+                if may_be_apart && self.is_only_in_local_sets(node) || self.may_have_missed_last_put(node) {
                     order.doubt_on(node, Allowance::Unrelated);
                 }
             }
@@ -341,8 +378,11 @@ impl<'a> Replay<'a> {
                 order.doubt(Allowance::Expelled);
             }
         }
+        // a command finds the present members through any node that reaches them
+        let is_found =
+            call.on == Audience::Command && self.cluster.is_calm(during.start) && !self.may_be_stray(call.node);
         match call.change {
-            GroupChange::Put { ref members, .. } if self.members().is_disjoint(confirmed) => {
+            GroupChange::Put { ref members, .. } if self.members().is_disjoint(confirmed) && !is_found => {
                 for node in self.nodes().filter(|node| !members.contains(node) && !confirmed.contains(node)) {
                     if self.intent.listing(node, node) != Listing::Out {
                         order.doubt_on(node, Allowance::Unrelated);
@@ -371,11 +411,14 @@ impl<'a> Replay<'a> {
         self.intent.orders.push(order);
     }
 
-    /// Whether a node is only in a set that was put locally, beside a group of that name which was put without it.
-    fn is_outsider_with_view(&self, node: usize) -> bool {
+    fn has_shared_put(&self) -> bool {
+        self.intent.orders.iter().any(|order| order.extent == Extent::Shared && order.change.is_put())
+    }
+
+    /// Whether a node is only in sets that were put locally, to which nothing may lead from another group of that name.
+    fn is_only_in_local_sets(&self, node: usize) -> bool {
         let naming = |order: &&Order| order.change.named().contains(&node);
         self.intent.declarations[node].is_none()
-            && self.intent.orders.iter().any(|order| order.extent == Extent::Shared && order.change.is_put())
             && self.intent.orders.iter().filter(naming).all(|order| order.extent == Extent::Local)
             && self.intent.listing(node, node) != Listing::Out
     }
@@ -423,7 +466,7 @@ impl<'a> Replay<'a> {
             order.doubt(Allowance::Unheard);
         }
         let Some(index) = call.receipt.index else { return };
-        if call.on == Audience::Local {
+        if call.on.is_private() {
             return;
         }
         if is_held(&call.node)
@@ -447,7 +490,7 @@ fn is_narrowed_during_spawn(spawn: &EditCall, later: &[(Duration, Occurrence)]) 
         Occurrence::Edit(call) => {
             call.group == spawn.group
                 && call.node == spawn.node
-                && call.on == Audience::Local
+                && call.on.is_private()
                 && !matches!(call.change, GroupChange::Add { .. })
         }
         _ => false,

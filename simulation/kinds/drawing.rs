@@ -2,6 +2,8 @@
 //!
 //! The order of the random draws in a function decides which scenario a seed gives.
 
+use std::ops::RangeInclusive;
+
 use chinwag_protocol::{overlay::Overlay, rumor::GossipConfig};
 use rand::{
     RngExt as _,
@@ -11,7 +13,8 @@ use rand::{
 
 use crate::{
     Disk, Latency, Skew, Zones,
-    scenario::{Action, Demand, Link, SETTLED, Scenario, ScenarioEvent},
+    scenario::{Action, Bounded, Damage, Demand, Link, SETTLED, SMALL, Scenario, ScenarioEvent},
+    seeds::pick,
     swarm::day::MEGABIT,
     workloads::{
         clients::Operation,
@@ -25,6 +28,12 @@ pub(crate) const WITHIN: u64 = 5_000;
 
 fn moment(rng: &mut ChaCha8Rng) -> u64 {
     rng.random_range(0..WITHIN)
+}
+
+/// Draws how many nodes to add, such that a small network stays small. Returns `None` if that has no room for them.
+fn further(scenario: &Scenario, wanted: RangeInclusive<usize>, rng: &mut ChaCha8Rng) -> Option<usize> {
+    let room = SMALL.checked_sub(scenario.total()).unwrap_or(usize::MAX);
+    (*wanted.start() <= room).then(|| rng.random_range(*wanted.start()..=room.min(*wanted.end())))
 }
 
 /// The nodes of the second cluster, or `None` if there is none.
@@ -62,6 +71,71 @@ pub(super) fn early_puts(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
 
 pub(super) fn retention(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     scenario.retained = Some(rng.random_range(if scenario.seeds.is_empty() { 1..=4 } else { 4..=16 }));
+}
+
+/// Makes some of the bounds tiny.
+pub(super) fn bounds(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
+    for &bounded in Bounded::ALL {
+        // a node needs room for the groups that exist at one time: `all`, two lasting ones and three of jobs
+        let least = if matches!(bounded, Bounded::Groups | Bounded::Rosters) { 6 } else { 2 };
+        if rng.random_ratio(1, 3) {
+            scenario.bounds.insert(bounded, rng.random_range(least..=8));
+        }
+    }
+    // only the roster of a group without a view can be forgotten
+    if let Some(&rosters) = scenario.bounds.get(&Bounded::Rosters) {
+        scenario.bounds.entry(Bounded::Groups).and_modify(|groups| *groups = rosters.min(*groups)).or_insert(rosters);
+    }
+}
+
+pub(super) fn deaths(scenario: &mut Scenario, _: &mut ChaCha8Rng) {
+    scenario.demands.insert(Demand::Forgetting);
+}
+
+/// Clients of actors work through one event of the day, and through a deploy after it. A node may arrive during the day.
+pub(super) fn sessions(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
+    use Operation::{Broadcast, Converse, Lead, Post, Provoke, Visit};
+    /// The quiet time before the deploy, in milliseconds.
+    const DEPLOY: u64 = 8_000;
+    scenario.demands.insert(Demand::Succession);
+    scenario.bandwidth = scenario.bandwidth.map(|_| 100 * MEGABIT);
+    if rng.random_ratio(1, 3) {
+        arrivals(scenario, rng);
+    }
+    let nodes = scenario.nodes;
+    let client = |rng: &mut ChaCha8Rng| {
+        let what = pick(&[Lead, Lead, Post, Post, Post, Converse, Converse, Converse, Visit], rng);
+        Action::Client {
+            node: rng.random_range(0..nodes),
+            what,
+            every: if what == Post { 700 } else { 250 },
+            lasts: 5_000,
+        }
+    };
+    let is_turnover = |what: &Action| {
+        matches!(
+            what,
+            Action::Roll { .. }
+                | Action::Arrive { .. }
+                | Action::Restart { .. }
+                | Action::Strike { damage: Damage::Drain, .. }
+        )
+    };
+    let times = Vec::from_iter(scenario.events.iter().filter(|event| is_turnover(&event.what)).map(|event| event.at));
+    let at = times.choose(rng).map_or(0, |at| at.saturating_sub(300));
+    scenario.events.push(ScenarioEvent { at, what: client(rng) });
+    let mut rolled = some(&Vec::from_iter(0..nodes), rng);
+    rolled.truncate(3);
+    let roll = Action::Roll { nodes: rolled, down: pick(&[0, 2_000], rng), rest: 500 };
+    let mut events = vec![(DEPLOY, client(rng)), (DEPLOY, client(rng)), (DEPLOY + rng.random_range(200..1_500), roll)];
+    if rng.random_ratio(1, 3) {
+        let what = pick(&[Provoke, Provoke, Broadcast], rng);
+        events.push((
+            pick(&[0, DEPLOY], rng),
+            Action::Client { node: rng.random_range(0..nodes), what, every: 1, lasts: 0 },
+        ));
+    }
+    after_the_day(scenario, events);
 }
 
 pub(super) fn lists(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
@@ -288,7 +362,7 @@ pub(super) fn early(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     scenario.early = true;
     scenario.demands.insert(Demand::Liveness);
     let first = scenario.total();
-    let count = rng.random_range(3..=8);
+    let Some(count) = further(scenario, 3..=8, rng) else { return };
     scenario.beside.extend(std::iter::repeat_n(1, count));
     let young: Vec<usize> = (first..first + count).collect();
     let at = moment(rng);
@@ -321,10 +395,11 @@ pub(super) fn joins(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     if scenario.watch.is_none() {
         return;
     }
+    let Some(count) = further(scenario, 1..=4, rng) else { return };
     // a newcomer learns all members, whatever the overlay was
     scenario.overlay = Overlay::Clique;
     let first = scenario.events.len();
-    newcomers(scenario, rng.random_range(1..=4), Entrance::Grouped, rng);
+    newcomers(scenario, count, Entrance::Grouped, rng);
     // a seed stands still in the middle of a join, for longer than the newcomer waits
     if let ScenarioEvent { at, what: Action::Join { through, .. } } = scenario.events[first].clone()
         && rng.random()
@@ -349,7 +424,7 @@ pub(super) fn limits(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
         return;
     }
     let first = scenario.nodes;
-    let count = rng.random_range(4..=6);
+    let Some(count) = further(scenario, 3..=6, rng) else { return };
     let start = scenario.events.iter().map(|event| event.at).max().unwrap_or(0).max(WITHIN);
     scenario.max_members = Some(scenario.nodes as u32 + 1);
     scenario.beside.extend(std::iter::repeat_n(1, count));
@@ -372,7 +447,7 @@ pub(super) fn large_joins(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
 
 pub(super) fn clusters(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     let first = scenario.total();
-    let size = rng.random_range(2..=8);
+    let Some(size) = further(scenario, 2..=8, rng) else { return };
     scenario.beside.push(size);
     for _ in 0..rng.random_range(1..=4) {
         let node = first + rng.random_range(0..size);
@@ -484,7 +559,7 @@ pub(super) fn seeds(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
         return;
     }
     let first = scenario.total();
-    let size = rng.random_range(3..=7);
+    let Some(size) = further(scenario, 3..=7, rng) else { return };
     scenario.beside.push(size);
     // the last address is that of a seed that moves there
     let spare = first + size - 1;
@@ -514,9 +589,10 @@ pub(super) fn seeds(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
         }
     }
     events.extend(moves.then(|| (WITHIN + 2 * moment(rng), start(spare, rng))));
-    if rng.random_range(0..4) == 0 {
+    if rng.random_range(0..4) == 0
+        && let Some(count) = further(scenario, 10..=40, rng)
+    {
         let first = scenario.total();
-        let count = rng.random_range(10..=40);
         scenario.beside.extend(std::iter::repeat_n(1, count));
         for node in first..first + count {
             let at = 3 * moment(rng);

@@ -1,8 +1,8 @@
 //! The kinds of failures and operations that a swarm draws beyond the network, partitions and single failures.
 //!
 //! Each kind has a random generator of its own, so that adding or removing one kind changes nothing else in the
-//! scenario of a seed. The exception are the episodes of an operator's day, which take the place of all other kinds in half of the seeds.
-//! Edits do so in an eighth. The kind whose scenarios take minutes is drawn only on request.
+//! scenario of a seed. The exception are the episodes of an operator's day, which take the place of all other kinds in a third of the
+//! seeds. Churn and edits do so in another third. The kind whose scenarios take minutes is drawn only on request.
 
 mod drawing;
 mod recipe;
@@ -118,6 +118,14 @@ pub enum Kind {
     Arrivals,
     /// A node that vanishes during a day, and never returns. It is drawn on request.
     Departures,
+    /// A scenario of its own, in which clients use groups from inside and outside while these are edited, and workers come and go.
+    Churn,
+    /// Nodes with seeds that remember only a few groups, members, origins and so on.
+    Bounds,
+    /// Checks that a cluster with seeds forgets its dead, and comes to rest.
+    Deaths,
+    /// Clients of a singleton and of unnamed actors, during the joins and drains of a day.
+    Sessions,
 }
 
 /// Every kind up to [`Kind::Secrets`].
@@ -175,6 +183,10 @@ impl Kind {
         Kind::Storms,
         Kind::Arrivals,
         Kind::Departures,
+        Kind::Churn,
+        Kind::Bounds,
+        Kind::Deaths,
+        Kind::Sessions,
     ];
 
     fn recipe(self) -> Recipe {
@@ -217,14 +229,18 @@ impl Kind {
             Kind::Lags => named("lags").episode(Day::lag).one_in(2, drawing::uneven_links).only_if(has_seeds),
             Kind::Losses => named("losses").episode(Day::lose),
             Kind::Borders => named("borders").episode(Day::sever),
-            Kind::Streams => named("streams").one_in(3, drawing::streams).only_if(has_seeds).with_streams(),
-            Kind::Backlogs => named("backlogs").one_in(5, drawing::backlogs).only_if(has_seeds).with_streams(),
+            Kind::Streams => named("streams").one_in(3, drawing::streams).only_if(has_seeds).testing_chinwag(),
+            Kind::Backlogs => named("backlogs").one_in(5, drawing::backlogs).only_if(has_seeds).testing_chinwag(),
             // a scenario of its own
             Kind::Edits => named("edits"),
-            Kind::Absences => named("absences").one_in(5, drawing::absences).only_if(has_seeds).with_streams(),
+            Kind::Absences => named("absences").one_in(5, drawing::absences).only_if(has_seeds).testing_chinwag(),
             Kind::Storms => named("storms").episode(Day::storm),
             Kind::Arrivals => named("arrivals").one_in(2, drawing::arrivals).also_in_days().on_request(),
             Kind::Departures => named("departures").one_in(2, drawing::departures).also_in_days().on_request(),
+            Kind::Churn => named("churn"),
+            Kind::Bounds => named("bounds").one_in(3, drawing::bounds).only_if(has_seeds).testing_chinwag(),
+            Kind::Deaths => named("deaths").one_in(1, drawing::deaths).only_if(has_seeds).testing_chinwag(),
+            Kind::Sessions => named("sessions").one_in(4, drawing::sessions).only_if(has_seeds).testing_chinwag(),
         }
     }
 
@@ -242,9 +258,9 @@ impl Kind {
         self.recipe().fits_day
     }
 
-    /// Whether the kind has clients of its own, which test chinwag and no application.
-    pub(super) fn has_streams(self) -> bool {
-        self.recipe().has_streams
+    /// Whether the kind has clients or checks of its own, which test chinwag and no application.
+    pub(super) fn tests_chinwag(self) -> bool {
+        self.recipe().tests_chinwag
     }
 
     /// Whether the kind replaces a limit of the nodes.

@@ -12,7 +12,7 @@ pub(super) struct Recipe {
     pub name: &'static str,
     pub episode: Option<Episode>,
     pub fits_day: bool,
-    pub has_streams: bool,
+    pub tests_chinwag: bool,
     pub is_limit: bool,
     pub is_usual: bool,
     one_in: u32,
@@ -27,7 +27,7 @@ impl Recipe {
             name,
             episode: None,
             fits_day: false,
-            has_streams: false,
+            tests_chinwag: false,
             is_limit: false,
             is_usual: true,
             one_in: 1,
@@ -55,8 +55,8 @@ impl Recipe {
         Recipe { fits_day: true, ..self }
     }
 
-    pub(super) fn with_streams(self) -> Recipe {
-        Recipe { has_streams: true, ..self.also_in_days() }
+    pub(super) fn testing_chinwag(self) -> Recipe {
+        Recipe { tests_chinwag: true, ..self.also_in_days() }
     }
 
     pub(super) fn replacing_a_limit(self) -> Recipe {

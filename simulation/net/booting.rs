@@ -28,6 +28,7 @@ use crate::{
         slot::{NodeSlot, NodeState, Past},
     },
     network::address::address,
+    records::sightings::Sightings,
     seeds::{generator, seed_of},
     skew::WallClock,
     testing::activities::Activity,
@@ -268,24 +269,32 @@ impl Net {
         if self.0.network.conditions.get().is_realistic {
             self.end_when_stopped(index);
         }
-        if index < self.0.seeded {
-            self.0.timeline.borrow_mut().start(self.now(), (index, self.life(index)));
+        if index < self.0.seeded || !self.0.observed.is_empty() {
+            self.0.timeline.borrow_mut().start(self.now(), (index, self.life(index)), self.remembers(index));
             self.note(Fault::Clock(index), !self.skew(index).is_right());
             let net = self.clone();
             self.spawn_on(index, async move { net.until_ready(index, Duration::MAX).await });
-            self.spawn_on(index, self.clone().note_gaps(index));
+            self.spawn_on(index, self.clone().note_events(index));
         }
     }
 
-    /// Notes the gaps that a life reports in the group.
-    async fn note_gaps(self, index: usize) -> Option<()> {
+    /// Notes the gaps that a life reports, and its views and members if these are observed.
+    async fn note_events(self, index: usize) -> Option<()> {
         let process = (index, self.life(index));
-        let mut events = self.node(index).events().await.ok()?;
+        let node = self.node(index);
+        let sightings = self.state::<Sightings>();
+        let mut events = node.events().await.ok()?;
+        for gid in &self.0.observed {
+            sightings.note_view(self.now(), process, &node, gid);
+        }
         loop {
-            if let Event::Gap { gid, origin, missed } = events.next().await?
-                && gid == self.0.group.gid
-            {
-                self.0.timeline.borrow_mut().gaps.push(ReportedGap { process, origin, at: self.now(), missed });
+            match events.next().await? {
+                Event::Gap { gid: group, origin, missed } => {
+                    let gap = ReportedGap { group, process, origin, at: self.now(), missed };
+                    self.0.timeline.borrow_mut().gaps.push(gap);
+                }
+                _ if self.0.observed.is_empty() => {}
+                event => sightings.note_event(self.now(), process, &node, &event),
             }
         }
     }

@@ -57,7 +57,11 @@ impl Net {
         }
         self.0.network.event(format_args!("stop {index}"));
         self.0.timeline.borrow_mut().stop(self.now(), (index, self.life(index)));
-        self.chronicle(Occurrence::Stop { node: index, has_disk: self.has_disk(index) });
+        self.chronicle(Occurrence::Stop {
+            node: index,
+            has_disk: self.has_disk(index),
+            answers_late: !self.is_up(index),
+        });
         self.end_when_stopped(index);
         self.slot(index, |slot| slot.server.told_to_stop.notify_one());
     }
@@ -318,8 +322,8 @@ impl Net {
     pub fn break_links(&self, index: usize) {
         self.slot(index, |_| ());
         self.0.network.event(format_args!("break {index}"));
-        self.begin_fault(Fault::Reset);
-        self.end_fault(Fault::Reset);
+        self.begin_fault(Fault::Reset(index));
+        self.end_fault(Fault::Reset(index));
         self.0.network.break_links(index);
     }
 

@@ -32,7 +32,7 @@ impl Net {
         }
         self.0.network.event(format_args!("drain {index}"));
         self.0.timeline.borrow_mut().drain(self.now(), (index, self.life(index)));
-        self.chronicle(Occurrence::Stop { node: index, has_disk: self.has_disk(index) });
+        self.chronicle(Occurrence::Stop { node: index, has_disk: self.has_disk(index), answers_late: true });
         self.end_when_stopped(index);
         let node = self.node(index);
         // an error means that the node has ended

@@ -296,13 +296,6 @@ impl Network {
         }
     }
 
-    /// Waits until this life of the node is paused or has ended.
-    pub(super) async fn interrupted(&self, index: usize, life: u32) {
-        while self.lives(index, life) && self.state(index) == NodeState::Up {
-            self.changed.notified().await;
-        }
-    }
-
     /// Waits until this life of the node has ended.
     pub(super) async fn died(&self, index: usize, life: u32) {
         while self.lives(index, life) {

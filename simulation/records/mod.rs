@@ -4,4 +4,5 @@ pub(crate) mod contents;
 pub(crate) mod labels;
 pub(crate) mod recorder;
 pub(crate) mod recording;
+pub(crate) mod sightings;
 pub(crate) mod trace;

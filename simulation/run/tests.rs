@@ -8,9 +8,12 @@ use serde_json::{Value, json};
 use super::*;
 use crate::{
     checks::timeline::ReportedGap,
+    records::sightings::{Fate, Sighting, Sightings},
+    scenario::Demand,
     workloads::{
         chains::Chains,
         clients::{Entry, Seen},
+        sessions::RefusedGoodbyes,
         singletons::{Tenure, Tenures},
     },
 };
@@ -68,7 +71,13 @@ fn invent_message(history: &mut History) {
 }
 
 fn report_gap(net: &Net, node: usize, origin: usize) {
-    let gap = ReportedGap { process: (node, 0), origin: net.addr(origin).nid(), at: net.now(), missed: 1 };
+    let gap = ReportedGap {
+        group: gid(net.group()),
+        process: (node, 0),
+        origin: net.addr(origin).nid(),
+        at: net.now(),
+        missed: 1,
+    };
     net.0.timeline.borrow_mut().gaps.push(gap);
 }
 
@@ -96,6 +105,31 @@ fn newcomer() -> Scenario {
 
 fn shares(operations: &[&str]) -> Scenario {
     scenario(operations.iter().map(|what| json!({"do": "share", "node": 0, "what": what, "name": "a"})).collect())
+}
+
+fn demanding(demand: Demand, scenario: Scenario) -> Scenario {
+    Scenario { demands: [demand].into(), ..scenario }
+}
+
+/// A client uses a group of the first two nodes, once all have heard of it.
+fn crew(what: &str) -> Scenario {
+    let mut scenario = scenario(json!([
+        {"do": "groups", "node": 0, "on": "command", "group": "crew", "change": {"put": {"members": [0, 1]}}},
+        {"do": "use", "node": 0, "group": "crew", "what": what, "every": 1},
+    ]));
+    scenario.events[1].at = 20_000;
+    Scenario { seeds: vec![0], ..scenario }
+}
+
+fn death() -> Scenario {
+    demanding(Demand::Forgetting, scenario(json!(["gossip", {"do": "depart", "node": 2}])))
+}
+
+fn fail(net: &Net, history: &History, what: Operation) {
+    invent(net, history, |entry| {
+        entry.what = what;
+        entry.result = Some(Err(CallError::stopping("it drains")));
+    });
 }
 
 /// Defines a test for each check, and one that none is left out.
@@ -241,6 +275,63 @@ spoiled! {
                 report_gap(net, node, 1);
             }
         };
+    a_rumor_on_an_outsider_is_found: "no node performs a rumor from outside its stay", crew("gossip"),
+        async |net, _| hear(net, 2, "operation 0");
+    a_missing_rumor_of_an_edited_group_is_found: "every member performs each rumor that is due to it", crew("gossip"),
+        async |net, history| invent(net, history, |_| {});
+    a_call_on_an_outsider_is_found: "a call on a group runs on exactly its members", crew("census"),
+        async |net, _| hear(net, 2, "operation 0");
+    a_call_without_a_member_is_found: "a call on a group runs on exactly its members", crew("census"),
+        async |net, history| invent(net, history, |_| {});
+    a_lost_mark_is_found: "the values of a group last until it is deleted", crew("mark"),
+        async |net, history| invent(net, history, |_| {});
+    a_second_report_is_found: "an end is reported once, and a clean one as such", death(),
+        async |net, _| net.state::<Sightings>().notices.borrow_mut().extend_from_within(..);
+    a_revival_is_found: "a process that has ended comes back into no view", death(), async |net, _| {
+        let view = Sighting { at: net.now(), life: 0, members: [0, 1, 2].into() };
+        net.state::<Sightings>().views.borrow_mut().get_mut("all").unwrap().get_mut(&0).unwrap().push(view);
+    };
+    an_unreported_end_is_found: "each observer reports an end, and forgets the process", death(),
+        async |net, _| net.state::<Sightings>().notices.borrow_mut().retain(|notice| notice.fate == Fate::Present);
+    a_restless_cluster_is_found: "a cluster at rest is quiet", death(),
+        async |net, _| net.tell(0, &"loud".repeat(25_000));
+    a_higher_term_of_an_ended_process_is_found: "the term of a singleton never falls",
+        demanding(Demand::Succession, clients(&["lead"])), async |net, _| {
+            let tenures = net.state::<Tenures>();
+            let first = *tenures.lock().iter().find(|tenure| tenure.to == Duration::MAX).unwrap();
+            net.crash(first.process.0);
+            net.advance(MINUTE / 2).await;
+            let higher = std::mem::replace(&mut tenures.lock().last_mut().unwrap().term, first.term);
+            tenures.lock().push(Tenure { term: higher, ..first });
+        };
+    a_failed_call_on_a_singleton_is_found: "no call on a singleton fails because a node drains",
+        demanding(Demand::Succession, clients(&["lead", "lead"])), async |net, history| fail(net, history, Operation::Lead);
+    a_lost_post_is_found: "a singleton loses no message when nodes drain or join", clients(&["lead", "post"]),
+        async |net, history| invent(net, history, |_| {});
+    a_failed_visit_is_found: "an early address reaches a singleton", clients(&["visit", "lead"]),
+        async |net, history| fail(net, history, Operation::Visit);
+    a_broken_conversation_is_found: "a drain lets a handler get its reply", clients(&["converse"]), async |net, history| {
+        hear(net, 1, &format!("operation {}", history.journal.borrow().entries.len()));
+        fail(net, history, Operation::Converse);
+    };
+    a_refused_goodbye_is_found: "a drain lets an actor say goodbye", clients(&["converse"]), async |net, _| {
+        net.roll([1], SECOND, SECOND).await;
+        net.state::<RefusedGoodbyes>().lock().insert((1, 0));
+    };
+    a_stalled_address_is_found: "an address is delayed neither by others nor by panics",
+        scenario(json!(["converse", {"do": "crash", "node": 1}, "provoke"])), async |net, history| {
+            net.advance(MINUTE / 2).await;
+            invent(net, history, |entry| entry.result = Some(Ok(Seen::Nothing)));
+        };
+    a_fault_of_another_node_excuses_no_call: "no call fails because a node drains", clients(&["any"]), async |net, history| {
+        net.crash(2);
+        invent(net, history, |entry| entry.result = Some(Err(CallError::stopping(format!("{} drains", net.addr(1))))));
+    };
+    a_clean_stop_excuses_no_stream: "each message of a stream has run, or was reported", clients(&["tell"]), async |net, _| {
+        *Streams::of(net).accepted.borrow_mut().get_mut(&0).unwrap() += 1;
+        net.stop(0);
+        net.advance(5 * SECOND).await;
+    };
     a_lost_write_is_found: "no acknowledged write is lost", clients(&["set"]),
         async |net, history| invent(net, history, |_| {});
     an_earlier_winner_is_found: "the later write wins", clients(&["replace"]), async |net, history| {

@@ -22,7 +22,10 @@
 
 pub(crate) mod strike;
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use chinwag_actors::{local::membership, settings::Settings};
 use chinwag_protocol::{group::GroupConfig, identity::Gid, overlay::Overlay};
@@ -32,6 +35,9 @@ use super::{
     Disk, GROUP, Latency, Simulation, SimulationError, Skew, Zones, check_share, gid, latency, net::Overrides,
     spread::MAX_PAYLOAD,
 };
+
+#[doc(hidden)]
+pub use chinwag_protocol::bounds::Bounded;
 
 pub use self::strike::{Damage, Target};
 pub use super::{
@@ -48,6 +54,9 @@ pub(super) const TICK: u64 = 200;
 
 /// The number of periods after which every member of a cluster knows the cluster's id. It is a guess.
 pub(super) const SETTLED: u64 = 40;
+
+/// The most nodes of nine in ten drawn scenarios. Such clusters show most faults, and take a fraction of the time.
+pub(super) const SMALL: usize = 6;
 
 /// The latest time of an event in milliseconds: an hour. Idle nodes cost real time, too.
 pub const LATEST: u64 = 3_600_000;
@@ -115,6 +124,10 @@ pub struct Scenario {
     /// dropped cannot reach everyone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retained: Option<u32>,
+    /// The bounds on what a node remembers that are far lower than those of a real node.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub bounds: BTreeMap<Bounded, u8>,
     /// The links that differ from the others.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub links: Vec<Link>,
@@ -138,6 +151,10 @@ pub enum Demand {
     /// A node that restarts on its address learns the groups that list it, and a node that joins learns all members of
     /// the group that it joins.
     Groups,
+    /// Each observer reports a process that has ended once, and lists it no more. A cluster at rest is quiet. It needs seeds.
+    Forgetting,
+    /// A singleton outlasts drains without a failed call, and its term never falls. It needs seeds.
+    Succession,
 }
 
 /// The link from one node to another. The opposite direction is another link.
@@ -469,6 +486,20 @@ pub enum Action {
         /// The node.
         node: usize,
     },
+    /// A [client](Action::Client) begins to use any group, which may be edited meanwhile. It needs seeds.
+    Use {
+        /// The node, which need not be a member.
+        node: usize,
+        /// The group's name.
+        group: String,
+        /// `gossip`, `replay`, `mark` or `census`.
+        what: Operation,
+        /// The pause after each attempt in milliseconds, from 1.
+        every: u64,
+        /// For how many milliseconds it makes further attempts after the first.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        lasts: u64,
+    },
 }
 
 /// A change of a group.
@@ -527,6 +558,7 @@ impl Action {
             | Action::Move { node, .. }
             | Action::Throttle { node, .. }
             | Action::Quit { node }
+            | Action::Use { node, .. }
             | Action::Client { node, .. } => vec![*node],
             Action::Roll { nodes, .. } | Action::Slow { nodes, .. } => nodes.clone(),
             Action::Groups { node, change, .. } => [&[*node], change.named()].concat(),
@@ -593,12 +625,20 @@ impl Action {
             Action::Lag { by, .. } | Action::Strike { lasts: by, .. } if *by > LATEST => {
                 impossible(format!("a time is at most {LATEST} ms, not {by}"))
             }
-            Action::Client { every: 0, .. } => impossible("a client pauses for at least 1 ms".to_owned()),
-            Action::Roll { down: one, rest: other, .. } | Action::Client { every: one, lasts: other, .. }
+            Action::Client { every: 0, .. } | Action::Use { every: 0, .. } => {
+                impossible("a client pauses for at least 1 ms".to_owned())
+            }
+            Action::Roll { down: one, rest: other, .. }
+            | Action::Client { every: one, lasts: other, .. }
+            | Action::Use { every: one, lasts: other, .. }
                 if *one.max(other) > LATEST =>
             {
                 impossible(format!("a time is at most {LATEST} ms, not {}", one.max(other)))
             }
+            Action::Use { what, .. } if !what.suits_any_group() => {
+                impossible("\"use\" takes gossip, replay, mark or census".to_owned())
+            }
+            Action::Use { group, .. } => check_group(group),
             _ => Ok(()),
         }
     }
@@ -657,6 +697,7 @@ impl Scenario {
             shuffle: false,
             demands: BTreeSet::new(),
             retained: None,
+            bounds: BTreeMap::new(),
             links: Vec::new(),
             clocks: Vec::new(),
             disks: Vec::new(),
@@ -690,6 +731,19 @@ impl Scenario {
         groups.cloned().collect()
     }
 
+    /// Returns the groups whose views the checks follow over time.
+    fn observed(&self) -> Vec<Gid> {
+        if self.seeds.is_empty() || !self.has_edits() && !self.demands(Demand::Forgetting) {
+            return Vec::new();
+        }
+        self.edited().iter().map(String::as_str).chain([GROUP, "all"]).map(gid).collect()
+    }
+
+    /// Whether a scenario with seeds makes a demand.
+    pub(super) fn demands(&self, demand: Demand) -> bool {
+        !self.seeds.is_empty() && self.demands.contains(&demand)
+    }
+
     /// Whether events edit a group, or change what a node declares.
     pub(super) fn has_edits(&self) -> bool {
         self.events
@@ -716,7 +770,9 @@ impl Scenario {
 
     /// Whether a client makes one of these operations.
     pub(super) fn has_client(&self, is_meant: impl Fn(Operation) -> bool) -> bool {
-        self.events.iter().any(|event| matches!(event.what, Action::Client { what, .. } if is_meant(what)))
+        self.events
+            .iter()
+            .any(|event| matches!(event.what, Action::Client { what, .. } | Action::Use { what, .. } if is_meant(what)))
     }
 
     /// Iterates over the nodes that arrive.
@@ -743,6 +799,7 @@ impl Scenario {
         let mut overrides = Overrides {
             max_members: self.max_members,
             retained_rumors: None,
+            bounds: self.bounds.clone().into_iter().collect(),
             tree_width: self.has_client(|what| what == Operation::Poll).then(|| self.nodes.isqrt().max(2)),
         };
         match self.retained {
@@ -773,6 +830,7 @@ impl Scenario {
         Simulation {
             has_handlers,
             has_edits: self.has_edits(),
+            observed: self.observed(),
             absent_seeds: self.absent_seeds,
             latecomers: self.latecomers().collect(),
             is_early: self.early,
@@ -816,7 +874,7 @@ impl Scenario {
         let needs_seeds = |what: &Action| {
             matches!(what, Action::Roll { .. } | Action::Leave { .. } | Action::Rejoin { .. } | Action::Client { .. })
                 || matches!(what, Action::Groups { .. } | Action::Start { .. } | Action::Strike { .. })
-                || matches!(what, Action::Arrive { .. } | Action::Depart { .. })
+                || matches!(what, Action::Arrive { .. } | Action::Depart { .. } | Action::Use { .. })
         };
         if let Some(event) = self.events.iter().find(|event| self.seeds.is_empty() && needs_seeds(&event.what)) {
             return impossible(format!("the event at {} ms needs \"seeds\", through which the nodes join", event.at));
@@ -843,6 +901,9 @@ impl Scenario {
         if let Some(period) = self.watch {
             let detection = membership::Settings::paced(Duration::from_millis(period)).detection;
             detection.check().map_err(|why| SimulationError::Argument(why.to_string()))?;
+        }
+        if let Some(bound) = self.bounds.values().find(|bound| **bound < 2) {
+            return impossible(format!("each of the \"bounds\" is at least 2, not {bound}"));
         }
         match self.retained {
             Some(0) => impossible("a node holds at least one rumor".to_owned()),

@@ -148,7 +148,10 @@ impl Swarm {
             kinds: usual()
                 .into_iter()
                 .filter(|kind| {
-                    *kind != Kind::Applications && !kind.has_streams() && !kind.is_limit() && kind.episode().is_none()
+                    ![Kind::Applications, Kind::Churn].contains(kind)
+                        && !kind.tests_chinwag()
+                        && !kind.is_limit()
+                        && kind.episode().is_none()
                 })
                 .collect(),
             excluded: BTreeSet::new(),
@@ -328,6 +331,7 @@ impl Swarm {
         if application.has_code() {
             // an application relies on its group, which edits would take away
             kinds.remove(&Kind::Edits);
+            kinds.remove(&Kind::Churn);
         }
         let mut scenario = if application.is_tested {
             Scenario::day(seed, &self.kinds, sizes.clone(), generator(seed, SCENARIO, 3))

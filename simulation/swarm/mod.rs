@@ -28,8 +28,8 @@ use super::{
     Latency, SimulationError, Skew, Tracing, edits,
     kinds::{Kind, WITHIN, usual},
     run::Outcome,
-    scenario::{Action, Link, Scenario, ScenarioEvent},
-    seeds::{SCENARIO, generator},
+    scenario::{Action, Link, SMALL, Scenario, ScenarioEvent},
+    seeds::{SCENARIO, generator, pick},
 };
 
 /// The largest number of nodes: enough for every code path, and few enough for thousands of seeds in minutes.
@@ -41,8 +41,11 @@ const MAX_WATCHED: usize = 24;
 /// The largest number of nodes of a day.
 const MAX_OF_DAY: usize = 30;
 
+/// One in this many days and networks may have more than [`SMALL`] nodes.
+const LARGE_ONE_IN: u32 = 32;
+
 /// The largest number of events.
-const MAX_EVENTS: usize = 24;
+const MAX_EVENTS: usize = 56;
 
 /// The longest message in bytes: several times the size up to which messages are pushed to nodes that may have them.
 const MAX_MESSAGE_BYTES: usize = 8_192;
@@ -55,16 +58,29 @@ impl Scenario {
 
     /// The scenario of a seed, with these kinds. Its nodes are [realistic](Scenario::realistic).
     pub fn drawn_with(seed: u64, kinds: &BTreeSet<Kind>) -> Scenario {
-        Scenario::drawn_among(seed, kinds, 1..=MAX_OF_DAY)
+        let mut rng = generator(seed, SCENARIO, 9);
+        let nodes = if rng.random_ratio(1, LARGE_ONE_IN) {
+            large(MAX_OF_DAY, &mut rng)
+        } else {
+            pick(&[3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5, SMALL], &mut rng)
+        };
+        Scenario::drawn_among(seed, kinds, nodes..=nodes)
     }
 
     /// Draws the scenario of `seed` with `kinds`. The number of nodes of a day is within `sizes`.
     fn drawn_among(seed: u64, kinds: &BTreeSet<Kind>, sizes: RangeInclusive<usize>) -> Scenario {
         let mut rng = generator(seed, SCENARIO, 3);
         // the seed has the same day with and without other kinds
-        let is_day = rng.random::<bool>() || kinds.iter().all(|kind| kind.fits_day());
+        let is_day = rng.random_range(0..3_u32) == 0 || kinds.iter().all(|kind| kind.fits_day());
         if is_day && kinds.iter().any(|kind| kind.episode().is_some()) {
             return Scenario::day(seed, kinds, sizes, rng);
+        }
+        let with_churn = [Kind::Churn, Kind::Retention, Kind::Lags, Kind::Lists, Kind::Bounds, Kind::Deaths];
+        if kinds.contains(&Kind::Churn)
+            && (generator(seed, SCENARIO, 11).random_ratio(2, 5) || kinds.iter().all(|kind| with_churn.contains(kind)))
+        {
+            let churn = edits::churn::draw(seed, generator(seed, SCENARIO, 10));
+            return churn.with_kinds(with_churn.into_iter().filter(|kind| kinds.contains(kind)));
         }
         if kinds.contains(&Kind::Edits) && (rng.random_ratio(1, 4) || kinds.len() == 1) {
             return edits::draw::draw(seed, rng);
@@ -99,15 +115,17 @@ impl Scenario {
     fn plain(seed: u64) -> Scenario {
         let mut rng = generator(seed, SCENARIO, 1);
         let latency = Latency::drawn(&mut rng);
-        let any = rng.random_range(2..=MAX_NODES);
+        let is_large = rng.random_ratio(1, LARGE_ONE_IN);
+        // the smallest networks have room for newcomers and further clusters
+        let any = if is_large { large(MAX_NODES, &mut rng) } else { pick(&[2, 2, 3, 3, 3, 4, 5, SMALL], &mut rng) };
         let (nodes, overlay) = match rng.random_range(0..9) {
             0 if any >= 3 => (any, Overlay::Ring),
             1 if any >= 6 => (any, Overlay::RandomRegular(4)),
             2 => (any, Overlay::Line),
             3 => (any, Overlay::Star),
             // numbers of nodes that form a torus are rare, and are drawn on purpose
-            4 => (rng.random_range(3..=6) * rng.random_range(3..=6), Overlay::Torus),
-            5 => (1 << rng.random_range(1..=5), Overlay::Hypercube),
+            4 if is_large => (rng.random_range(3..=6) * rng.random_range(3..=6), Overlay::Torus),
+            5 => (1 << any.ilog2(), Overlay::Hypercube),
             _ => (any, Overlay::Clique),
         };
         // most smaller networks have membership, with a period that the network can follow
@@ -176,6 +194,11 @@ impl Action {
             _ => Action::Heal {},
         }
     }
+}
+
+/// Draws the size of a large cluster. It costs the square of its size, so the largest ones are rare.
+fn large(most: usize, rng: &mut ChaCha8Rng) -> usize {
+    (1.0 / rng.random_range(1.0 / (most + 1) as f64..1.0 / (SMALL + 1) as f64)) as usize
 }
 
 /// A node other than this one.
@@ -271,6 +294,7 @@ mod tests {
             demands: BTreeSet::new(),
             watch: None,
             retained: None,
+            bounds: Default::default(),
             links: vec![Link { from: 1, to: 0, latency: Some(Latency::Constant(90)), loss: Some(0.5) }],
         };
         // each halving of the times takes a run

@@ -17,7 +17,7 @@ const BORROWED_KINDS: [Kind; 6] = [Kind::Silent, Kind::Restarts, Kind::Clocks, K
 
 /// Returns whether the day of an application can have a kind. The others test chinwag itself.
 pub(super) fn suits_application(kind: Kind) -> bool {
-    kind.fits_day() && !kind.has_streams() || BORROWED_KINDS.contains(&kind) || kind == Kind::Joins
+    kind.fits_day() && !kind.tests_chinwag() || BORROWED_KINDS.contains(&kind) || kind == Kind::Joins
 }
 
 /// Adds the kinds that no day has by itself, each at some time of the day.

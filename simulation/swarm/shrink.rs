@@ -298,6 +298,9 @@ fn simpler(scenario: &Scenario) -> Vec<Change> {
     for at in 0..scenario.disks.len() {
         changes.push(Box::new(move |smaller| _ = smaller.disks.remove(at)));
     }
+    for &bounded in scenario.bounds.keys() {
+        changes.push(Box::new(move |smaller| _ = smaller.bounds.remove(&bounded)));
+    }
     for &demand in &scenario.demands {
         changes.push(Box::new(move |smaller| _ = smaller.demands.remove(&demand)));
     }
@@ -313,7 +316,9 @@ fn shorten(action: &mut Action) {
             *array = false;
             *subset = None;
         }
-        Action::Client { every, lasts, .. } => *lasts = if *lasts > *every { *lasts / 2 } else { 0 },
+        Action::Client { every, lasts, .. } | Action::Use { every, lasts, .. } => {
+            *lasts = if *lasts > *every { *lasts / 2 } else { 0 }
+        }
         Action::Roll { nodes, .. } => nodes.truncate((nodes.len() - 1).max(1)),
         _ => {}
     }
@@ -322,7 +327,7 @@ fn shorten(action: &mut Action) {
 /// Makes a client do less, or a roll begin with its second node.
 fn thin_out(action: &mut Action) {
     match action {
-        Action::Client { every, lasts, .. } if *every < *lasts => *every *= 4,
+        Action::Client { every, lasts, .. } | Action::Use { every, lasts, .. } if *every < *lasts => *every *= 4,
         Action::Roll { nodes, .. } if nodes.len() > 1 => *nodes = nodes.split_off(1),
         _ => {}
     }
@@ -407,6 +412,7 @@ fn keep(scenario: &mut Scenario, wanted: impl Fn(usize) -> bool) {
             | Action::Jump { node, .. }
             | Action::Move { node, .. }
             | Action::Client { node, .. }
+            | Action::Use { node, .. }
             | Action::Throttle { node, .. }
             | Action::Quit { node }
             | Action::Resume { node } => number(node),

@@ -1,16 +1,20 @@
 //! The clients of a scenario, and the [`Journal`] of what they have asked and were answered.
 //!
 //! A client uses one node, one operation at a time, through all lives of that node. Like a load balancer, it sends nothing to a process
-//! that has not been ready yet. Only a client that reads does not wait, because a node must never answer "absent" for "unknown".
+//! that has not been ready yet. Only a read and a census do not wait, because a node must never answer "absent" for "unknown".
 
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
 
-use chinwag_protocol::call::{CallError, ErrorKind, GroupReply, Remote};
+use chinwag_protocol::{
+    call::{CallError, ErrorKind, GroupReply, Remote},
+    identity::Gid,
+};
 use serde::{Deserialize, Serialize};
 use tokio::{task::JoinHandle, time::timeout};
 
 use super::{
     handlers::{Handler, Work},
+    sessions,
     sharing::{self, Ledger, Share},
     singletons, streams,
 };
@@ -21,6 +25,9 @@ pub(crate) const TOPIC: &str = "news";
 
 /// The map of replicated writes.
 const REPLICATED: &str = "replicated";
+
+/// The map to which clients write in any group.
+pub(crate) const MARKS: &str = "marks";
 
 /// How long clients write to one key until they take the next, so that many keys have their last writes during a fault.
 const KEY_TIME: Duration = Duration::from_secs(3);
@@ -71,11 +78,40 @@ pub enum Operation {
     Lead,
     /// It sets a new key of a replicated map.
     Replicate,
+    /// It starts a rumor with `replay`.
+    Replay,
+    /// It sets a new key of a map in a group that may be deleted.
+    Mark,
+    /// It calls a service on all members, also while its node is starting.
+    Census,
+    /// It sends a batch of one-way messages to the singleton.
+    Post,
+    /// It calls the singleton on its host, by an address that the client's node has made at its start.
+    Visit,
+    /// It calls a handler on the next node, which waits for a reply to a new address.
+    Converse,
+    /// It sends a batch to hundreds of unnamed actors on the next node, of which all but one hang.
+    Broadcast,
+    /// It sends a batch to the unnamed address of a supervised actor on the next node, and makes that panic between the messages.
+    Provoke,
 }
 
 impl Operation {
     pub(crate) const fn is_rumor(self) -> bool {
-        matches!(self, Operation::Gossip | Operation::Stream | Operation::Backlog | Operation::Late)
+        matches!(self, Operation::Gossip | Operation::Replay | Operation::Stream | Operation::Backlog | Operation::Late)
+    }
+
+    /// Whether its checks follow the edits of its group.
+    pub(crate) const fn suits_any_group(self) -> bool {
+        matches!(self, Operation::Gossip | Operation::Replay | Operation::Mark | Operation::Census)
+    }
+
+    pub(crate) const fn needs_singleton(self) -> bool {
+        matches!(self, Operation::Lead | Operation::Post | Operation::Visit)
+    }
+
+    pub(crate) const fn needs_desk(self) -> bool {
+        matches!(self, Operation::Converse | Operation::Broadcast | Operation::Provoke)
     }
 
     pub(crate) const fn is_stream(self) -> bool {
@@ -107,12 +143,12 @@ impl Operation {
     }
 
     pub(crate) const fn is_write(self) -> bool {
-        matches!(self, Operation::Set | Operation::Add | Operation::Replace | Operation::Replicate)
+        matches!(self, Operation::Set | Operation::Add | Operation::Replace | Operation::Replicate | Operation::Mark)
     }
 
     /// Whether it calls one member.
     pub(crate) const fn is_call(self) -> bool {
-        matches!(self, Operation::Call | Operation::Any | Operation::Lead)
+        matches!(self, Operation::Call | Operation::Any | Operation::Lead | Operation::Visit)
     }
 }
 
@@ -144,8 +180,7 @@ pub(crate) struct Entry {
     /// Its place in the journal.
     pub number: usize,
     pub what: Operation,
-    /// The number of the client.
-    pub client: usize,
+    pub group: Gid,
     pub process: Process,
     pub start: Duration,
     /// [`Duration::MAX`] until there is a result.
@@ -157,6 +192,10 @@ pub(crate) struct Entry {
 impl Entry {
     pub(crate) fn is_acknowledged(&self) -> bool {
         matches!(self.result, Some(Ok(_)))
+    }
+
+    pub(crate) fn error(&self) -> Option<&CallError> {
+        self.result.as_ref()?.as_ref().err()
     }
 
     /// What the nodes record when they perform the operation.
@@ -172,7 +211,8 @@ impl Entry {
 
 impl std::fmt::Display for Entry {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "operation {} ({:?} on node {} at {:?})", self.number, self.what, self.process.0, self.start)
+        let Entry { number, what, group, process: (node, _), start, .. } = self;
+        write!(f, "operation {number} ({what:?} in {group} on node {node} at {start:?})")
     }
 }
 
@@ -180,10 +220,13 @@ impl std::fmt::Display for Entry {
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
     pub entries: Vec<Entry>,
-    clients: usize,
 }
 
 impl Journal {
+    pub(crate) fn of(&self, what: Operation) -> impl Iterator<Item = &Entry> {
+        self.entries.iter().filter(move |entry| entry.what == what)
+    }
+
     /// Returns the operation that a node has recorded by this message.
     pub(crate) fn find(&self, message: &str) -> Option<&Entry> {
         self.entries.get(message.strip_prefix("operation ")?.parse::<usize>().ok()?)
@@ -195,6 +238,7 @@ pub(crate) struct Client {
     pub journal: Rc<RefCell<Journal>>,
     pub ledger: Rc<RefCell<Ledger>>,
     pub node: usize,
+    pub group: Gid,
     pub what: Operation,
 }
 
@@ -204,8 +248,6 @@ impl Client {
         let net = &self.net;
         let node = self.node;
         let end = self.net.now() + lasts;
-        self.journal.borrow_mut().clients += 1;
-        let number = self.journal.borrow().clients;
         let mut subscription = None::<JoinHandle<_>>;
         loop {
             let process = (node, net.life(node));
@@ -214,8 +256,8 @@ impl Client {
                 if was_ready && subscription.as_ref().is_none_or(JoinHandle::is_finished) {
                     subscription = net.spawn_on(node, share(net, &self.ledger, process, Share::Subscribe));
                 }
-            } else if net.lives(node) && (was_ready || self.what == Operation::Read) {
-                self.attempt(number, process).await;
+            } else if net.lives(node) && (was_ready || matches!(self.what, Operation::Read | Operation::Census)) {
+                self.attempt(process).await;
             }
             if net.now() + pause > end {
                 return;
@@ -224,11 +266,18 @@ impl Client {
         }
     }
 
-    async fn attempt(&self, client: usize, process: Process) {
+    async fn attempt(&self, process: Process) {
         let net = &self.net;
         let number = self.journal.borrow().entries.len();
-        let entry =
-            Entry { number, what: self.what, client, process, start: net.now(), end: Duration::MAX, result: None };
+        let entry = Entry {
+            number,
+            what: self.what,
+            group: self.group.clone(),
+            process,
+            start: net.now(),
+            end: Duration::MAX,
+            result: None,
+        };
         net.0.network.event(format_args!("client {} {:?} {number}", self.node, self.what));
         self.journal.borrow_mut().entries.push(entry.clone());
         let operating = operate(net.clone(), self.ledger.clone(), entry);
@@ -254,7 +303,7 @@ fn share(
 }
 
 async fn operate(net: Net, ledger: Rc<RefCell<Ledger>>, entry: Entry) -> Result<Seen, CallError> {
-    let group = net.node(entry.process.0).group(net.group());
+    let group = net.node(entry.process.0).group(entry.group.as_str());
     let message = entry.message();
     let number = entry.number as u32;
     let (service, method) = entry.what.handler().map_or(("record", "hear"), Handler::names);
@@ -281,7 +330,14 @@ async fn operate(net: Net, ledger: Rc<RefCell<Ledger>>, entry: Entry) -> Result<
         }
         Operation::Any => actor.any().send(Work(message)).await?,
         Operation::Lead => group.actor(singletons::ACTOR, singletons::METHOD).any().send(Work(message)).await?,
-        Operation::Poll => {
+        Operation::Replay => drop(group.gossip().send_replayed((message,), &Remote::new(service, method)).await?),
+        Operation::Mark => drop(group.call_untyped("maps", "set", (MARKS, message, number)).await?),
+        Operation::Post => singletons::post(&net, entry.process.0, &message).await?,
+        Operation::Visit => singletons::visit(&net, entry.process.0, message).await?,
+        Operation::Converse => sessions::converse(&net, entry.process.0, message).await?,
+        Operation::Broadcast => sessions::broadcast(&net, entry.process.0, &message).await?,
+        Operation::Provoke => sessions::provoke(&net, entry.process.0, &message).await?,
+        Operation::Poll | Operation::Census => {
             return group.comm().send((message,), &Remote::new(service, method)).await.map(Seen::Replies);
         }
         Operation::Replicate => {

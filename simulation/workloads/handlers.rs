@@ -28,6 +28,9 @@ pub(crate) const HANDLERS: u64 = 2 << 32;
 /// How many messages one event sends. The last of them waits for the slow actor longer than a call may take.
 pub(crate) const BURST: u32 = 3;
 
+/// How many messages a [`batch`] has.
+const BATCH: usize = 24;
+
 /// How long the slow actor is busy with one message.
 pub(crate) const SLOW: Duration = Duration::from_secs(3);
 
@@ -144,4 +147,9 @@ pub(crate) async fn start(node: NodeHandle, record: Record, late: Duration) -> R
     node.offer(Offer::new("slow", Worker(record.clone(), SLOW).start()).handles::<Work>("work")).await?;
     sleep(late).await;
     node.offer(Offer::new("late", Worker(record, Duration::ZERO).start()).handles::<Work>("work")).await
+}
+
+/// Returns the messages of an operation that sends several.
+pub(crate) fn batch(operation: &str) -> impl Iterator<Item = String> {
+    (0..BATCH).map(move |number| format!("{operation}/{number}"))
 }

@@ -2,7 +2,11 @@
 //!
 //! Its own node works as it should, so that everything that holds without the lies must hold in spite of them.
 
-use std::{cell::RefCell, collections::BTreeSet, time::Duration};
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use chinwag_protocol::{
     call::Remote,
@@ -44,6 +48,15 @@ const TIMEOUT: Duration = Duration::from_millis(500);
 #[derive(Default)]
 struct FalseFarewells(RefCell<BTreeSet<(usize, u32)>>);
 
+/// When the first lie about each node was told.
+#[derive(Default)]
+struct Victims(RefCell<BTreeMap<usize, Duration>>);
+
+/// Returns whether a member had lied about a node by some time.
+pub(crate) fn was_lied_about(net: &Net, node: usize, by: Duration) -> bool {
+    net.state::<Victims>().0.borrow().get(&node).is_some_and(|first| *first <= by)
+}
+
 /// Returns whether a node was said to have left while it was down, and has started again without its state. To those who heard that, it
 /// is a node that has left and starts anew, which comes into no group that it does not name.
 pub(crate) fn has_left_by_a_lie(net: &Net, node: usize) -> bool {
@@ -62,6 +75,7 @@ pub(crate) fn lie(net: &Net, liar: usize, seed: u64) {
                 return;
             }
             let about = (liar + rng.random_range(1..net.len())) % net.len();
+            net.state::<Victims>().0.borrow_mut().entry(about).or_insert(net.now());
             let body = body(&net, liar, about, &mut rng);
             let (from, stated) = sender(&net, liar, about, &mut rng);
             let request: Outgoing = peer::Request { from: Some(Member::from(from)), stated, body }.into();

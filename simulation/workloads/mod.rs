@@ -4,6 +4,7 @@ pub(crate) mod chains;
 pub(crate) mod clients;
 pub(crate) mod handlers;
 pub(crate) mod lies;
+pub(crate) mod sessions;
 pub(crate) mod sharing;
 pub(crate) mod singletons;
 pub(crate) mod streams;

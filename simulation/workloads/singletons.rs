@@ -1,18 +1,29 @@
 //! The singleton that clients call, and the record of its instances.
 
 use std::{
+    cell::RefCell,
+    collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
-use actix::{Actor, Context, Handler};
-use chinwag_actors::offer::Term;
+use actix::{Actor, AsyncContext as _, Context, Handler, WrapFuture as _};
+use chinwag_actors::offer::{RemoteRecipient, Term};
+use chinwag_protocol::call::{CallError, ErrorKind};
+use tokio::time::sleep;
 
-use super::handlers::{Record, Work};
+use super::handlers::{Record, Work, batch};
 use crate::{checks::timeline::Process, machine::moment::Moment, net::Net};
 
 pub(crate) const ACTOR: &str = "leader";
 pub(crate) const METHOD: &str = "work";
+
+/// How long an instance is busy with each message, so that it has a mailbox to hand over.
+const WORK_TIME: Duration = Duration::from_millis(20);
+
+/// For each node, the addresses of the singleton on all nodes, as it has made them at its start.
+#[derive(Default)]
+struct EarlyAddresses(RefCell<BTreeMap<usize, Vec<RemoteRecipient<Work>>>>);
 
 /// One instance of the singleton.
 #[derive(Clone, Copy, Debug)]
@@ -52,14 +63,18 @@ impl Actor for Leader {
 impl Handler<Work> for Leader {
     type Result = ();
 
-    fn handle(&mut self, Work(message): Work, _: &mut Context<Leader>) {
+    fn handle(&mut self, Work(message): Work, context: &mut Context<Leader>) {
         self.record.write(message);
+        context.wait(sleep(WORK_TIME).into_actor(self));
     }
 }
 
 /// Makes a node that has started a candidate.
 pub(crate) async fn start(net: Net, node: usize) {
     let tenures = Tenures::clone(&net.state());
+    let leader = net.node(node).group(net.group()).actor(ACTOR, METHOD);
+    let addresses = (0..net.len()).map(|host| leader.on(&net.addr(host))).collect();
+    net.state::<EarlyAddresses>().0.borrow_mut().insert(node, addresses);
     let life = net.life(node);
     let record = Record { recorder: net.0.recorder.clone(), node, life };
     let make = move |term| {
@@ -69,4 +84,21 @@ pub(crate) async fn start(net: Net, node: usize) {
     };
     // an error means that the node stops
     let _ = net.node(node).group(net.group()).singleton(ACTOR, make).handles::<Work>(METHOD).start().await;
+}
+
+/// Sends a batch of one-way messages to the singleton.
+pub(crate) async fn post(net: &Net, from: usize, message: &str) -> Result<(), CallError> {
+    let leader = net.node(from).group(net.group()).actor(ACTOR, METHOD).any();
+    for message in batch(message) {
+        leader.tell(Work(message)).await?;
+    }
+    Ok(())
+}
+
+/// Finds the host of the singleton, and calls it by the address from the node's start.
+pub(crate) async fn visit(net: &Net, from: usize, message: String) -> Result<(), CallError> {
+    let hosts = net.node(from).group(net.group()).offers(ACTOR).await?;
+    let addresses = net.state::<EarlyAddresses>().0.borrow().get(&from).cloned().unwrap_or_default();
+    let address = addresses.iter().find(|address| hosts.iter().any(|host| host.node == *address.node()));
+    address.ok_or_else(|| CallError::new(ErrorKind::UnknownService, "no instance is known"))?.send(Work(message)).await
 }

@@ -68,6 +68,17 @@ impl Streams {
         self.accepted.borrow().get(&stream).map_or(0, |accepted| accepted.saturating_sub(performed))
     }
 
+    /// Returns how many accepted messages of a stream follow the last one that a process has performed.
+    pub(crate) fn after_last(&self, stream: usize, process: Process) -> u32 {
+        let reached = self.performed.borrow().get(&(stream, process)).map_or(0, |tally| tally.last + 1);
+        self.accepted.borrow().get(&stream).map_or(0, |accepted| accepted.saturating_sub(reached))
+    }
+
+    /// Returns until when some actor is slow.
+    pub(crate) fn slow_until(&self) -> Duration {
+        self.throttled.borrow().values().map(|(_, until)| *until).max().unwrap_or_default()
+    }
+
     /// Returns how many messages of a stream are known to have started before a time.
     pub(crate) fn started_before(&self, stream: usize, time: Duration) -> u32 {
         self.first_performed.borrow().get(&stream).map_or(0, |times| times.partition_point(|at| *at < time) as u32)

@@ -36,6 +36,7 @@ mod limits;
 mod mailboxes;
 mod monitors;
 mod networks;
+mod open;
 mod order;
 mod partitions;
 mod resting;

@@ -104,7 +104,7 @@ fn a_trace_follows_nested_calls_through_the_network() {
 fn a_day_of_drains_and_returns_gives_the_same_trace_each_time() {
     let small = Swarm::realistic().nodes(3).kinds([Kind::Drains]);
     let shortest = (0..10).map(|seed| small.scenario(seed)).min_by_key(|day| day.events.last().map(|event| event.at));
-    let day = sized(shortest.unwrap(), Scenario::drawn(31_807));
+    let day = sized(shortest.unwrap(), serde_json::from_str::<Scenario>(include_str!("day.json")).unwrap());
     let run = || day.run(true).unwrap();
     let first = run();
     assert_eq!(first.violations, []);

@@ -1,5 +1,6 @@
 //! What holds for the source text of the crates.
 #![allow(clippy::unwrap_used)]
 
+mod exemptions;
 mod layers;
 mod surface;

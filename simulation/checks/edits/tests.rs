@@ -9,6 +9,7 @@ use crate::{
         calls,
         change::Audience,
         chronicle::{EditCall, Occurrence, Receipt},
+        replay::Founders,
     },
     gid,
 };

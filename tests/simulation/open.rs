@@ -1,0 +1,39 @@
+//! The scenarios in `open/` show faults that swarms have found, and that nodes still have.
+//!
+//! The commit that fixes one moves its file to `scenarios/`. A check that fails in none of these files has to hold in the usual swarm.
+
+use std::collections::BTreeSet;
+
+use chinwag_simulation::scenario::{Action, Bounded, Scenario};
+
+use crate::{
+    saved::read_all,
+    support::form::{one_in, sized},
+};
+
+#[test]
+fn open_faults_are_found_and_the_usual_swarm_fails_no_other_check() {
+    let mut open = BTreeSet::new();
+    for (file, scenario) in one_in(8, read_all("open")) {
+        let violations = scenario.run(false).unwrap().violations;
+        assert_ne!(violations, [], "{} passes: move it to scenarios/", file.display());
+        open.extend(violations.iter().map(|violation| violation.check));
+    }
+    for seed in sized(2..=2, 1..=40) {
+        let mut violations = Scenario::drawn(seed).run(false).unwrap().violations;
+        violations.retain(|violation| !open.contains(violation.check));
+        assert_eq!(violations, [], "seed {seed}");
+    }
+}
+
+#[test]
+fn nine_in_ten_drawn_scenarios_are_small_and_each_bound_is_sometimes_tiny() {
+    let drawn = Vec::from_iter((0..1_000).map(Scenario::drawn));
+    assert!(drawn.iter().filter(|scenario| (2..=6).contains(&scenario.total())).count() >= 900);
+    assert!(drawn.iter().any(|scenario| scenario.nodes > 12));
+    let uses_groups =
+        |scenario: &&Scenario| scenario.events.iter().any(|event| matches!(event.what, Action::Use { .. }));
+    for bounded in Bounded::ALL {
+        assert!(drawn.iter().filter(uses_groups).any(|scenario| scenario.bounds.contains_key(bounded)), "{bounded:?}");
+    }
+}
