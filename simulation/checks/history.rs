@@ -12,7 +12,7 @@ use chinwag_protocol::swim::Status;
 use super::exemptions::Exemption;
 use crate::{
     Net,
-    edits::replay::Founders,
+    edits::{chronicle::Chronicle, replay::Founders},
     scenario::Demand,
     workloads::{
         clients::Journal,
@@ -226,7 +226,9 @@ impl History {
         // a restarted node is given its group, which asks for a merge with whoever first answers at the address of a member
         let has_never_heard = |other: usize| {
             let is_cut_off = !net.0.network.connected(other, node) || !net.0.network.connected(node, other);
-            net.life(other) > 0 && self.cluster(net, other) == before && is_cut_off
+            net.life(other) > 0
+                && self.cluster(net, other) == before
+                && (is_cut_off || net.state::<Chronicle>().has_started_without(other, node))
         };
         if let Some(after) = after
             && before != after

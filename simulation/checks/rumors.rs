@@ -33,9 +33,9 @@ pub(super) fn old_rumors<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
         net.heard(node).into_iter().find_map(|heard| {
             let entry =
                 journal.find(&heard.message).filter(|entry| entry.what.is_rumor() && entry.is_acknowledged())?;
-            let started = timeline.lives.get(&(node, heard.life.min(net.remembers(node))))?.started;
-            let is_new = heard.life >= net.remembers(node) || !net.has_disk(node);
-            (is_new && entry.what != Operation::Replay && entry.end + MOMENT + history.trips() < started).then(|| {
+            let first_life = timeline.lives.get(&(node, heard.life))?.remembers;
+            let started = timeline.lives.get(&(node, first_life))?.started;
+            (entry.what != Operation::Replay && entry.end + MOMENT + history.trips() < started).then(|| {
                 format!("node {node}, which has started at {started:?}, has performed {entry} at {:?}", heard.at)
             })
         })

@@ -42,7 +42,9 @@ pub(super) fn lagging_members<'a>(net: &'a Net, history: &'a History) -> CheckFu
         let faults = Vec::from_iter(timeline.faults(entry.start, due).map(|span| span.fault));
         let is_cut_off =
             |node| faults.iter().any(|fault| matches!(fault, Fault::Cut(one, other) if [*one, *other].contains(&node)));
-        let has_third = !(0..net.len()).all(is_cut_off) && faults.iter().all(|fault| matches!(fault, Fault::Cut(..)));
+        let has_arrived = |node: &usize| timeline.lives.get(&(*node, 0)).is_some_and(|first| first.ready < entry.start);
+        let has_third = !(0..net.len()).filter(has_arrived).all(is_cut_off)
+            && faults.iter().all(|fault| matches!(fault, Fault::Cut(..)));
         net.present().find_map(|node| {
             let process = (node, net.life(node));
             let lacking = streams.lacking(entry.number, process);

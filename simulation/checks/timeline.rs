@@ -277,7 +277,7 @@ impl Timeline {
         let has_started = || {
             self.lives
                 .iter()
-                .any(|((node, _), life)| nodes.contains(node) && life.started <= span.to && span.from <= life.ready)
+                .any(|((node, _), life)| nodes.contains(node) && life.started <= span.over() && span.from <= life.ready)
         };
         match span.fault {
             Fault::Loss(None) => true,

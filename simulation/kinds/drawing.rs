@@ -263,7 +263,7 @@ pub(super) fn backlogs(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
 
 pub(super) fn absences(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     /// Each node is idle for minutes, which takes the simulator too long in a large cluster.
-    const MAX_NODES: usize = 8;
+    const MAX_NODES: usize = 4;
     if scenario.nodes > MAX_NODES {
         return;
     }

@@ -1,8 +1,8 @@
 //! The kinds of failures and operations that a swarm draws beyond the network, partitions and single failures.
 //!
 //! Each kind has a random generator of its own, so that adding or removing one kind changes nothing else in the
-//! scenario of a seed. The exception are the episodes of an operator's day, which take the place of all other kinds in a third of the
-//! seeds. Churn and edits do so in another third. The kind whose scenarios take minutes is drawn only on request.
+//! scenario of a seed. The exception are the episodes of an operator's day, which take the place of all other kinds in a quarter of the
+//! seeds. Churn and edits do so in three eighths. The kind whose scenarios take minutes is drawn only on request.
 
 mod drawing;
 mod recipe;

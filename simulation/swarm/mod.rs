@@ -71,13 +71,13 @@ impl Scenario {
     fn drawn_among(seed: u64, kinds: &BTreeSet<Kind>, sizes: RangeInclusive<usize>) -> Scenario {
         let mut rng = generator(seed, SCENARIO, 3);
         // the seed has the same day with and without other kinds
-        let is_day = rng.random_range(0..3_u32) == 0 || kinds.iter().all(|kind| kind.fits_day());
+        let is_day = rng.random_range(0..4_u32) == 0 || kinds.iter().all(|kind| kind.fits_day());
         if is_day && kinds.iter().any(|kind| kind.episode().is_some()) {
             return Scenario::day(seed, kinds, sizes, rng);
         }
         let with_churn = [Kind::Churn, Kind::Retention, Kind::Lags, Kind::Lists, Kind::Bounds, Kind::Deaths];
         if kinds.contains(&Kind::Churn)
-            && (generator(seed, SCENARIO, 11).random_ratio(2, 5) || kinds.iter().all(|kind| with_churn.contains(kind)))
+            && (generator(seed, SCENARIO, 11).random_ratio(1, 3) || kinds.iter().all(|kind| with_churn.contains(kind)))
         {
             let churn = edits::churn::draw(seed, generator(seed, SCENARIO, 10));
             return churn.with_kinds(with_churn.into_iter().filter(|kind| kinds.contains(kind)));
