@@ -13,7 +13,7 @@ use chinwag_protocol::{
 };
 use futures_util::FutureExt as _;
 use serde::Serialize;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, yield_now};
 
 use super::{
     Net, Overlay, Simulation, SimulationError, Tracing,
@@ -288,6 +288,10 @@ impl Scenario {
             // a test has hundreds of actions
             if !application.is_tested || !matches!(event.what, Action::Act { .. }) {
                 results.checked += application.look(net, witness);
+            }
+            // what an event has begun leaves its node before the next event of the same instant
+            if !application.is_tested {
+                yield_now().await;
             }
             results.all(always.iter(), net, history).await;
             if !results.violations.is_empty() {

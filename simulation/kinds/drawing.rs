@@ -31,8 +31,8 @@ fn moment(rng: &mut ChaCha8Rng) -> u64 {
 }
 
 /// Draws how many nodes to add, such that a small network stays small. Returns `None` if that has no room for them.
-fn further(scenario: &Scenario, wanted: RangeInclusive<usize>, rng: &mut ChaCha8Rng) -> Option<usize> {
-    let room = SMALL.checked_sub(scenario.total()).unwrap_or(usize::MAX);
+fn further(nodes: usize, wanted: RangeInclusive<usize>, rng: &mut ChaCha8Rng) -> Option<usize> {
+    let room = SMALL.checked_sub(nodes).unwrap_or(usize::MAX);
     (*wanted.start() <= room).then(|| rng.random_range(*wanted.start()..=room.min(*wanted.end())))
 }
 
@@ -362,7 +362,7 @@ pub(super) fn early(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     scenario.early = true;
     scenario.demands.insert(Demand::Liveness);
     let first = scenario.total();
-    let Some(count) = further(scenario, 3..=8, rng) else { return };
+    let Some(count) = further(scenario.total(), 3..=8, rng) else { return };
     scenario.beside.extend(std::iter::repeat_n(1, count));
     let young: Vec<usize> = (first..first + count).collect();
     let at = moment(rng);
@@ -395,7 +395,7 @@ pub(super) fn joins(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     if scenario.watch.is_none() {
         return;
     }
-    let Some(count) = further(scenario, 1..=4, rng) else { return };
+    let Some(count) = further(scenario.total(), 1..=4, rng) else { return };
     // a newcomer learns all members, whatever the overlay was
     scenario.overlay = Overlay::Clique;
     let first = scenario.events.len();
@@ -415,7 +415,8 @@ pub(super) fn joins(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
 /// Newcomers follow each other after all else has happened, and the last one stays. Each is gone before the next but one comes.
 pub(super) fn limits(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     let is_touched = |node: &usize| scenario.events.iter().any(|event| event.what.nodes().contains(node));
-    let Some(seed) = (0..scenario.nodes).find(|node| !is_touched(node)) else { return };
+    // the seed is a further node if something happens to each
+    let seed = (0..scenario.nodes).find(|node| !is_touched(node)).unwrap_or(scenario.nodes);
     if scenario.watch.is_none()
         || scenario.overlay != Overlay::Clique
         || !scenario.beside.is_empty()
@@ -423,8 +424,9 @@ pub(super) fn limits(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     {
         return;
     }
-    let first = scenario.nodes;
-    let Some(count) = further(scenario, 3..=6, rng) else { return };
+    let first = scenario.nodes.max(seed + 1);
+    let Some(count) = further(first, 3..=6, rng) else { return };
+    scenario.nodes = first;
     let start = scenario.events.iter().map(|event| event.at).max().unwrap_or(0).max(WITHIN);
     scenario.max_members = Some(scenario.nodes as u32 + 1);
     scenario.beside.extend(std::iter::repeat_n(1, count));
@@ -447,7 +449,7 @@ pub(super) fn large_joins(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
 
 pub(super) fn clusters(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     let first = scenario.total();
-    let Some(size) = further(scenario, 2..=8, rng) else { return };
+    let Some(size) = further(scenario.total(), 2..=8, rng) else { return };
     scenario.beside.push(size);
     for _ in 0..rng.random_range(1..=4) {
         let node = first + rng.random_range(0..size);
@@ -559,7 +561,7 @@ pub(super) fn seeds(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
         return;
     }
     let first = scenario.total();
-    let Some(size) = further(scenario, 3..=7, rng) else { return };
+    let Some(size) = further(scenario.total(), 3..=7, rng) else { return };
     scenario.beside.push(size);
     // the last address is that of a seed that moves there
     let spare = first + size - 1;
@@ -590,7 +592,7 @@ pub(super) fn seeds(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     }
     events.extend(moves.then(|| (WITHIN + 2 * moment(rng), start(spare, rng))));
     if rng.random_range(0..4) == 0
-        && let Some(count) = further(scenario, 10..=40, rng)
+        && let Some(count) = further(scenario.total(), 10..=40, rng)
     {
         let first = scenario.total();
         scenario.beside.extend(std::iter::repeat_n(1, count));

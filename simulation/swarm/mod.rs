@@ -45,7 +45,7 @@ const MAX_OF_DAY: usize = 30;
 const LARGE_ONE_IN: u32 = 32;
 
 /// The largest number of events.
-const MAX_EVENTS: usize = 56;
+const MAX_EVENTS: usize = 64;
 
 /// The longest message in bytes: several times the size up to which messages are pushed to nodes that may have them.
 const MAX_MESSAGE_BYTES: usize = 8_192;
