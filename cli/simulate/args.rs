@@ -107,8 +107,9 @@ pub(crate) struct SimulateArgs {
     pub(crate) swarm: Option<u64>,
     /// Kinds of failures that a swarm draws besides losses, partitions and crashes: usual, all, none, or a
     /// comma-separated list of silent, restarts, clocks, puts, late-puts, early, returns, joins, large-joins, clusters,
-    /// takeovers, merges, lies, disks, secrets, applications, seeds, sharing, slow, zones, lists, limits, retention, edits, and for an
-    /// operator's day rolls, drains, outages, leaves, jumps, cuts, splits, lags, losses, borders, streams, backlogs
+    /// takeovers, merges, lies, disks, secrets, applications, seeds, sharing, slow, zones, lists, limits, retention, edits, churn, and for
+    /// an operator's day rolls, drains, outages, leaves, jumps, cuts, splits, lags, losses, borders, storms, to which streams, backlogs,
+    /// absences, arrivals, departures, sessions, bounds and deaths can be added
     #[arg(long, value_name = "KINDS", requires = "swarm", value_parser = kinds, default_value = "usual")]
     pub(super) kinds: Kinds,
     /// Run the scenario in this JSON file, instead of spreading a rumor

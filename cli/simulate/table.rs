@@ -112,7 +112,7 @@ pub(super) fn failure(failure: &swarm::Failure) -> String {
         "failed. To replay it:\n  {}\n{}\nshrunk to {} and {} ({}), to be run with --scenario:\n{}",
         failure.replay,
         violations(&failure.violations),
-        number(failure.shrunk.nodes, "node"),
+        number(failure.shrunk.total(), "node"),
         number(failure.shrunk.events.len(), "event"),
         number(failure.runs, "run"),
         failure.shrunk.to_json(),

@@ -518,7 +518,9 @@ pub enum Edit {
 fn check_group(name: &str) -> Result<(), SimulationError> {
     let gid = Gid::new(name).map_err(|why| SimulationError::Argument(why.to_string()))?;
     if gid.is_all() || gid.is_local() {
-        return Err(SimulationError::Argument(format!("the group {name:?} cannot be declared, or edited in this way")));
+        return Err(SimulationError::Argument(format!(
+            "the group {name:?} cannot be declared, or edited or used in this way"
+        )));
     }
     Ok(())
 }
@@ -739,9 +741,8 @@ impl Scenario {
         self.edited().iter().map(String::as_str).chain([GROUP, "all"]).map(gid).collect()
     }
 
-    /// Whether a scenario with seeds makes a demand.
     pub(super) fn demands(&self, demand: Demand) -> bool {
-        !self.seeds.is_empty() && self.demands.contains(&demand)
+        self.demands.contains(&demand)
     }
 
     /// Whether events edit a group, or change what a node declares.
@@ -878,6 +879,9 @@ impl Scenario {
         };
         if let Some(event) = self.events.iter().find(|event| self.seeds.is_empty() && needs_seeds(&event.what)) {
             return impossible(format!("the event at {} ms needs \"seeds\", through which the nodes join", event.at));
+        }
+        if self.seeds.is_empty() && !self.demands.is_disjoint(&[Demand::Forgetting, Demand::Succession].into()) {
+            return impossible("the demands forgetting and succession need \"seeds\"".to_owned());
         }
         let are_newcomers = self.has_edits() && self.beside.iter().all(|size| *size == 1);
         if !self.seeds.is_empty() && (!self.beside.is_empty() && !are_newcomers || self.has_joins()) {
