@@ -110,7 +110,7 @@ fn a_report_calls_an_unnamed_actor_by_its_type() {
         for text in ["first", "second"] {
             let diary = net.node(1).address_of::<Note>(Diary(net.state()).start()).await.unwrap();
             let written = serde_json::to_string(&diary).unwrap();
-            diary.through(&net.node(0)).send(Note(text.into())).await.unwrap();
+            diary.through(net.node(0)).send(Note(text.into())).await.unwrap();
             assert!(text == "first", "{written}");
         }
     };
