@@ -138,6 +138,8 @@ pub mod routing;
 pub mod rumor;
 pub mod shedding;
 pub mod singleton;
+#[doc(hidden)]
+pub mod tenure;
 
 pub mod spilling;
 mod stringify;

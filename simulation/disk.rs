@@ -15,10 +15,7 @@ use std::{
 
 use chinwag_actors::durable::{Durable, Storage, StoredHistory};
 use chinwag_protocol::{
-    durable::{
-        Change, Entries, LeftRumor, Memory, append, create, read, read_first_life, read_rosters, read_rumors,
-        read_values,
-    },
+    durable::{Change, Entries, LeftRumor, Memory, append, create, read, read_rosters, read_rumors, read_values},
     identity::{Gid, NodeAddr},
 };
 use futures_util::future::BoxFuture;
@@ -152,7 +149,7 @@ impl Storage for Contents {
         let entries =
             read(&self.lock().file).unwrap_or_else(|why| panic!("a node cannot read its state: {why}")).entries;
         let rosters = read_rosters(&entries).unwrap_or_else(|why| panic!("a node cannot use its rosters: {why}"));
-        StoredHistory { rosters, first_life: read_first_life(&entries), written_at: None }
+        StoredHistory::new(rosters, &entries)
     }
 
     fn write(&self, changes: Arc<[Change]>) -> BoxFuture<'static, io::Result<()>> {

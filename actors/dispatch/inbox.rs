@@ -20,7 +20,6 @@
 
 mod handing;
 mod lone;
-mod running_time;
 
 use std::{
     cell::{Cell, RefCell},
@@ -45,7 +44,6 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use self::running_time::{READING_INTERVAL, RunningTime};
 use super::{
     pipeline::Pipeline,
     rights::{check_rights, may_ship_code},
@@ -66,6 +64,9 @@ use crate::{
 /// How long a message waits for a service or method that the node does not have. A guess: enough for a program to load its data.
 const METHOD_WAIT: Duration = Duration::from_secs(30);
 
+/// The longest timer of a line that waits. A pause of the process shows only as far as it makes a timer late. A guess.
+const MAX_SLEEP: Duration = Duration::from_secs(1);
+
 /// How many rumors of a line are stored as seen together at first, and again after a batch that took longer than [`BRISK`]. A crash loses those
 /// that have not run. The number is multiplied by four after any other batch. Both are guesses.
 const FIRST_BATCH: usize = 8;
@@ -84,7 +85,6 @@ pub(crate) struct Inbox {
     /// that got all messages at once would keep the node from answering probes.
     /// It has the time that actors have worked since the thread last looked at its sockets and timers.
     handing_over: Mutex<Duration>,
-    running_time: RunningTime,
 }
 
 /// A sender, a group and a service.
@@ -101,7 +101,7 @@ struct Waiting {
     absence: Absence,
 }
 
-/// The [`RunningTime`] since which the actor of a line is known to be gone.
+/// The time since which the actor of a line is known to be gone.
 type Absence = Rc<Cell<Option<Duration>>>;
 
 /// A call for the inbox, or several typed messages for one actor.
@@ -122,7 +122,7 @@ pub(crate) struct Accepted {
     /// The memory that it takes.
     pub bytes: usize,
     arrived: Instant,
-    /// The [`RunningTime`] at which it was added to its line.
+    /// When it was added to its line.
     added: Duration,
     /// Its part of the inbox, or of the memory for rumors that wait for their service once it `is_set_aside`.
     room: RefCell<Vec<Permit>>,
@@ -199,8 +199,8 @@ struct Queued {
     permits: Vec<Permit>,
     /// Set for a rumor on a node with a folder for its state.
     receipt: Option<Rc<Receipt>>,
-    /// The [`RunningTime`] until which it waits for its method, if that was missing when it came.
-    waits_until: Option<Duration>,
+    /// How long it waits for its method, if that was missing when it came.
+    may_wait: Option<Duration>,
     /// Takes the first thing that is known: that the method is missing, the result of a call, or that letters are with their actor.
     outcome: Option<Box<dyn FnOnce(Reply)>>,
 }
@@ -231,7 +231,6 @@ impl Inbox {
             unfinished: RefCell::default(),
             begun: RefCell::default(),
             handing_over: Mutex::default(),
-            running_time: RunningTime::new(),
         }
     }
 
@@ -281,13 +280,13 @@ impl Inbox {
         receipt: Option<Rc<Receipt>>,
         outcome: impl FnOnce(Reply) + 'static,
     ) {
-        message.added = self.running_time.now();
+        message.added = self.pipeline.state.now();
         let counted = if message.rumor_of.is_some() { message.count() } else { 0 };
         message.room.replace(self.pipeline.state.budgets.add_to_inbox(message.origin, counted, message.bytes));
         let line = message.line();
         let permits = Vec::new();
         let mut queued =
-            Queued { message: Rc::new(message), permits, receipt, waits_until: None, outcome: Some(Box::new(outcome)) };
+            Queued { message: Rc::new(message), permits, receipt, may_wait: None, outcome: Some(Box::new(outcome)) };
         let count = queued.message.count().saturating_sub(queued.first());
         if count > 0 {
             *self.unfinished.borrow_mut().entry(queued.message.origin).or_default() += count;
@@ -331,7 +330,7 @@ impl Inbox {
         if !wait.is_zero() {
             self.pipeline.caller.wiring().reports.rumor_waits(&message.call, wait);
         }
-        queued.waits_until = (!wait.is_zero()).then(|| message.added + state.clock.to_real(wait));
+        queued.may_wait = (!wait.is_zero()).then_some(wait);
         queued.tell(Err(why));
     }
 
@@ -461,8 +460,7 @@ impl Inbox {
             parked.append(queue);
             std::mem::swap(parked, queue);
         }
-        let waits =
-            |queued: &Queued| queued.waits_until.is_some_and(|end| self.running_time.now() < end) && !self.has_ended();
+        let waits = |queued: &Queued| self.time_left(queued).is_some_and(|left| !left.is_zero()) && !self.has_ended();
         loop {
             let is_over = parked.front().is_some_and(|queued| !waits(queued));
             let queued = if is_over { parked.pop_front() } else { queue.pop_front() }?;
@@ -477,14 +475,34 @@ impl Inbox {
     /// Waits until a line with only parked rumors may have something to do. Returns false if it has none.
     async fn wait_for_method(&self, line: &Line, change: Pin<&mut Notified<'_>>) -> bool {
         let (wake, woken) = oneshot::channel();
-        let end = self.lines.borrow_mut().get_mut(line).and_then(|waiting| {
+        let left = self.lines.borrow_mut().get_mut(line).and_then(|waiting| {
             waiting.wake = Some(wake);
-            waiting.parked.front()?.waits_until
+            self.time_left(waiting.parked.front()?)
         });
-        let Some(end) = end else { return false };
-        let left = end.saturating_sub(self.running_time.now());
-        drop(timeout(left.min(READING_INTERVAL), select(change, woken)).await);
+        let Some(left) = left else { return false };
+        self.wait(left.min(MAX_SLEEP), select(change, woken)).await;
         true
+    }
+
+    /// Returns how much longer a message may wait for its method, if it does.
+    fn time_left(&self, queued: &Queued) -> Option<Duration> {
+        Some(queued.may_wait?.saturating_sub(self.running_time_since(queued.message.added)))
+    }
+
+    /// Returns for how long the process has run since some time. A program cannot offer an actor while it is suspended, so a message
+    /// would otherwise be given up at the moment at which the program continues.
+    fn running_time_since(&self, time: Duration) -> Duration {
+        let state = &self.pipeline.state;
+        state.now().saturating_sub(time).saturating_sub(state.paths.paused_since(time))
+    }
+
+    /// Waits for an event for at most this long, and reports it if the process was paused meanwhile.
+    async fn wait(&self, longest: Duration, event: impl Future) {
+        let state = &self.pipeline.state;
+        let due = state.now() + longest;
+        drop(timeout(state.clock.to_real(longest), event).await);
+        let now = state.now();
+        state.paths.note_timer(now, now.saturating_sub(due));
     }
 
     /// Ends the messages that have not begun.

@@ -8,7 +8,7 @@ use std::{
 };
 
 use chinwag_protocol::{
-    call::{Call, CallError, ErrorKind, Performed},
+    call::{Call, CallError, ErrorKind, MAX_DEADLINE, Performed},
     identity::Gid,
     packed::Packed,
     peer,
@@ -38,6 +38,9 @@ use crate::{
     telemetry::{meters::Meter, reports::is_missing},
     wiring::{caller::Caller, messages::Reconcile, node_wiring::Ingress, state::NodeState},
 };
+
+/// The services of a group that take writes on a node that is joining, and whose reads wait until they have caught up.
+const CATCHING_UP: [&str; 3] = ["counters", "maps", "topics"];
 
 /// Returns a better error for a name that is not in the table, if it knows why the name is gone.
 pub(crate) type Explain = Box<dyn Fn(&str) -> Option<CallError>>;
@@ -163,6 +166,13 @@ impl Pipeline {
         self.caller.wiring().actors.lifecycle.deliver(Reconcile(gid)).await
     }
 
+    /// Returns whether a call has to wait until this node has joined. It would otherwise reach only some members, or find no service.
+    fn awaits_members(&self, call: &Call) -> bool {
+        let waits_by_itself =
+            || CATCHING_UP.contains(&&*call.service) && self.state.groups.borrow().entry(&call.gid).is_ok();
+        self.caller.is_joining() && !call.gid.is_local() && !waits_by_itself()
+    }
+
     /// Routes and invokes a call that has been admitted, and calls `answered` when it has its reply.
     fn answer<F: Form>(
         self: Rc<Pipeline>,
@@ -171,9 +181,20 @@ impl Pipeline {
         answered: impl FnOnce() + 'static,
     ) -> Response<F::Answer> {
         let routed = self.route(&request.call);
-        if let Ok(Routed::Unstarted) = routed {
+        let awaits_members = self.awaits_members(&request.call);
+        if awaits_members || matches!(routed, Ok(Routed::Unstarted)) {
             return Response::Later(Box::pin(async move {
-                self.start_group(request.call.gid.clone()).await?;
+                let gid = &request.call.gid;
+                if awaits_members {
+                    self.caller
+                        .on_behalf_of(request.origin())
+                        .with_deadline(MAX_DEADLINE)
+                        .until_members_are_known(gid)
+                        .await?;
+                }
+                if self.is_unstarted(gid) {
+                    self.start_group(gid.clone()).await?;
+                }
                 let routed = self.route(&request.call);
                 self.invoke(routed, request, form, answered).reply().await
             }));

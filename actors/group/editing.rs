@@ -21,7 +21,10 @@ use chinwag_protocol::{
 use futures_util::StreamExt as _;
 use tokio::time::timeout_at;
 
-use super::comm::{patient, record_all};
+use super::{
+    comm::{patient, record_all},
+    locating::{Location, locate},
+};
 use crate::{
     outbound::fan_out::{call_all_members, or_else_directly},
     runtime::task::outlasting,
@@ -51,6 +54,8 @@ pub(super) struct Editing {
     /// The group whose members are called.
     among: Gid,
     members: Arc<Group>,
+    /// The nodes outside the group that get the edit afterwards. Their answers do not count.
+    followers: Arc<Group>,
     /// Whether this node makes the edit although it may not be called.
     includes_self: bool,
     /// Whether a spawn or the command line makes it. These need no sets as answers, and hear how the added node has answered.
@@ -69,24 +74,32 @@ impl Editing {
         Editing::new(scope, edit, arguments, among, members).await
     }
 
-    /// Prepares an edit on the members of the edited group, those that a put names, and this node.
-    pub(super) async fn of_operator(scope: Scope, edit: Edit, arguments: Vec<Value>) -> Result<Editing, CallError> {
-        let view = scope.caller().members(edit.gid()).await;
-        let among = (!matches!(edit, Edit::Put(..))).then(|| edit.gid().clone());
-        let members = match &edit {
-            Edit::Put(_, NodeSet::Nodes(set)) => {
-                let mut members = set.clone();
-                for (_, former) in view.unwrap_or_default().iter() {
-                    members.add(former.node.clone());
-                }
-                Arc::new(members)
-            }
-            // it gets the whole group instead
-            Edit::Add(_, node) => Arc::new(view?.only(|member| !member.node.is_same_node(node))),
-            _ => view?,
-        };
-        let editing = Editing::new(scope, edit, arguments, among, members).await?;
+    /// Prepares the add of a spawned node, on the members that this node lists and on this node.
+    pub(super) async fn of_spawn(scope: Scope, gid: Gid, node: NodeAddr) -> Result<Editing, CallError> {
+        let members = without(&*scope.caller().members(&gid).await?, &node);
+        let arguments = vec![gid.as_str().into(), node.to_value()];
+        let editing = Editing::new(scope, Edit::Add(gid.clone(), node), arguments, Some(gid), members).await?;
         Ok(Editing { includes_self: true, is_of_operator: true, ..editing })
+    }
+
+    /// Prepares the edit of a command: on all nodes of the cluster that hold the group, and on those that a put names.
+    pub(super) async fn of_command(scope: Scope, edit: Edit, arguments: Vec<Value>) -> Result<Editing, CallError> {
+        let Location { members: found, followers, is_incomplete } = locate(scope.caller(), edit.gid()).await?;
+        let view = scope.caller().members(edit.gid()).await;
+        let includes_self = view.is_ok() || matches!(edit, Edit::Put(..));
+        let mut members = match &edit {
+            Edit::Put(_, NodeSet::Nodes(set)) => united(set.clone(), &view.unwrap_or_default()),
+            _ if found.is_empty() => Group::clone(&*view?),
+            _ => Group::clone(&view.unwrap_or_default()),
+        };
+        members = united(members, &found);
+        let followers = Arc::new(followers.only(|follower| !members.contains(&follower.nid)));
+        let members = if let Edit::Add(_, node) = &edit { without(&members, node) } else { Arc::new(members) };
+        let mut editing = Editing::new(scope, edit, arguments, None, members).await?;
+        if is_incomplete {
+            editing.order.note_silent_node();
+        }
+        Ok(Editing { followers, includes_self, is_of_operator: true, ..editing })
     }
 
     async fn new(
@@ -99,7 +112,7 @@ impl Editing {
         let stamping = StampEdit { edit: edit.clone(), among: among.clone() };
         let StampedEdit { order, follows } = scope.caller().wiring().actors.groups.deliver(stamping).await?;
         let among = among.unwrap_or_else(|| edit.gid().clone());
-        let includes_self = follows && among == *edit.gid();
+        let includes_self = order.is_of_follower() || follows && among == *edit.gid();
         Ok(Editing {
             large: large_set(&edit),
             scope,
@@ -108,6 +121,7 @@ impl Editing {
             order,
             among,
             members,
+            followers: Arc::default(),
             includes_self,
             is_of_operator: false,
         })
@@ -220,8 +234,8 @@ impl Editing {
         answered.min_by_key(|member| (is_added(member), member.nid != me)).map(|member| member.node.clone())
     }
 
-    /// Calls the members that have come meanwhile, and gives the group to the added node. Of two nodes that are added at once, one is
-    /// therefore seen by the caller of the other.
+    /// Calls the followers and the members that have come meanwhile, and gives the group to the added node. Of two nodes that are added at
+    /// once, one is therefore seen by the caller of the other.
     async fn complete(mut self, newcomer: Option<NodeAddr>, informant: Option<NodeAddr>) -> Reply {
         let caller = self.scope.caller().on_its_own();
         let me = caller.wiring().me.key();
@@ -229,11 +243,9 @@ impl Editing {
         let added = newcomer.as_ref().map(NodeAddr::key);
         let is_new =
             |member: &Member| !self.members.contains(&member.nid) && Some(member.nid) != added && member.nid != me;
-        let later = Arc::new(if matches!(self.edit, Edit::Add(..) | Edit::Rem(..)) {
-            now.only(is_new)
-        } else {
-            Group::default()
-        });
+        let later =
+            if matches!(self.edit, Edit::Add(..) | Edit::Rem(..)) { now.only(is_new) } else { Group::default() };
+        let later = Arc::new(united(later, &self.followers.only(is_new)));
         self.order.is_late = true;
         let calling = async {
             if !later.is_empty() {
@@ -312,6 +324,21 @@ impl Editing {
             (None, method) => vec![order.to_value(), method.into(), argument(0), argument(1)],
         }
     }
+}
+
+/// Returns the nodes of one set, and those of another that it lacks.
+fn united(mut set: Group, other: &Group) -> Group {
+    for (_, member) in other.iter() {
+        if !set.contains(&member.nid) {
+            set.add(member.node.clone());
+        }
+    }
+    set
+}
+
+/// Returns the members that are called for the add of a node, which gets the whole group instead.
+fn without(members: &Group, added: &NodeAddr) -> Arc<Group> {
+    Arc::new(members.only(|member| !member.node.is_same_node(added)))
 }
 
 fn groups_call(method: &str, arguments: Vec<Value>) -> Call {

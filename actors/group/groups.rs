@@ -1,7 +1,7 @@
 //! A group's `groups`: the methods of `local.groups`, on every member.
 //!
-//! `change(method, gid[, argument])` serves `chinwag groups`. It makes an edit on the members of `gid`, on those that the edit names, and
-//! on this node, and answers with each member's error, or null, by SID.
+//! `change(method, gid[, argument])` serves `chinwag groups`. It makes an edit on the nodes of the cluster that hold `gid`, on those that the
+//! edit names, and on this node, and answers with each member's error, or null, by SID.
 
 use chinwag_protocol::{
     call::{Answer, CallError, Remote, Reply},
@@ -49,7 +49,7 @@ async fn change(scope: Scope, arguments: Vec<Value>) -> Reply {
     let method =
         method.ok_or_else(|| CallError::argument("groups.change", 1, "method", "expected put, add, rem or del"))?;
     let arguments = arguments[1..].to_vec();
-    let replies = Editing::of_operator(scope, read_edit(method, &arguments)?, arguments).await?.run().await?;
+    let replies = Editing::of_command(scope, read_edit(method, &arguments)?, arguments).await?.run().await?;
     let done = replies.values.keys().map(|sid| (sid.as_str(), Value::Null));
     value(Object::from_iter(done.chain(replies.errors.iter().map(|(sid, why)| (sid.as_str(), why.clone().into())))))
 }

@@ -9,7 +9,6 @@
 use chinwag_protocol::{
     call::{Call, CallError, GroupReply, Remote, Reply},
     identity::{Gid, NodeAddr},
-    roster::Edit,
     value::Value,
 };
 use futures_util::future::join_all;
@@ -73,8 +72,7 @@ async fn spawn(scope: Scope, arguments: Vec<Value>) -> Reply {
 /// Adds a new node to the group. Only its own failure fails the spawn, because the members get the edit later.
 async fn admit(scope: Scope, born: NodeAddr) -> Result<(), CallError> {
     let gid = scope.gid().clone();
-    let arguments = vec![gid.as_str().into(), born.to_value()];
-    let editing = Editing::of_operator(scope, Edit::Add(gid.clone(), born.clone()), arguments).await?;
+    let editing = Editing::of_spawn(scope, gid.clone(), born.clone()).await?;
     let own = editing.sid_for(&born);
     let mut errors = editing.run().await?.errors;
     let failure = errors.remove(&own);

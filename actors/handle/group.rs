@@ -176,7 +176,7 @@ impl Group {
         method: &str,
         arguments: impl IntoArguments,
     ) -> Result<GroupReply<T>, CallError> {
-        let members = self.members().await?;
+        let members = self.caller.members_to_call(self.gid()?).await?;
         let remote = Remote::new(service, method);
         let mut answers =
             call_all_members(&self.caller, self.gid()?, &members, &remote, arguments.into_arguments()?).await?;
@@ -208,7 +208,7 @@ impl Group {
         method: &str,
         arguments: impl IntoArguments,
     ) -> Result<Answers<T>, CallError> {
-        let members = self.members().await?;
+        let members = self.caller.members_to_call(self.gid()?).await?;
         let arguments = arguments.into_arguments()?;
         let remote = Remote::new(service, method);
         check_for_many(&self.caller.wiring().cluster.facts.known(), self.gid()?, &remote, arguments.first())?;

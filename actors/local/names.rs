@@ -121,7 +121,7 @@ impl Page {
         let is_early = |phase| phase == Phase::Starting || phase == Phase::CatchingUp && self.gid.is_none();
         if in_time(caller.time_limit(), wiring.stage.until(|machine| !is_early(machine.phase()))).await.is_none() {
             let awaited = wiring.stage.borrow().waits_for().next().map(|(_, what)| what.to_owned()).unwrap_or_default();
-            return Err(catching_up::not_known(caller, &"what its groups share", &awaited));
+            return Err(caller.not_known(&"what its groups share", &awaited));
         }
         hubs::view::refuse_after_leaving(&wiring.me, &wiring.stage, &self.gid.as_deref().unwrap_or("its groups"))
     }

@@ -44,11 +44,11 @@ impl Sharing {
                 Ok(write_answer(&answer))
             }
             "merge" => {
-                let (gid, _, (key, entry)) = open::<(Key, Entry)>(blob)?;
+                let (gid, _, (key, entry), era) = open_extended::<(Key, Entry), u64>(blob)?;
                 // an origin relays to all nodes that it lists, and one that has left the group has no use for the write
                 if self.check_member(&gid, &self.state.nid).is_ok() {
                     let hub = values::hub(&self.wiring, &gid, Saved::default());
-                    hub.with(|values| values.replica.merge(hub.now(), key, entry))?;
+                    hub.with(|values| values.replica.merge_from_era(hub.now(), key, entry, era.unwrap_or(0)))?;
                     self.wiring.hubs.touch();
                 }
                 Ok(String::new())

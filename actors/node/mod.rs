@@ -71,6 +71,7 @@ use crate::{
     },
     request::{Invoke, Request, Response},
     runtime::{
+        clock::Uptime,
         extensions::Extensions,
         guest,
         owner::{Owner, Published},
@@ -112,14 +113,15 @@ pub fn start(environment: Environment) -> NodeHandle {
         known_groups(&me, settings.bounds, environment.groups, environment.sharing, environment.founding);
     environment.members.serve(&mut known);
     let mut rosters = Rosters::new(me.key(), settings.membership.on, &known, &environment.members);
-    let Restored { saving, returning, former, epoch, tags, permanent, values } = match environment.durable {
+    let Restored { saving, returning, former, epoch, tags, permanent, values, eras } = match environment.durable {
         Some(durable) => restore(&me, clock, durable, &mut known, &mut rosters),
         None => Restored::default(),
     };
     let (own_services, permanent): (Vec<_>, Vec<_>) = permanent.into_iter().partition(|service| service.gid.is_local());
     // Each of these goes to its owner below. All others get what the owner publishes.
     let group_changes = Arc::<GroupChanges>::default();
-    let group_map = Rc::new(GroupMap::new(known, rosters, group_changes.clone()));
+    let uptime = Uptime::start(clock, environment.boot_clock);
+    let group_map = Rc::new(GroupMap::new(known, rosters, group_changes.clone(), uptime));
     let has_joined = !settings.membership.on || settings.membership.seeds.is_empty();
     let standing = Owner::new(Standing::new(environment.incarnation, has_joined, group_changes.clone()));
     let facts = Owner::new(Facts::new(&me, environment.zones));
@@ -137,7 +139,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         load: environment.load,
         incarnation: environment.incarnation,
         time_of_day: environment.time_of_day,
-        boot_clock: environment.boot_clock,
+        uptime,
         acquainted: environment.acquainted,
         returning,
         standing: standing.publish(),
@@ -172,6 +174,7 @@ pub fn start(environment: Environment) -> NodeHandle {
             most_direct: state.settings.most_direct,
             tree_width: state.settings.tree_width,
             has_threads: environment.threads,
+            joins_at_start: !has_joined || state.returning.is_some() || state.settings.membership.min_members > 1,
             memory: state.settings.memory,
         },
         time: NodeTime { clock, wall_clock: state.wall_clock.clone(), uptime: state.uptime },
@@ -384,7 +387,10 @@ pub fn start(environment: Environment) -> NodeHandle {
         caller.wiring().hubs.note_whole(&gid, Some(false));
     }
     for (gid, saved) in values {
-        hubs::values::hub(caller.wiring(), &gid, saved);
+        let hub = hubs::values::hub(caller.wiring(), &gid, saved);
+        if let Some(eras) = eras.get(&gid) {
+            hub.with(|values| values.replica.restore_eras(eras));
+        }
     }
     if !permanent.is_empty() {
         crate::runtime::task::spawn(put_again(caller, permanent));

@@ -8,7 +8,7 @@ use chinwag_protocol::{
     identity::{Gid, NodeAddr},
     roster::{Rosters, StoredGroups},
     value::{Object, Value},
-    values::Saved,
+    values::{Dot, Saved},
 };
 use futures_util::future::OptionFuture;
 use tokio::sync::Notify;
@@ -38,6 +38,7 @@ pub(super) struct Restored {
     pub tags: BTreeMap<String, Value>,
     pub permanent: Vec<durable::Service>,
     pub values: BTreeMap<Gid, Saved>,
+    pub eras: BTreeMap<Gid, BTreeMap<Dot, u64>>,
 }
 
 /// Continues with what the former process of a node has left: its groups, and the groups that it is in from the start.
@@ -48,8 +49,12 @@ pub(super) fn restore(
     known: &mut Groups,
     rosters: &mut Rosters,
 ) -> Restored {
-    let StoredHistory { rosters: mut stored, first_life, written_at } = storage.take_history();
-    let recorder = Recorder::new(&memory, epoch);
+    let StoredHistory { rosters: mut stored, first_life, written_at, mut stays, eras } = storage.take_history();
+    let recorder = Recorder::new(&memory, epoch).with_stays(stays.clone());
+    if written_at.is_some_and(|written| written.cast_signed() > epoch) {
+        // the clock was set back, so that every rumor may look older than these
+        stays.clear();
+    }
     let former_lives = first_life.unwrap_or(memory.former_life)..=memory.former_life;
     if memory.performing > 0 {
         log::warn!(
@@ -77,11 +82,12 @@ pub(super) fn restore(
         saving: Some(Rc::new(saving)),
         // a node that starts for the first time does not join members again
         returning: memory.node.is_some().then_some(returning),
-        former: FormerGossip { life: memory.former_life, groups: memory.gossip },
+        former: FormerGossip { life: memory.former_life, groups: memory.gossip, stays },
         epoch,
         tags: memory.tags,
         permanent: memory.services,
         values,
+        eras,
     }
 }
 
@@ -120,7 +126,7 @@ pub(super) fn keep_saving(
         if let Some(own) = wiring.cluster.facts.known().members.get(&state.nid) {
             recorder.tags(own, &state.settings.membership.tags);
         }
-        gossip.record(recorder, state.now());
+        gossip.record(recorder, &state);
     });
     let ending = saving.clone();
     let saver = saving.clone();

@@ -5,10 +5,10 @@
 use std::{collections::BTreeMap, fmt, io, pin::Pin, sync::Arc};
 
 use chinwag_protocol::{
-    durable::{Change, LeftRumor, Memory},
+    durable::{Change, Entries, LeftRumor, Memory, read_eras, read_first_life, read_stays},
     identity::Gid,
     roster::StoredRoster,
-    values::Saved,
+    values::{Dot, Saved},
 };
 
 /// What a [`Storage`] returns.
@@ -45,6 +45,23 @@ pub struct StoredHistory {
     pub first_life: Option<u64>,
     /// When the former process last wrote to it, in microseconds since 1970.
     pub written_at: Option<u64>,
+    /// When the node's stay in each group began, in microseconds since 1970.
+    pub stays: BTreeMap<Gid, i64>,
+    /// When the eras of the shared values began.
+    pub eras: BTreeMap<Gid, BTreeMap<Dot, u64>>,
+}
+
+impl StoredHistory {
+    /// Returns the history in the entries of a file, whose rosters have been read.
+    pub fn new(rosters: BTreeMap<Gid, StoredRoster>, entries: &Entries) -> StoredHistory {
+        StoredHistory {
+            rosters,
+            first_life: read_first_life(entries),
+            written_at: None,
+            stays: read_stays(entries),
+            eras: read_eras(entries),
+        }
+    }
 }
 
 /// What a node is given if it is to remember its state after a restart.

@@ -1,14 +1,15 @@
 //! Calls on one node, made by the program or on behalf of another call.
 
-use std::{collections::BTreeSet, future::Future, pin::pin, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, fmt, future::Future, pin::pin, sync::Arc, time::Duration};
 
 use chinwag_protocol::{
     call::{
-        Call, CallContext, CallError, Client, DEFAULT_DEADLINE, IntoArguments, MAX_DEADLINE, Reply, Rights,
+        Call, CallContext, CallError, Client, DEFAULT_DEADLINE, ErrorKind, IntoArguments, MAX_DEADLINE, Reply, Rights,
         TraceParent, TraceState,
     },
     group::Group,
     identity::{Gid, Nid, NodeAddr},
+    lifecycle::Phase,
     value::{Function, Value},
 };
 use futures_util::{Stream, StreamExt as _};
@@ -17,7 +18,7 @@ use crate::{
     request::{Origin, Sender, Source, stub},
     runtime::{
         errors::{crashed, stopping},
-        time_limit::TimeLimit,
+        time_limit::{TimeLimit, in_time},
     },
     wiring::{
         messages::{AddCallback, Apply, CallbackFuture, Lasting, Members, SendCall, Unreachable},
@@ -190,6 +191,39 @@ impl Caller {
     /// The members of a group, as this node sees it.
     pub(crate) async fn members(&self, gid: &Gid) -> Result<Arc<Group>, CallError> {
         self.wiring.actors.groups.deliver(Members(gid.clone())).await?
+    }
+
+    /// Returns whether this node is still joining, so that it cannot answer for a whole group.
+    pub(crate) fn is_joining(&self) -> bool {
+        !self.wiring.stage.knows_members() && self.wiring.settings.joins_at_start
+    }
+
+    /// Waits until this node knows the members of its groups.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Busy`] if it does not by the time limit.
+    pub(crate) async fn until_members_are_known(&self, gid: &Gid) -> Result<(), CallError> {
+        if !self.is_joining() || gid.is_local() {
+            return Ok(());
+        }
+        let joined = self.wiring.stage.until(|machine| machine.phase() != Phase::Starting);
+        in_time(self.time_limit(), Box::pin(joined)).await;
+        if self.is_joining() { Err(self.not_known(&format_args!("the members of {gid}"), "a seed")) } else { Ok(()) }
+    }
+
+    /// Returns the members of a group for a call on all of them, which waits while this node is joining.
+    pub(crate) async fn members_to_call(&self, gid: &Gid) -> Result<Arc<Group>, CallError> {
+        self.until_members_are_known(gid).await?;
+        self.members(gid).await
+    }
+
+    /// Returns the error for a call whose answer the node does not know yet.
+    pub(crate) fn not_known(&self, what: &dyn fmt::Display, awaited: &str) -> CallError {
+        let me = &self.wiring.me;
+        let why = format!(
+            "{me} does not know {what} yet, because it is catching up and waits for {awaited}; try again. `chinwag doctor` names silent nodes, and `chinwag call local status ready` goes on without them"
+        );
+        CallError::new(ErrorKind::Busy, why)
     }
 
     /// The members that have never answered anybody, although they were asked.

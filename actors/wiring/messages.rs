@@ -206,7 +206,7 @@ pub(crate) struct OwnGroups;
 #[rtype(result = "Result<Entry, CallError>")]
 pub(crate) struct Configuration(pub Gid);
 
-/// Stamps an edit that this node is about to send to the members of `among`, or else to the members that the put lists.
+/// Stamps an edit that this node is about to send to the members of `among`, or else for a command to the whole group.
 #[derive(Debug, Message)]
 #[rtype(result = "StampedEdit")]
 pub(crate) struct StampEdit {

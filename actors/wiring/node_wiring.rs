@@ -141,6 +141,8 @@ pub(crate) struct SharedSettings {
     pub tree_width: usize,
     /// Whether actors can have threads of their own. They cannot in a simulation.
     pub has_threads: bool,
+    /// Whether the node looks for members when it starts. Any other is a cluster of its own at once.
+    pub joins_at_start: bool,
     /// The memory to which the node's bounds are fitted.
     pub memory: Option<usize>,
 }

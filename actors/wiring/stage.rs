@@ -17,6 +17,7 @@ pub(crate) struct Stage {
     machine: watch::Sender<Lifecycle>,
     /// Every call reads these, so they have no lock. The last follows from the phase.
     is_being_built: AtomicBool,
+    knows_members: AtomicBool,
     refuses_calls: AtomicBool,
     refuses_sends: AtomicBool,
     ended: AtomicBool,
@@ -33,6 +34,7 @@ impl Stage {
         Stage {
             machine,
             is_being_built: false.into(),
+            knows_members: false.into(),
             refuses_calls: false.into(),
             refuses_sends: false.into(),
             ended: false.into(),
@@ -87,6 +89,10 @@ impl Stage {
         self.is_being_built.load(Ordering::Acquire)
     }
 
+    pub(crate) fn knows_members(&self) -> bool {
+        self.knows_members.load(Ordering::Acquire)
+    }
+
     pub(crate) fn phase(&self) -> Phase {
         self.borrow().phase()
     }
@@ -128,6 +134,7 @@ impl Owner<Stage> {
     pub(crate) fn change(&self, change: impl FnOnce(&mut Lifecycle)) {
         self.machine.send_modify(|machine| {
             change(machine);
+            self.knows_members.store(machine.knows_members(), Ordering::Release);
             if machine.phase() == Phase::Ended {
                 self.ended.store(true, Ordering::Relaxed);
                 self.refuse_calls();

@@ -290,7 +290,8 @@ async fn key_of(client: &Client, gid: &Gid, member: String) -> Result<String, Fa
     let Some(node) = member.contains(':').then(|| cluster::find(&[], &member).ok()).flatten() else {
         return Ok(member);
     };
-    let targets = cluster::targets(client, gid).await?;
+    // the connected node need not hold the group
+    let targets = cluster::targets(client, gid).await.unwrap_or_default();
     if targets.iter().any(|target| target.sids.contains(&member)) {
         return Ok(member);
     }

@@ -15,6 +15,7 @@
 //! | `offered/NAME` | a service of the node itself that it offers, in the wire format |
 //! | `rights/KEY` | the rights of the caller that put the service with this key, unless it had all |
 //! | `gossip/GID` | the horizons of the seen set, if the node has entered the group |
+//! | `stay/GID` | when the node's stay in the group began, unless that was before every rumor |
 //! | `seen/GID/NID/LIFE` | watermark, birth of the youngest, horizon, and `FIRST-LAST@BORN` for each stretch |
 //! | `heard/GID/ID` | the birth of a rumor with an opaque id |
 //!
@@ -100,6 +101,10 @@ pub(super) fn rights_key(service_key: &str) -> String {
 
 pub(super) fn gossip_key(gid: &Gid) -> String {
     format!("gossip/{gid}")
+}
+
+pub(super) fn stay_key(gid: &Gid) -> String {
+    format!("stay/{gid}")
 }
 
 impl Entry {

@@ -13,7 +13,7 @@
 //! | the groups, with the members that are away | a cluster whose nodes all restart has its groups again |
 //! | tags that were set, and services that were put permanently | |
 //! | the shared values of each group | they survive a restart of all members |
-//! | the gossip that it has performed, per group | it performs nothing twice, and then what it missed |
+//! | the gossip that it has performed, and when its stay began, per group | it performs nothing twice, and then what it missed |
 //! | after a clean stop, the rumors that it has not begun, and its own that no other member may have | it performs and spreads them |
 //!
 //! # What holds
@@ -41,7 +41,7 @@ pub use entry::{Change, Entries};
 #[allow(deprecated, reason = "programs still use it")]
 pub use file::MAX_FILE_BYTES;
 pub use file::{Contents, FILE_VERSION, FileError, append, apply, create, read};
-pub use memory::{Memory, RESERVED_LIVES, Service, read_first_life, read_rosters};
+pub use memory::{Memory, RESERVED_LIVES, Service, read_first_life, read_rosters, read_stays};
 pub use recorder::Recorder;
 pub use rumors::{LeftRumor, Purpose, read_rumors};
-pub use values::read_values;
+pub use values::{read_eras, read_values};

@@ -24,6 +24,9 @@ use crate::{
     wire::EncodeError,
 };
 
+/// By how many microseconds the stored beginning of a stay may be too early, so that it is not written again and again. A guess.
+const MAX_STAY_ERROR: i64 = 20_000;
+
 /// A group as it was stored. Weak references do not keep a set alive, and a set that is changed gets another address.
 #[derive(Debug, Default)]
 struct Stored {
@@ -62,6 +65,8 @@ pub struct Recorder {
     /// The keys of the permanent services.
     services: BTreeSet<String>,
     gossip: BTreeMap<Gid, InGroup>,
+    /// When each stay began.
+    stays: BTreeMap<Gid, i64>,
     /// The beginnings of keys that go before anything in `pending` comes.
     cleared: BTreeSet<String>,
     /// The values that entries have to get, or `None` for those to remove.
@@ -95,9 +100,17 @@ impl Recorder {
             tags: memory.tags.clone(),
             services: memory.services.iter().map(Service::key).collect(),
             gossip: gossip.collect(),
+            stays: BTreeMap::new(),
             cleared: BTreeSet::new(),
             pending: BTreeMap::new(),
         }
+    }
+
+    /// Returns the recorder of a file that has these [stays](super::read_stays).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_stays(self, stays: BTreeMap<Gid, i64>) -> Recorder {
+        Recorder { stays, ..self }
     }
 
     /// Records the present life of the node, and reserves the next ones when it has used up those that are reserved, or has given
@@ -272,15 +285,9 @@ impl Recorder {
         }
     }
 
-    /// Records what a node has seen of the gossip in a group.
-    pub fn gossip<M: Content>(&mut self, gid: &Gid, machine: &mut Gossip<Nid, M>) {
-        let is_member = true;
-        self.gossip_of_member(gid, machine, is_member);
-    }
-
     /// Records what a node has seen of the gossip in a group. The next process of a node that is no longer a member enters the group anew.
-    #[doc(hidden)]
-    pub fn gossip_of_member<M: Content>(&mut self, gid: &Gid, machine: &mut Gossip<Nid, M>, is_member: bool) {
+    pub fn gossip<M: Content>(&mut self, gid: &Gid, machine: &mut Gossip<Nid, M>) {
+        self.stay(gid, machine.stay_began());
         let before = self.gossip.get(gid).copied();
         let mut state = before.unwrap_or(InGroup { entered: false, numbered: i64::MIN, opaque: i64::MIN });
         for change in machine.take_changes(self.epoch) {
@@ -289,7 +296,7 @@ impl Recorder {
                 change => drop(self.push(&Entry::Seen(gid.clone(), change))),
             }
         }
-        state.entered = is_member && (state.entered || machine.has_entered());
+        state.entered = machine.has_entered();
         if before != Some(state) {
             self.gossip.insert(gid.clone(), state);
             if state.entered {
@@ -298,6 +305,24 @@ impl Recorder {
             } else if before.is_some_and(|before| before.entered) {
                 self.remove(entry::gossip_key(gid));
             }
+        }
+    }
+
+    /// Records when a stay began. That time moves only if the clock is set.
+    fn stay(&mut self, gid: &Gid, began: Option<i64>) {
+        match (self.stays.get(gid), began) {
+            (Some(stored), Some(began)) if (0..MAX_STAY_ERROR).contains(&began.saturating_sub(*stored)) => {}
+            (_, Some(began)) => {
+                // the clocks are not read at the same moment, and a beginning must never look too late
+                let began = began.saturating_sub(MAX_STAY_ERROR / 2);
+                self.stays.insert(gid.clone(), began);
+                self.take_in(Change::Set(entry::stay_key(gid), began.to_string()));
+            }
+            (Some(_), None) => {
+                self.stays.remove(gid);
+                self.remove(entry::stay_key(gid));
+            }
+            (None, None) => {}
         }
     }
 
@@ -323,8 +348,9 @@ impl Recorder {
 
     /// Forgets the gossip of groups that the node no longer remembers.
     pub fn forget_gossip(&mut self, remembers: impl Fn(&Gid) -> bool) {
-        let forgotten: Vec<Gid> = self.gossip.keys().filter(|gid| !remembers(gid)).cloned().collect();
-        for gid in forgotten {
+        let stored = self.gossip.keys().chain(self.stays.keys());
+        for gid in BTreeSet::from_iter(stored.filter(|gid| !remembers(gid)).cloned()) {
+            self.stay(&gid, None);
             self.gossip.remove(&gid);
             self.remove(entry::gossip_key(&gid));
             for beginning in entry::seen_in(&gid) {

@@ -2,7 +2,7 @@
 //!
 //! | key | value |
 //! |---|---|
-//! | `value/GID/["NAME",{"key":"KEY"}]`, `value/GID/["NAME",{"writer":WRITER}]` | the writer, the number, the stamp, and the packed value in Base64 |
+//! | `value/GID/["NAME",{"key":"KEY"}]`, `value/GID/["NAME",{"writer":WRITER}]` | the writer, the number, the stamp, the packed value in Base64, and the writer's era if that is known |
 //! | `writer/GID/WRITER` | `FIRST-LAST` for each range of the seen numbers |
 
 use std::collections::BTreeMap;
@@ -29,7 +29,11 @@ pub(super) fn changes(gid: &Gid, replica: &mut Replica) -> Vec<Change> {
         // serializing texts and numbers cannot fail
         let name = format!("value/{gid}/{}", serde_json::to_string(key).unwrap_or_default());
         let Some(Entry { dot, stamp, value }) = replica.entry(key) else { return Change::Remove(name) };
-        Change::Set(name, format!("{} {} {stamp} {}", dot.writer, dot.number, BASE64_STANDARD.encode(value.bytes())))
+        let line = format!("{} {} {stamp} {}", dot.writer, dot.number, BASE64_STANDARD.encode(value.bytes()));
+        match replica.era_of(key) {
+            0 => Change::Set(name, line),
+            era => Change::Set(name, format!("{line} {era}")),
+        }
     });
     let writers = unsaved.writers.iter().map(|writer| {
         let ranges = replica.seen().0.get(writer).into_iter().flatten().map(|(first, last)| format!("{first}-{last}"));
@@ -48,6 +52,23 @@ pub fn read_values(entries: &Entries) -> Result<BTreeMap<Gid, Saved>, FileError>
         read(key, value, &mut groups).ok_or_else(|| FileError::Invalid { key: key.chars().take(128).collect() })?;
     }
     Ok(groups)
+}
+
+/// Reads when the eras of the shared values began, by group and write.
+#[doc(hidden)]
+pub fn read_eras(entries: &Entries) -> BTreeMap<Gid, BTreeMap<Dot, u64>> {
+    let mut groups = BTreeMap::<Gid, BTreeMap<Dot, u64>>::new();
+    for (gid, dot, era) in entries.iter().filter_map(|(key, value)| read_era(key, value)) {
+        groups.entry(gid).or_default().insert(dot, era);
+    }
+    groups
+}
+
+fn read_era(key: &str, value: &str) -> Option<(Gid, Dot, u64)> {
+    let (gid, _) = key.strip_prefix("value/")?.split_once('/')?;
+    let [writer, number, _stamp, _value, era] = Vec::from_iter(value.split(' '))[..] else { return None };
+    let dot = Dot { writer: writer.parse().ok()?, number: number.parse().ok()? };
+    Some((Gid::new(gid).ok()?, dot, era.parse().ok()?))
 }
 
 fn read(key: &str, value: &str, groups: &mut BTreeMap<Gid, Saved>) -> Option<()> {

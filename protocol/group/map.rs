@@ -45,6 +45,16 @@ impl Entry {
     }
 }
 
+/// The times that decide which values of a group outlast its deletion, in microseconds since 1970. 0 stands for an unknown one.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Era {
+    /// The put or the declaration by which the node is in the group, or the last deletion if that is later.
+    pub began: u64,
+    /// The last shared deletion.
+    pub deleted: u64,
+}
+
 /// A node's map from names to groups.
 ///
 /// ```
@@ -62,6 +72,7 @@ pub struct Groups {
     me: NodeAddr,
     local: Arc<Group>,
     entries: BTreeMap<Gid, Entry>,
+    eras: BTreeMap<Gid, Era>,
     common: Common,
     bounds: Bounds,
 }
@@ -82,6 +93,7 @@ impl Groups {
             me,
             local,
             entries: BTreeMap::from([(Gid::all(), all)]),
+            eras: BTreeMap::new(),
             common: Common::default(),
             bounds: Bounds::default(),
         }
@@ -132,6 +144,21 @@ impl Groups {
     /// [`ErrorKind::UnknownGroup`], also for `local`, which has no configuration.
     pub fn entry(&self, gid: &Gid) -> Result<&Entry, CallError> {
         self.entries.get(gid).ok_or_else(|| unknown(gid))
+    }
+
+    /// Returns the era of a group.
+    #[doc(hidden)]
+    pub fn era(&self, gid: &Gid) -> Era {
+        self.eras.get(gid).copied().unwrap_or_default()
+    }
+
+    /// Sets the era of a group, or forgets it if the group is gone.
+    pub(crate) fn set_era(&mut self, gid: &Gid, era: Era) {
+        if self.has(gid) && era != Era::default() {
+            self.eras.insert(gid.clone(), era);
+        } else {
+            self.eras.remove(gid);
+        }
     }
 
     /// Iterates over the names of all groups except `local`.

@@ -26,6 +26,8 @@ mod spelling;
 mod tests;
 
 pub use config::GroupConfig;
+#[doc(hidden)]
+pub use map::Era;
 pub use map::{Entry, Groups, MAX_GROUPS, MAX_OPTION_BYTES, MAX_TOTAL_MEMBERS, MAX_TOTAL_OPTION_BYTES};
 pub use members::{Group, MAX_MEMBERS};
 pub(crate) use seat::{Seat, is_named_by};

@@ -63,10 +63,7 @@ struct Table<P> {
     last_late: Option<u64>,
     /// How many timely answers are needed until the budget of hedges is full.
     owed_answers: u8,
-    /// When the last pause of this node ended.
-    resumed: Duration,
-    /// When the last [long pause](pause::LONG_PAUSE) ended.
-    resumed_from_long_pause: Option<Duration>,
+    pauses: pause::Pauses,
 }
 
 /// Times are microseconds since the node started, which keeps the record small.
@@ -120,8 +117,7 @@ impl<P> Paths<P> {
             delay: Delay::default(),
             last_late: None,
             owed_answers: 0,
-            resumed: Duration::ZERO,
-            resumed_from_long_pause: None,
+            pauses: pause::Pauses::default(),
         }))
     }
 }
@@ -136,7 +132,7 @@ impl<P: PeerId> Paths<P> {
         let mut table = self.table();
         match outcome {
             // a slow handler is silent while other requests are answered
-            Outcome::Silent if table.has_answered(peer, sent) || sent < table.resumed => {}
+            Outcome::Silent if table.has_answered(peer, sent) || sent < table.pauses.resumed() => {}
             Outcome::Silent => {
                 table.note_unanswered(peer, sent);
                 if let Some(stall) = table.stall(peer, now) {
@@ -156,7 +152,7 @@ impl<P: PeerId> Paths<P> {
         let took = now.saturating_sub(sent);
         let patience = table.patience(Some(peer));
         let place = table.note_answer(now, peer);
-        if sent < table.resumed {
+        if sent < table.pauses.resumed() {
             return;
         }
         let path = &mut table.paths[place];
@@ -211,11 +207,7 @@ impl<P: PeerId> Paths<P> {
     /// Notes how late a timer of this node is. Peers often share its machine, and their answers may wait to be read.
     pub fn note_timer(&self, now: Duration, late: Duration) {
         let mut table = self.table();
-        if late >= pause::LONG_PAUSE {
-            table.resumed_from_long_pause = Some(now);
-        }
-        if late >= pause::PAUSED {
-            table.resumed = now;
+        if table.pauses.note_timer(now, late) {
             // nobody was silent while this node did not listen
             table.stalls.retain(|_, stall| stall.since + late < now);
             table.stalled = None;
@@ -229,8 +221,12 @@ impl<P: PeerId> Paths<P> {
     #[doc(hidden)]
     pub fn follows_long_pause(&self, now: Duration, next_timer: Option<Duration>) -> bool {
         let is_timer_overdue = next_timer.is_some_and(|due| now.saturating_sub(due) >= pause::LONG_PAUSE);
-        let resumed = self.table().resumed_from_long_pause;
-        is_timer_overdue || resumed.is_some_and(|resumed| now <= resumed + pause::MAX_BURST_TIME)
+        is_timer_overdue || self.table().pauses.follows_long_one(now)
+    }
+
+    /// Returns for how long this process has stood still since some time, as far as its timers have shown that.
+    pub fn paused_since(&self, time: Duration) -> Duration {
+        self.table().pauses.since(time)
     }
 
     /// Tells the paths which peers share a zone.
@@ -347,7 +343,7 @@ impl<P: PeerId> Table<P> {
         let farthest = own.or_else(|| of_zone.most()).or_else(of_any);
         // a peer's own samples can all be from a busy moment long ago
         let usual = own.zip(of_zone.most()).map(|(own, most)| own.min(most)).or_else(|| of_zone.median());
-        Patience::new(usual.or(own), farthest.unwrap_or_default(), self.delay.longest(), self.resumed)
+        Patience::new(usual.or(own), farthest.unwrap_or_default(), self.delay.longest(), self.pauses.resumed())
     }
 
     /// Returns the place of the peer's record.

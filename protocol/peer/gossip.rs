@@ -1,7 +1,7 @@
 //! The requests and answers of gossip: those of [`rumor`](crate::rumor) as objects.
 //!
 //! ```text
-//! recv({message, remote, mid, gid, chinwag: {hop, age, from, life, turn[, quiet][, calm][, replay][, former][, rights][, place][, pause][, arc]}})
+//! recv({message, remote, mid, gid, chinwag: {hop, age, from, life, turn[, quiet][, calm][, replay][, former][, rights][, place][, pause][, replayed][, arc]}})
 //!                                         what the method answered; quiet: null at once
 //!                                         error: AlreadyReceived, Busy, Stale, or the method's own
 //! offer({ids, gid, from, life, turn[, arc]})   null, error: Stale
@@ -40,7 +40,8 @@ use crate::{
     identity::{Gid, Nid, NodeAddr},
     life::MOST,
     rumor::{
-        Answer, Content, GossipConfig, Handover, History, Id, MAX_OPAQUE_ID, Place, Request, Rumor, Size, Urgency,
+        Answer, Content, Extent, GossipConfig, Handover, History, Id, MAX_OPAQUE_ID, Place, Request, Rumor, Size,
+        Urgency,
     },
     value::{ConversionError, Object, Value},
     wire::{self, Limits},
@@ -61,6 +62,8 @@ pub struct Message {
     pub(super) place: Option<Place>,
     /// The whole milliseconds since the previous rumor of its origin, or 0 if they are not known.
     pub(super) pause: u32,
+    /// The sequence of the last rumor with replay that its origin has started before it and still holds, or 0.
+    pub(super) replayed: u64,
     /// The letters of a [bundle](super::Bundle::into_message) that stays bytes. Their place among the arguments is then empty.
     pub(super) letters: Option<Bytes>,
     /// Computed once the message is [`Shared`].
@@ -69,9 +72,17 @@ pub struct Message {
 
 impl PartialEq for Message {
     fn eq(&self, other: &Message) -> bool {
-        let Message { arguments: _, letters: _, remote, mid, rights, place, pause, digest: _ } = self;
-        (self.all_arguments(), remote, mid, rights, place, pause)
-            == (other.all_arguments(), &other.remote, &other.mid, &other.rights, &other.place, &other.pause)
+        let Message { arguments: _, letters: _, remote, mid, rights, place, pause, replayed, digest: _ } = self;
+        (self.all_arguments(), remote, mid, rights, place, pause, replayed)
+            == (
+                other.all_arguments(),
+                &other.remote,
+                &other.mid,
+                &other.rights,
+                &other.place,
+                &other.pause,
+                &other.replayed,
+            )
     }
 }
 
@@ -94,6 +105,11 @@ impl Content for Shared {
     fn ordered_in(&self) -> Option<u64> {
         self.place.map(|place| place.life)
     }
+
+    fn extent(&self) -> Option<Extent> {
+        let Place { life, previous, number } = self.place?;
+        Some(Extent { life, previous, number, messages: self.calls().2 })
+    }
 }
 
 impl Message {
@@ -106,6 +122,7 @@ impl Message {
             rights: Rights::ALL,
             place: None,
             pause: 0,
+            replayed: 0,
             letters: None,
             digest: OnceLock::new(),
         }
@@ -137,6 +154,36 @@ impl Message {
     pub fn after(self, pause: Duration) -> Message {
         let has_previous = self.place.is_some_and(|place| place.previous > 0);
         Message { pause: if has_previous { pause.as_millis().try_into().unwrap_or(u32::MAX) } else { 0 }, ..self }
+    }
+
+    /// Returns the message, which a newcomer performs after the rumor with replay that has this sequence.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn after_replayed(self, replayed: u64) -> Message {
+        Message { replayed, ..self }
+    }
+
+    /// Returns that sequence, or 0.
+    #[doc(hidden)]
+    pub const fn replayed(&self) -> u64 {
+        self.replayed
+    }
+
+    /// Returns what a receiver assumes if a rumor with or without `replay` does not state that sequence: its stream is all alike. Such
+    /// streams thus keep their order through an earlier release, which drops the field.
+    fn usual_replayed(&self, replay: bool) -> u64 {
+        self.place.filter(|_| replay).map_or(0, |place| place.previous)
+    }
+
+    /// Returns that sequence as the wire has it.
+    pub(super) fn stated_replayed(&self, replay: bool) -> Option<u64> {
+        Some(self.replayed).filter(|replayed| *replayed != self.usual_replayed(replay))
+    }
+
+    /// Returns the message with that sequence as the wire had it.
+    pub(super) fn with_stated_replayed(self, stated: Option<u64>, replay: bool) -> Message {
+        let previous = self.place.map_or(0, |place| place.previous);
+        Message { replayed: stated.map_or(self.usual_replayed(replay), |stated| stated.min(previous)), ..self }
     }
 
     /// Returns where the rumor stands among those of its origin, if it has to be performed in their order.
@@ -266,6 +313,8 @@ struct Ours {
     place: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "fields::lenient")]
     pause: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "fields::lenient")]
+    replayed: Option<u64>,
 }
 
 /// The life and sequence under which a rumor was first started.
@@ -387,6 +436,7 @@ impl Ours {
             rights: (rumor.message.rights != Rights::ALL).then_some(rumor.message.rights.bits()),
             place: rumor.message.place.map(|place| place.to_string()),
             pause: Some(rumor.message.pause).filter(|pause| *pause > 0),
+            replayed: rumor.message.stated_replayed(rumor.replay),
         }
     }
 }
@@ -457,6 +507,7 @@ fn rumor(value: &Value, ours: Ours) -> Result<Rumor<Nid, Shared>, CallError> {
     let rights = ours.rights.map_or(Rights::ALL, Rights::from_bits);
     let place = ours.place.and_then(|place| place.parse().ok());
     let message = Message { mid, rights, place, pause: ours.pause.unwrap_or(0), ..Message::new(arguments, remote) };
+    let message = message.with_stated_replayed(ours.replayed, ours.replay);
     let size = message.size()?;
     Ok(Rumor {
         id,

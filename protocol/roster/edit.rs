@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{stamp::Stamp, written};
+use super::{layer::is_zero, stamp::Stamp, written};
 use crate::{
     call::{CallError, ErrorKind},
     group::{Group, GroupConfig},
@@ -78,9 +78,30 @@ pub struct Order {
     pub(super) sets: Vec<u64>,
     /// The id of the caller's cluster, which a node takes that has none.
     pub cluster: u64,
+    /// The time of the last shared del that the caller knows, for a put.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub(super) deleted: u64,
+    /// The caller, if it is outside the group and holds a view of it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) follower: Option<Nid>,
+    /// Whether a node that the caller cannot ask may hold a group of this name, so that every node has to keep the edit.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_public: bool,
 }
 
 impl Order {
+    /// Returns whether the caller makes the edit on its own view, too, although it is outside the group.
+    #[doc(hidden)]
+    pub const fn is_of_follower(&self) -> bool {
+        self.follower.is_some()
+    }
+
+    /// Notes that a node has not said whether it holds the group.
+    #[doc(hidden)]
+    pub const fn note_silent_node(&mut self) {
+        self.is_public = true;
+    }
+
     /// Returns the order as an argument of a call.
     pub fn to_value(&self) -> Value {
         // numbers and names can always be written

@@ -37,12 +37,15 @@ impl Rosters {
         self.commit(draft, &order, groups)
     }
 
-    /// Decides how an edit is made that this node calls on a view, or on the members of the put itself for `None`.
+    /// Decides how an edit is made that this node calls on a view, or for `None` by a command, which means the whole group.
     pub fn order(&mut self, edit: &Edit, among: Option<&Gid>, clock: u64, groups: &Groups) -> Order {
         let gid = edit.gid();
         let is_on_other_group = among.is_some_and(|among| among != gid && !among.is_all());
+        let repeats_local_put = among == Some(gid) && self.repeats_local_put(edit);
         let audience = match among {
-            Some(among) if is_on_other_group || self.is_narrowed(among, groups) => Audience::Called,
+            Some(among) if is_on_other_group || !repeats_local_put && self.is_narrowed(among, groups) => {
+                Audience::Called
+            }
             _ if among.unwrap_or(gid).is_all() => Audience::All,
             _ => Audience::Members,
         };
@@ -59,7 +62,13 @@ impl Rosters {
                 self.lives_in(gid, audience, |nid| Some(*nid) == subject)
             }
         };
-        let stamp = self.stamp(gid, is_on_other_group, clock);
+        let is_put = matches!(edit, Edit::Put(..));
+        let holds_view = repeats_local_put || among.is_none() && is_put || self.follows(gid, groups);
+        let is_follower =
+            self.is_watching && audience == Audience::Members && holds_view && self.stays_outside(edit, groups);
+        let deleted = self.rosters.get(gid).filter(|_| is_put).map_or(0, |roster| roster.shared().deleted);
+        let is_relayed = false;
+        let stamp = self.stamp(gid, is_relayed, clock);
         Order {
             stamp,
             first_time: stamp.time,
@@ -67,8 +76,33 @@ impl Rosters {
             subject,
             lives,
             sets: self.digests(gid, groups),
+            deleted,
+            follower: is_follower.then_some(self.me),
+            // a node that is away may be in a group of this name that no other node knows
+            is_public: among.is_none() && is_put && self.absent.keys().any(|nid| !self.may_know_of(gid, nid)),
             ..Order::default()
         }
+    }
+
+    /// Returns whether an edit puts the set that this node has last put locally, as the course's programs do to make a group.
+    fn repeats_local_put(&self, edit: &Edit) -> bool {
+        let Edit::Put(config, NodeSet::Nodes(set)) = edit else { return false };
+        !config.gid.is_all() && self.local_set(&config.gid).is_some_and(|local| local.digest() == set.digest())
+    }
+
+    /// Returns whether this node is outside a group that still exists after an edit.
+    fn stays_outside(&self, edit: &Edit, groups: &Groups) -> bool {
+        match edit {
+            Edit::Put(_, NodeSet::Nodes(set)) => !set.contains(&self.me),
+            Edit::Add(gid, node) => node.key() != self.me && !groups.lists(gid, &self.me),
+            Edit::Rem(gid, _) => !groups.lists(gid, &self.me),
+            Edit::Put(_, NodeSet::Text(_)) | Edit::Del(_) => false,
+        }
+    }
+
+    /// Returns whether a node compares the shared layer of a group anyway.
+    fn may_know_of(&self, gid: &Gid, nid: &Nid) -> bool {
+        self.rosters.get(gid).is_some_and(|roster| roster.concerns(nid, &self.declarations))
     }
 
     /// Gives an order a stamp after the time that a member has [objected](super::objection_in) with.
@@ -91,7 +125,7 @@ impl Rosters {
         clock: u64,
         groups: &mut Groups,
     ) -> Result<Arc<Group>, CallError> {
-        if !order.stamp.is_possible(clock) {
+        if !order.stamp.max(Stamp::relayed(order.deleted)).is_possible(clock) {
             return Err(CallError::new(
                 ErrorKind::BadArgument,
                 format!("no clock shows the time {}", order.stamp.time),
@@ -251,9 +285,12 @@ impl Rosters {
             for nid in named {
                 self.update(&gid, &nid, groups);
             }
-            if is_put && side == Side::Shared {
-                // the caller may not know the former members
-                for nid in Vec::from_iter(self.rosters[&gid].shared().marked()) {
+            if side == Side::Shared {
+                // the caller may know neither the former members nor the followers
+                let shared = self.rosters[&gid].shared();
+                let former = is_put.then(|| shared.marked()).into_iter().flatten();
+                let followers = shared.followers.keys().copied().filter(|nid| Some(*nid) != order.follower);
+                for nid in Vec::from_iter(former.chain(followers)) {
                     self.note_behind(&gid, &nid, groups);
                 }
             }
@@ -287,7 +324,10 @@ impl Rosters {
             former.extend(self.absent.keys().chain(&self.expelled));
         }
         if is_shared {
-            layer.is_public = order.audience == Audience::All || self.declarations.all_naming(gid).next().is_some();
+            let is_declared = self.declarations.all_naming(gid).next().is_some();
+            layer.is_public = order.audience == Audience::All || order.is_public || is_declared;
+            layer.deleted = order.deleted;
+            layer.followers.extend(order.follower.map(|nid| (nid, order.stamp.time)));
             layer.on_all = if order.audience == Audience::All { order.stamp } else { Stamp::default() };
             if is_same_group && let Some(roster) = roster {
                 let private = &roster.private;
@@ -314,6 +354,9 @@ impl Rosters {
     fn name(&mut self, Draft { gid, layer, text }: &Draft, side: Side, order: &Order, groups: &mut Groups) -> Vec<Nid> {
         let added = layer.marks.values().filter_map(|mark| Some(&mark.seat.as_ref()?.node));
         let put = layer.put().into_iter().flat_map(|put| put.set.iter()).map(|(_, member)| &member.node);
+        if layer.base.iter().flat_map(Base::nodes).chain(layer.marks.keys().copied()).any(|nid| nid != self.me) {
+            self.note_introduction(groups);
+        }
         if order.is_late {
             let is_current =
                 |nid: &Nid| self.rosters.get(gid).is_none_or(|roster| roster.latest(Some(nid)) <= order.stamp);

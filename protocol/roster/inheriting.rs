@@ -45,8 +45,15 @@ impl Roster {
         }
     }
 
+    /// Adds to the shared layer what the members of a locally put group need to follow it.
+    pub(super) fn tie_to_shared_layer(&mut self, me: &Nid, declarations: &Declarations) {
+        self.tie_to_founders(me, declarations);
+        self.tie_to_newcomer(me, declarations);
+        self.share_retirements();
+    }
+
     /// Lets the shared edits of a declared group reach the members that have only put it, with the set that this node has.
-    pub(super) fn tie_to_founders(&mut self, me: &Nid, declarations: &Declarations) {
+    fn tie_to_founders(&mut self, me: &Nid, declarations: &Declarations) {
         if self.shared().is_empty() || declarations.naming(&self.gid, me).is_none() {
             return;
         }
@@ -57,7 +64,7 @@ impl Roster {
     }
 
     /// Makes the same tie for a newcomer that has put or deleted the group before it could copy the set.
-    pub(super) fn tie_to_newcomer(&mut self, me: &Nid, declarations: &Declarations) {
+    fn tie_to_newcomer(&mut self, me: &Nid, declarations: &Declarations) {
         if self.follows {
             return;
         }
@@ -79,7 +86,7 @@ impl Roster {
 
     /// Passes on the farewells from before the first shared edit of a locally put group. A node that was killed while it stopped may have
     /// told only some members.
-    pub(super) fn share_retirements(&mut self) {
+    fn share_retirements(&mut self) {
         if !self.follows || self.shared().is_empty() {
             return;
         }

@@ -1,6 +1,7 @@
 //! [`Layer`]: the edits of one group. Merging layers is commutative, associative and idempotent, and an edit is a small layer.
 
 use std::{
+    cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
@@ -20,6 +21,9 @@ pub(super) const MAX_REMOVALS: usize = 4_096;
 /// The most locally put sets that a layer edits. A guess: members that agree have one, or a few if they came at different times.
 const MAX_LOCAL_SETS: usize = 16;
 
+/// The most nodes outside a group that follow its edits. The one that has edited it least recently gives way. A guess.
+const MAX_FOLLOWERS: usize = 64;
+
 /// The edits of one group.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -38,6 +42,16 @@ pub(super) struct Layer {
     pub on_all: Stamp,
     /// The digests of further locally put sets that it edits.
     pub local_sets: BTreeSet<u64>,
+    /// The time of the last del, which outlasts the next put. It is 0 if there was none, or an earlier release has dropped it.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub deleted: u64,
+    /// The nodes outside the group that hold a view because they have edited it, each with the time of its last edit.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub followers: BTreeMap<Nid, u64>,
+}
+
+pub(super) fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 /// The last put or del.
@@ -187,7 +201,10 @@ impl Layer {
         let overruled = self.overruled.iter().map(|((nid, life), stamp)| nid.bits() ^ ranked((*stamp, Some(*life))));
         let rest =
             [self.horizon, self.is_public.into(), self.on_all.time].into_iter().chain(self.local_sets.iter().copied());
-        fold(rest.chain(base).chain(marks).chain(overruled))
+        // without these two, the hash is that of earlier releases
+        let deleted = self.put().map(|_| self.deleted).filter(|deleted| *deleted > 0);
+        let followers = self.followers.keys().map(|nid| nid.bits());
+        fold(rest.chain(base).chain(marks).chain(overruled).chain(deleted).chain(followers))
     }
 
     /// Takes the maximum of each part. This costs as much as `other` is long, unless the base or the horizon moves.
@@ -198,6 +215,8 @@ impl Layer {
         while self.local_sets.len() > MAX_LOCAL_SETS {
             self.local_sets.pop_last();
         }
+        self.deleted = self.deleted.max(other.deleted);
+        self.merge_followers(other.followers);
         if other.horizon > self.horizon {
             self.horizon = other.horizon;
             self.marks.retain(|_, mark| mark.stamp.time >= other.horizon);
@@ -217,7 +236,22 @@ impl Layer {
         }
     }
 
+    fn merge_followers(&mut self, followers: BTreeMap<Nid, u64>) {
+        for (nid, time) in followers {
+            let held = self.followers.entry(nid).or_default();
+            *held = time.max(*held);
+        }
+        if self.followers.len() > MAX_FOLLOWERS {
+            let mut latest = Vec::from_iter(std::mem::take(&mut self.followers));
+            latest.sort_by_key(|(nid, time)| Reverse((*time, *nid)));
+            self.followers.extend(latest.into_iter().take(MAX_FOLLOWERS));
+        }
+    }
+
     fn merge_base(&mut self, base: Base) {
+        if base.put.is_none() {
+            self.deleted = self.deleted.max(base.stamp.time);
+        }
         let replaced = match &self.base {
             Some(held) if held.rank() >= base.rank() => Some(base),
             _ => {

@@ -13,6 +13,7 @@ use super::{
 use crate::{
     group::Seat,
     identity::{Gid, Nid},
+    tenure::Tenure,
 };
 
 /// Which layer an edit writes.
@@ -40,6 +41,8 @@ pub(super) struct Roster {
     pub barred: BTreeSet<Nid>,
     /// The private marks that come from farewells, until members compare this roster.
     pub retirements: BTreeMap<Nid, Stamp>,
+    /// What the views of the group have said of this node.
+    pub tenure: Tenure,
     /// The version of the machine at the last change.
     pub version: u64,
 }
@@ -56,6 +59,7 @@ impl Roster {
             is_stored: false,
             barred: BTreeSet::new(),
             retirements: BTreeMap::new(),
+            tenure: Tenure::Removed,
             version: 0,
         }
     }
@@ -201,6 +205,7 @@ impl Roster {
     pub(super) fn concerns(&self, nid: &Nid, declarations: &Declarations) -> bool {
         self.shared.is_public
             || self.shared.mentions(nid)
+            || self.shared.followers.contains_key(nid)
             || declarations.naming(&self.gid, nid).is_some()
             || self.follows && self.private.mentions(nid)
     }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::{
     declarations::{Declaration, Declarations, MemberTable},
@@ -15,6 +16,7 @@ use crate::{
     group::{Group, Groups, Seat},
     identity::{Gid, Nid, NodeAddr},
     peer::{self, known::Known},
+    tenure::Tenure,
 };
 
 /// The rosters of one node. Each input is given the node's [`Groups`], and leaves the views there as the rosters say.
@@ -31,6 +33,10 @@ pub struct Rosters {
     pub(super) absent: BTreeMap<Nid, Absence>,
     /// The nodes that the roster of `all` expels. They stay in their other groups.
     pub(super) expelled: BTreeSet<Nid>,
+    /// The time since the node started.
+    pub(super) now: Duration,
+    /// When this node, alone until then, was brought into a cluster. Zero for every other node.
+    pub(super) introduced: Duration,
     /// The time of the last stamp that this node has made.
     pub(super) last_time: u64,
     /// The view that was deleted last. A del may arrive twice, or after a comparison has brought it.
@@ -92,6 +98,7 @@ impl Rosters {
             roster.private = Layer::of_base(Base::of(Stamp::GIVEN, entry.config.clone(), entry.members.clone()));
             roster.shown = Some(Stamp::GIVEN);
             roster.follows = false;
+            roster.tenure = Tenure::Removed.with_view(Duration::ZERO, entry.members.contains(&me));
             Some((gid.clone(), roster))
         });
         Rosters {
@@ -102,6 +109,8 @@ impl Rosters {
             undeclared: BTreeMap::new(),
             absent: BTreeMap::new(),
             expelled: BTreeSet::new(),
+            now: Duration::ZERO,
+            introduced: Duration::ZERO,
             last_time: 0,
             last_deleted: None,
             version: 0,

@@ -165,7 +165,7 @@ impl Rosters {
         for gid in named {
             self.roster_mut(&gid);
             if nid == self.me {
-                self.refresh(&gid, vec![nid], groups);
+                self.conclude(&gid, vec![nid], groups);
             } else {
                 self.update(&gid, &nid, groups);
                 self.note_behind(&gid, &nid, groups);

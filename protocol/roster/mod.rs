@@ -39,6 +39,7 @@ mod schedule;
 mod snapshot;
 mod stamp;
 mod storing;
+mod tenures;
 mod views;
 mod written;
 

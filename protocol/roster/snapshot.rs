@@ -72,7 +72,7 @@ impl Snapshot {
     /// Checks what no edit could have written.
     pub(super) fn check(&self, clock: u64) -> Result<(), CallError> {
         let is_valid = |layer: &Layer| {
-            layer.latest(None).is_possible(clock)
+            layer.latest(None).max(Stamp::relayed(layer.deleted)).is_possible(clock)
                 && layer.len() <= MAX_MEMBERS
                 && layer.put().is_none_or(|put| {
                     put.config.gid == self.gid && put.config.options.memory_bytes() <= MAX_OPTION_BYTES
@@ -135,6 +135,7 @@ impl Rosters {
     pub fn receive(&mut self, mut snapshot: Snapshot, groups: &mut Groups) -> Result<(), CallError> {
         let gid = snapshot.gid.clone();
         self.check_room(std::slice::from_ref(&snapshot))?;
+        self.note_introduction(groups);
         if gid.is_all() {
             let nodes = snapshot.declarers.drain(..).map(|(node, _)| node.0);
             groups.meet(nodes.filter(|node| self.is_stranger(&node.key())));
@@ -204,7 +205,7 @@ impl Rosters {
                 self.merge_declaration(Declaration::partial(node, started, gid.clone()), groups);
             }
         }
-        self.refresh(&gid, touched, groups);
+        self.conclude(&gid, touched, groups);
         for nid in named {
             let is_unmet = groups.has(&gid) && !groups.has_met(&nid) && !self.absent.contains_key(&nid);
             let Some(seat) = is_unmet.then(|| self.rosters[&gid].seat(&nid, &self.declarations)).flatten() else {

@@ -46,6 +46,11 @@ impl Stamp {
         self.author == REMEMBERED_AUTHOR
     }
 
+    /// Returns whether the stamp comes from a clock.
+    pub(super) const fn is_dated(self) -> bool {
+        self.time > 2 * Stamp::UNDATED.time && !self.is_remembered()
+    }
+
     /// Returns a stamp that is just later.
     pub(super) const fn next(self) -> Stamp {
         Stamp { time: self.time.saturating_add(1), ..self }

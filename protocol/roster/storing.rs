@@ -162,6 +162,8 @@ impl Rosters {
             roster.settle(&self.me, &self.declarations);
             roster.shown = roster.base().map(|base| base.stamp);
         }
+        self.update_tenure(gid, groups);
+        self.update_era(gid, groups);
     }
 
     /// Expels the nodes again that were removed from `all`, given its stored view.

@@ -10,7 +10,7 @@ use super::{
 use crate::{
     bounds::Bounded,
     call::CallError,
-    group::{Entry, Group, GroupConfig, Groups, MAX_GROUPS},
+    group::{Entry, Era, Group, GroupConfig, Groups, MAX_GROUPS},
     identity::{Gid, Nid},
 };
 
@@ -26,6 +26,18 @@ impl Rosters {
     /// Merges edits into a layer, and brings the view up to date.
     pub(super) fn write(&mut self, gid: &Gid, side: Side, edits: Layer, groups: &mut Groups) {
         let touched = self.merge(gid, side, edits, groups);
+        self.conclude(gid, touched, groups);
+    }
+
+    /// Ends an input that has changed a roster for some nodes: makes the edits that follow from it, and then the view.
+    pub(super) fn conclude(&mut self, gid: &Gid, mut touched: Vec<Nid>, groups: &mut Groups) {
+        let Some(roster) = self.rosters.get_mut(gid) else { return };
+        let followed = roster.follows;
+        roster.settle(&self.me, &self.declarations);
+        roster.tie_to_shared_layer(&self.me, &self.declarations);
+        if roster.follows != followed {
+            touched.extend(roster.shared().marked());
+        }
         self.refresh(gid, touched, groups);
     }
 
@@ -60,17 +72,9 @@ impl Rosters {
     }
 
     /// Brings a view up to date after its roster has changed for some nodes. A node has a view from when it is in the group, or is
-    /// told to [`show`](Self::show) it, until the group is deleted.
-    pub(super) fn refresh(&mut self, gid: &Gid, mut touched: Vec<Nid>, groups: &mut Groups) {
+    /// told to [`show`](Self::show) it, until the group is deleted. This only reads the layers.
+    pub(super) fn refresh(&mut self, gid: &Gid, touched: Vec<Nid>, groups: &mut Groups) {
         let Some(roster) = self.rosters.get_mut(gid) else { return };
-        let followed = roster.follows;
-        roster.settle(&self.me, &self.declarations);
-        roster.tie_to_founders(&self.me, &self.declarations);
-        roster.tie_to_newcomer(&self.me, &self.declarations);
-        roster.share_retirements();
-        if roster.follows != followed {
-            touched.extend(roster.shared().marked());
-        }
         let stamp = roster.base().map(|base| base.stamp);
         let has_new_base = std::mem::replace(&mut roster.shown, stamp) != stamp;
         let is_deleted = roster.base().is_some_and(|base| base.put.is_none());
@@ -85,12 +89,14 @@ impl Rosters {
             }
             (true, false) => self.update_in_order(gid, touched, groups),
         }
+        self.update_era(gid, groups);
     }
 
     fn hide(&mut self, gid: &Gid, groups: &mut Groups) {
         if let Ok(view) = groups.del(gid) {
             self.last_deleted = Some((gid.clone(), view));
             self.services.replaced.insert(gid.clone());
+            self.update_tenure(gid, groups);
             self.note_change(gid);
         }
     }
@@ -117,9 +123,11 @@ impl Rosters {
         groups.show(entry)?;
         self.update_in_order(gid, touched, groups);
         self.services.replaced.insert(gid.clone());
-        if groups.lists(gid, &self.me) || self.has_left_gossip(gid) {
+        if groups.lists(gid, &self.me) {
             self.services.entered.insert(gid.clone());
         }
+        self.update_tenure(gid, groups);
+        self.update_era(gid, groups);
         self.note_change(gid);
         Ok(())
     }
@@ -173,15 +181,24 @@ impl Rosters {
         };
         if has_changed {
             self.note_change(gid);
-            if *nid == self.me && (seat.is_some() || self.has_left_gossip(gid)) {
+            if *nid == self.me && seat.is_some() {
                 self.services.entered.insert(gid.clone());
             }
         }
+        if *nid == self.me {
+            self.update_tenure(gid, groups);
+        }
     }
 
-    /// Returns whether this node was removed from a group, and so is a newcomer if it comes back. In `all`, it needs the news of membership.
-    pub fn has_left_gossip(&self, gid: &Gid) -> bool {
-        !gid.is_all() && self.has_removed(gid, &self.me)
+    /// Tells the values of a group under which put or declaration they are written, and when the group was last deleted.
+    pub(super) fn update_era(&self, gid: &Gid, groups: &mut Groups) {
+        let Some(roster) = self.rosters.get(gid).filter(|_| !gid.is_all()) else { return };
+        let edits = [roster.base().map(|base| base.stamp), roster.mark(&self.me).map(|mark| mark.stamp)];
+        let edited = edits.into_iter().flatten().filter(|stamp| stamp.is_dated()).map(|stamp| stamp.time).max();
+        // a life is in milliseconds
+        let declared = self.declarations.naming(gid, &self.me).map(|own| own.started.saturating_mul(1_000));
+        let deleted = if roster.follows { roster.shared().deleted } else { 0 };
+        groups.set_era(gid, Era { began: edited.max(declared).unwrap_or(0).max(deleted), deleted });
     }
 
     /// Returns whether a view shows a node of its roster.

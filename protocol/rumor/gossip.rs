@@ -9,9 +9,11 @@ use super::{
     config::GossipConfig,
     doubts::Doubts,
     history::{
+        cursors::Cursors,
         former::Former,
         seen::{Birth, Seen},
-        stage::{Earlier, Entry, Stage},
+        sponsors::Sponsors,
+        stay::Stay,
         store::{BirthLimits, Held, Source, Store},
     },
     message::{Answer, Content, Disbelief, Id, Request, Rumor, Size, Urgency},
@@ -23,7 +25,7 @@ use super::{
     repair::{schedule::ComparisonSchedule, wants::Discovery},
     turn::Turn,
 };
-use crate::{life::MOST, path::Paths, peer_id::PeerId};
+use crate::{life::MOST, path::Paths, pause::PAUSED, peer_id::PeerId};
 
 /// How many rumors of one life a node can miss at once. A guess: more than a node starts in weeks, and few enough that no false
 /// number comes near the last one that can be sent.
@@ -51,9 +53,8 @@ pub struct Gossip<P, M> {
     pub(super) store: Store<P, M>,
     /// The rumors that wait and the requests under way, or `None` at rest, so that an idle node is small.
     pub(super) traffic: Option<Box<Traffic<P>>>,
-    pub(super) stage: Stage<P>,
-    /// What tells the rumors from before this node entered, until no peer can send any of them.
-    pub(super) entry: Option<Box<Entry<P>>>,
+    pub(super) stay: Stay<P>,
+    pub(super) sponsors: Sponsors<P>,
     pub(super) former: Option<Box<Former<P>>>,
     pub(super) schedule: ComparisonSchedule,
     /// The time from which calm rumors of others may be spread again.
@@ -87,11 +88,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     ///
     /// The node is in the group from its beginning, so it performs every rumor that it receives.
     pub fn new(me: P, incarnation: u64, config: Arc<GossipConfig>) -> Self {
-        Gossip {
-            stage: Stage::Inside { promised: Birth::MIN },
-            entry: None,
-            ..Gossip::newcomer(me, incarnation, config)
-        }
+        Gossip { stay: Stay::of_founder(), sponsors: Sponsors::Answered, ..Gossip::newcomer(me, incarnation, config) }
     }
 
     /// Creates the gossip of a node that joins a group which may have existed before. The node has to
@@ -109,8 +106,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             seen: Seen::default(),
             store: Store::default(),
             traffic: None,
-            stage: Stage::Outside,
-            entry: Some(Box::new(Entry::at(0))),
+            stay: Stay::of_newcomer(0),
+            sponsors: Sponsors::Unasked,
             former: None,
             schedule: ComparisonSchedule::default(),
             calm_due: Birth::MIN,
@@ -128,6 +125,15 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     pub(super) fn paths(&self) -> Cow<'_, Arc<Paths<P>>> {
         self.paths.as_ref().map(Cow::Borrowed).unwrap_or_default()
+    }
+
+    /// Reports a pause of the process that no timer has shown yet: a process that continues can read its sockets first.
+    fn report_overdue_tick(&mut self, now: Duration) {
+        let late = self.schedule.overdue(micros(now));
+        if late >= micros(PAUSED) && self.stay.beginning().is_some() {
+            self.paths.get_or_insert_default();
+            self.note_timer(now, late);
+        }
     }
 
     /// Notes whether the driver has as much to perform as it takes. Peers then get [`Answer::Busy`], and keep the rumor for later.
@@ -380,14 +386,14 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         request: Request<P, M>,
         arc: Option<Handover>,
     ) -> (Answer<P, M>, bool) {
-        self.note_pause(turn.now);
-        let awaits_history = self.awaits_history(turn);
-        if matches!(self.stage, Stage::Outside)
-            && let Some(from) = from
-            && from != self.me
-        {
-            // the sender is the first known member of the group
-            self.enter(turn, Some(from));
+        self.report_overdue_tick(turn.now);
+        let awaits_sponsor = self.awaits_sponsor(turn);
+        if matches!(request, Request::Push(_) | Request::Offer(_)) {
+            self.stay.note_addressed(micros(turn.now));
+        }
+        if from.is_some_and(|from| from != self.me) {
+            // the sender may be the first known member of the group
+            self.begin_inquiry(turn, from);
         }
         let handed = arc.and_then(|arc| match &request {
             Request::Push(rumor) => Some((rumor.id.clone(), arc)),
@@ -396,8 +402,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         });
         let is_covered = handed.as_ref().is_some_and(|(_, arc)| self.covers(turn, arc));
         let answer = match request {
-            // a comparison brings it after the entry, if it is due
-            Request::Push(rumor) if awaits_history && rumor.is_ordered() && !self.has_seen(&rumor.id) => {
+            // a comparison brings it after the entry, if it is owed
+            Request::Push(rumor) if awaits_sponsor && rumor.is_ordered() && !self.has_seen(&rumor.id) => {
                 self.wake(turn);
                 Answer::Busy
             }
@@ -427,7 +433,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     fn take(&mut self, turn: &mut Turn<'_, P, M>, input: Input<P, M>) {
-        self.note_pause(turn.now);
+        if !matches!(input, Input::Start) {
+            self.report_overdue_tick(turn.now);
+        }
         match input {
             Input::Start => {
                 // A random time within the first tick, so that nodes that start together do not tick together.
@@ -472,7 +480,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Returns how much is held, remembered and under way.
     pub fn load(&self) -> Load {
         let (lives, stretches, opaque_ids) = self.seen.size();
-        let (earlier_lives, earlier_opaque) = self.histories().map(Earlier::size).max().unwrap_or_default();
+        let (earlier_lives, earlier_opaque) = self.stay.cursors().map(Cursors::size).unwrap_or_default();
         let traffic = self.traffic.as_deref();
         Load {
             retained: self.store.len(),
@@ -494,11 +502,6 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Returns whether this rumor has been performed here, was started here, or is superseded.
     pub fn has_seen(&self, id: &Id<P>) -> bool {
         self.is_own(id) || self.started_formerly(id) || self.seen.contains(id, &self.config)
-    }
-
-    /// Returns whether this rumor has been seen, or was started before this node entered the group.
-    pub fn knows(&self, id: &Id<P>) -> bool {
-        self.has_seen(id) || self.earlier().is_some_and(|earlier| earlier.covers(id, None))
     }
 
     /// Asks the origin of a rumor for it, and compares once per tick again. Returns whether this node lacks the rumor.
@@ -530,16 +533,6 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if let Some(former) = &mut self.former {
             former.performed.take_if(|performed| performed.is_over(now));
         }
-    }
-
-    /// Returns the history from before this node entered.
-    pub(super) fn earlier(&self) -> Option<&Earlier<P>> {
-        self.entry.as_ref()?.earlier.as_deref()
-    }
-
-    /// Iterates over that history, and over one that came later.
-    pub(super) fn histories(&self) -> impl Iterator<Item = &Earlier<P>> {
-        self.entry.iter().flat_map(|entry| [&entry.earlier, &entry.belated]).filter_map(Option::as_deref)
     }
 
     pub(super) fn traffic_mut(&mut self) -> &mut Traffic<P> {

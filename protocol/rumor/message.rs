@@ -78,6 +78,26 @@ pub trait Content: Clone {
     fn ordered_in(&self) -> Option<u64> {
         None
     }
+
+    /// Returns that place, with the number of messages that this one carries.
+    #[doc(hidden)]
+    fn extent(&self) -> Option<Extent> {
+        None
+    }
+}
+
+/// The messages of one rumor among those of its origin.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct Extent {
+    /// The life of the origin.
+    pub life: u64,
+    /// The sequence of the rumor before it.
+    pub previous: u64,
+    /// The number of its first message.
+    pub number: u64,
+    /// How many messages it carries.
+    pub messages: u64,
 }
 
 impl<P, M: Content> Rumor<P, M> {

@@ -25,8 +25,8 @@
 //!    happens once per tick after a sign of loss: a difference, a refusal, a failed pull, or a rumor without an arc.
 //! 6. *A node performs a rumor once per life* (`history/seen.rs`). It marks the id first. The seen set forgets in order to stay bounded, and rejects
 //!    a rumor if it cannot tell. A node that [stores](Gossip::take_changes) the set [resumes](Gossip::resume) after a restart.
-//! 7. *A newcomer performs the rumors that are started after it has entered* (`history/entering.rs`). It tells earlier ones by their age and by the
-//!    history of a member, and only holds them for others, unless they ask for [replay](Manner::replay).
+//! 7. *A node performs the rumors of its stay in the group* (`history/stay.rs`). It tells earlier ones by their age and by the history of a
+//!    member, and only holds them for others, unless they ask for [replay](Manner::replay). `accepting.rs` has the way of each rumor.
 //! 8. *An id belongs to its origin* (`verifying.rs`). A node that finds [two messages](Content::digest) under one id asks the origin. An
 //!    origin whose numbers or life others know already continues after them, and sends what was rejected as `Stale` again.
 //! 9. *[Reference nodes](View::is_reference) accept only pushes.* They get each rumor at most once from each node, in place of offers and
@@ -88,6 +88,7 @@ use std::time::Duration;
 
 use crate::{Chance, life::LifeLimits};
 
+mod accepting;
 mod config;
 mod doubts;
 #[doc(hidden)]
@@ -99,21 +100,26 @@ mod names;
 mod push;
 mod receiving;
 mod repair;
+mod responding;
 #[cfg(test)]
 mod tests;
 mod transit;
 mod turn;
 mod verifying;
 
+pub use accepting::MAX_OPAQUE_ID;
 pub use config::GossipConfig;
 pub use flow::intake::Intake;
 pub use flow::order::{Arrival, Order, Place, Step};
 pub use flow::window::{Progress, Window};
 pub use gossip::{Gossip, Memory};
 pub use history::stored::{Remembered, SeenChange, SeenLife, SeenStretch};
+#[doc(hidden)]
+pub use message::Extent;
 pub use message::{Answer, Content, Disbelief, History, Id, Page, Request, Rumor, Size, Stretch, Urgency};
 pub use push::arcs::{Handover, RingView};
-pub use receiving::MAX_OPAQUE_ID;
+#[doc(hidden)]
+pub use responding::{Reception, Response};
 pub use transit::Transits;
 
 #[allow(deprecated, reason = "programs still use it")]

@@ -1,4 +1,4 @@
-//! Receiving rumors, answering pulls, and handling the ends of requests.
+//! Answering offers and pulls, and handling the ends of requests.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -20,139 +20,12 @@ use super::{
         spreading::{REPLACEMENTS, rumor},
         traffic::{Queue, QueuedRumor, Sending, Sent},
     },
-    repair::{
-        arriving::LONG_PUSH,
-        wants::{Discovery, Expected, Unanswered},
-    },
+    repair::wants::{Discovery, Expected, Unanswered},
     turn::Turn,
 };
 use crate::peer_id::PeerId;
 
-/// The length of the longest opaque id that is accepted, in bytes. Ids are kept for a long time, and real ones have 64
-/// bytes.
-pub const MAX_OPAQUE_ID: usize = 256;
-
-/// A rumor that a comparison found is spread from here if it is younger than this many ticks. An older one has been
-/// spread, and missed this node or could not reach it: comparison brings it to the few other such nodes without further
-/// requests, and after a partition to many within a few ticks. Among other arcs, it may only be late.
-const FRESH_TICKS: u32 = 5;
-
 impl<P: PeerId, M: Content> Gossip<P, M> {
-    /// Takes a rumor. It `is_covered` if its arcs bring it to all members, so that it needs no epidemic.
-    pub(super) fn accept(
-        &mut self,
-        turn: &mut Turn<'_, P, M>,
-        from: Option<P>,
-        rumor: Rumor<P, M>,
-        is_covered: bool,
-    ) -> Answer<P, M> {
-        let id = rumor.id.clone();
-        let &Rumor { hop, age, urgency, replay, former, size, .. } = &rumor;
-        let now = micros(turn.now);
-        let born = now - micros(age);
-        if let Id::Numbered { origin, incarnation, sequence } = id {
-            let formerly = id.formerly(former);
-            let disbelief = [Some(&id), formerly.as_ref()].into_iter().flatten();
-            if let Some(why) = disbelief.filter_map(|id| self.disbelieves(turn.view, id)).next() {
-                return Answer::Disbelieved(why);
-            }
-            if origin == self.me {
-                self.note_own(turn, incarnation, sequence);
-                if let Some((life, sequence)) = former {
-                    self.note_own(turn, life, sequence);
-                }
-            } else if let Some(stated) = turn.view.life(origin)
-                && !self.seen.has_room_after(origin, stated, incarnation, &self.config)
-            {
-                return Answer::Busy;
-            }
-        }
-        if let Some(incarnation) = self.superseding(&id) {
-            return Answer::Stale { incarnation };
-        }
-        if self.lacks_again(&id) {
-            return self.regain(turn, rumor);
-        }
-        if self.has_seen(&id) {
-            // An opaque id has no origin to ask, so its messages are not hashed.
-            if id.origin().is_some()
-                && self.store.get(&id).is_some_and(|held| held.message.digest() != rumor.message.digest())
-            {
-                self.doubt_held(turn, &id);
-            }
-            return Answer::Had;
-        }
-        if age > self.config.age_limit(urgency) {
-            self.arrived(&id, turn.out);
-            return Answer::Had;
-        }
-        let too_long = matches!(&id, Id::Opaque(text) if text.len() > MAX_OPAQUE_ID);
-        let can_wait = rumor.is_ordered() && turn.view.can_hold_back();
-        if too_long || !self.has_room(size) || !can_wait && turn.view.is_over_share(&id) {
-            // a comparison has to bring it later
-            self.wake(turn);
-            return Answer::Busy;
-        }
-        match self.seen.mark(&id, born, now, &self.config) {
-            Mark::New => {}
-            Mark::Full => return Answer::Busy,
-            Mark::Seen => {
-                self.arrived(&id, turn.out);
-                return Answer::Had;
-            }
-        }
-        let Expected { compared, arcs, .. } = self.arrived(&id, turn.out);
-        let is_covered = is_covered || arcs.iter().any(|arc| self.covers(turn, arc));
-        let known = self.known_as(turn, &rumor, born);
-        let earlier = self.is_from_before_entry(&rumor, born);
-        // an age that only the sender vouches for can be forged
-        let was_told = earlier && self.histories().any(|history| history.covers(&id, former));
-        if earlier && former.is_none() {
-            self.add_to_history(turn.now, &id);
-        }
-        self.note_predecessor(turn.now, &rumor);
-        if let Some(former) = former
-            && known
-        {
-            self.doubt(turn, &id, MarkedFor::Former(former));
-        } else if !was_told && self.config.expires_soon(urgency, age) {
-            self.doubt(turn, &id, MarkedFor::Message(stable_hash(&id, &rumor.message)));
-        }
-        // a rumor from before this node entered is also held for others
-        if !known && (!earlier || replay || self.config.replay) {
-            turn.out.push(Output::Perform { id: id.clone(), message: rumor.message.clone() });
-        }
-        if !urgency.is_calm() && !is_covered {
-            self.wake(turn);
-        }
-        if self.config.hop_limit.is_none_or(|limit| hop < limit) {
-            // A rumor from before this node entered has been spread, so it is left to comparison. A push of it would
-            // look young to another newcomer.
-            let is_fresh = age < self.tick_length() * FRESH_TICKS && !self.has_arcs_under_way(turn.now);
-            let spread = !earlier && !is_covered && (!compared || is_fresh);
-            let pushed_to = from.filter(|from| turn.view.is_reference(*from)).into_iter().collect();
-            self.hold(&id, Held { waiting: spread, pushed_to, ..Held::new(rumor, born, Source::Relay) });
-            if spread && urgency.is_calm() && turn.view.len() < 2 {
-                // This node has nobody to pass it to, unless the rumor itself names members.
-                self.calm_due = self.calm_due.max(now + micros(self.config.calm_interval));
-            }
-            if spread {
-                let queue = if urgency.is_calm() { Queue::Calm } else { Queue::Main };
-                self.enqueue(queue, QueuedRumor { id: id.clone(), size, from, arc: None });
-            }
-            for mut arc in arcs {
-                // Links lose nothing, so the first relay has served neither this node nor the others. An offer would cost each level a
-                // round trip.
-                let has_links = || self.ring(turn).is_some_and(|ring| ring.linked.is_some());
-                if arc.repeats == 1 && size.wire < LONG_PUSH && has_links() {
-                    arc.repeats = 0;
-                }
-                self.take_arc(turn, &id, arc);
-            }
-        }
-        Answer::Fresh
-    }
-
     /// Ends the pull for a rumor that has arrived.
     pub(super) fn arrived(&mut self, id: &Id<P>, out: &mut Vec<Output<P, M>>) -> Expected {
         let Some(traffic) = self.traffic.as_deref_mut() else {
@@ -209,9 +82,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let mut sources = None;
         for id in ids {
             // the members of this node's zone have what is older than this node, and may not have what is new
-            if self.is_far(turn, from)
-                && (self.lacks_again(id) || self.histories().any(|history| history.covers(id, None)))
-            {
+            if self.is_far(turn, from) && (self.lacks_again(id) || self.stay.has_skipped(id)) {
                 let sources = sources.get_or_insert_with(|| self.sources(turn, from));
                 self.note_all(turn, id, sources, Discovery::Offered);
             } else {
@@ -225,7 +96,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Returns the latest known life of the id's origin, if the id is rejected because it belongs to an earlier one.
-    fn superseding(&self, id: &Id<P>) -> Option<u64> {
+    pub(crate) fn superseding(&self, id: &Id<P>) -> Option<u64> {
         if self.is_own(id) || self.started_formerly(id) { None } else { self.seen.superseding(id, &self.config) }
     }
 

@@ -46,10 +46,19 @@ impl<P> Transits<P> {
 }
 
 impl<P: Copy + Ord> Transits<P> {
-    /// Returns whether there has been a request from this life of a peer, with which the next one is compared.
+    /// Like [`note`](Self::note), but returns `None` for the first request of a life if it `may_have_waited` in a socket, during a
+    /// partition or a pause. No earlier request shows for how long, and later ones must not be compared with it.
     #[doc(hidden)]
-    pub fn knows(&self, life: (P, u64)) -> bool {
-        self.readings.contains_key(&life)
+    pub fn date(
+        &mut self,
+        now: Duration,
+        life: (P, u64),
+        has_ended: bool,
+        clock: u64,
+        may_have_waited: impl FnOnce() -> bool,
+    ) -> Option<Duration> {
+        let is_undated = !self.readings.contains_key(&life) && may_have_waited();
+        (!is_undated).then(|| self.note(now, life, has_ended, clock))
     }
 
     /// Notes a request that a peer has sent in this life, when its clock showed these milliseconds. Returns how long it has been under way,

@@ -128,11 +128,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             return;
         }
         let waiting = held.is_some_and(|held| held.waiting);
-        if is_missed
-            && !self.known_as(turn, real, born)
-            // the forgery may have put its id into the history
-            && (real.replay || self.config.replay || !self.is_older_than_entry(real, born))
-        {
+        // the forgery may have moved the cursor of its stream, so only the age counts
+        let claim = self.stay.claim_by_age(born);
+        if is_missed && !self.known_as(turn, real, born) && self.is_to_perform(real, claim) {
             turn.out.push(Output::Perform { id: id.clone(), message: real.message.clone() });
         }
         self.hold(id, Held { waiting, ..Held::new(real.clone(), born, Source::Verified) });

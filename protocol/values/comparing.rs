@@ -60,6 +60,9 @@ enum Asked {
 pub struct Answer {
     writer: u64,
     told: Told,
+    /// The [era](Replica::era_of) of each entry in it. They follow the reply on the wire, where earlier releases ignore them.
+    #[serde(skip)]
+    pub(super) eras: Vec<u64>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -106,7 +109,11 @@ impl Replica {
             Asked::Parts(parts) => Told::Parts(self.hashes_of_buckets(&parts).map(|(_, hash)| hash).collect()),
             Asked::Buckets(buckets) => self.page(buckets),
         };
-        Answer { writer: self.writer, told }
+        let eras = match &told {
+            Told::Buckets(entries, _) => entries.iter().map(|(key, _)| self.era_of(key)).collect(),
+            _ => Vec::new(),
+        };
+        Answer { writer: self.writer, told, eras }
     }
 
     fn page(&self, buckets: Vec<(u16, Vec<Dot>)>) -> Told {
@@ -129,6 +136,10 @@ impl Replica {
 }
 
 impl Answer {
+    pub(super) fn with_eras(self, eras: Vec<u64>) -> Answer {
+        Answer { eras, ..self }
+    }
+
     /// Returns whether the replicas have been found to differ.
     pub fn shows_difference(&self) -> bool {
         matches!(self.told, Told::Summary(..))
@@ -189,7 +200,7 @@ impl Comparison {
         &mut self,
         now: Duration,
         replica: &mut Replica,
-        Answer { writer, told }: Answer,
+        Answer { writer, told, eras }: Answer,
     ) -> Result<Step, CallError> {
         self.check_writers(replica, writer)?;
         match told {
@@ -207,7 +218,7 @@ impl Comparison {
                 self.buckets =
                     buckets.filter(|((_, own), theirs)| own != theirs).map(|((index, _), _)| index).collect();
             }
-            Told::Buckets(entries, dead) => self.take_page(now, replica, entries, dead)?,
+            Told::Buckets(entries, dead) => self.take_page(now, replica, entries, eras, dead)?,
         }
         if self.buckets.is_empty() {
             replica.see(&self.seen);
@@ -278,6 +289,7 @@ impl Comparison {
         now: Duration,
         replica: &mut Replica,
         entries: Vec<(Key, Entry)>,
+        eras: Vec<u64>,
         dead: Vec<Vec<Dot>>,
     ) -> Result<(), CallError> {
         if entries.is_empty() && dead.is_empty() {
@@ -290,8 +302,8 @@ impl Comparison {
             self.brought.clear();
         }
         // the entries come first, so that a watcher sees no removal of a key that was only replaced
-        for (key, entry) in entries {
-            let is_new = replica.merge(now, key, entry)?;
+        for ((key, entry), era) in entries.into_iter().zip(eras.into_iter().chain(std::iter::repeat(0))) {
+            let is_new = replica.merge_from_era(now, key, entry, era)?;
             replica.figures.repaired += u64::from(is_new);
         }
         for dead in dead {

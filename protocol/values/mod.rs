@@ -19,6 +19,9 @@
 //! replaces on its node. A wrong clock therefore affects only the keys that it writes.
 //! A counter has one entry for each writer, with the sum of what that has added.
 //!
+//! A deletion of the group clears the replicas that hear of it, and with them the seen dots. A member that was away would bring its entries
+//! back. So each entry names the [era](crate::group::Era) of its writer, and a replica drops those from before the last deletion.
+//!
 //! # What is not here
 //! Transactions and compare-and-set. Forgetting writers: each process that has written takes about 100 bytes for good, and as much again in
 //! each counter that it has added to.

@@ -14,6 +14,7 @@ use crate::{
     allowance::Allowance,
     call::{CallError, ErrorKind},
     envelope::{bytes_of, check_length},
+    group::Era,
     packed::Packed,
     routing::{hash_bytes, mix},
     value::Text,
@@ -99,8 +100,23 @@ impl Entry {
 pub(super) struct Bucket {
     /// The hashes of the dots, combined by XOR.
     pub hash: u64,
-    /// Each with the time at which it came.
-    pub entries: BTreeMap<Key, (Entry, Duration)>,
+    pub entries: BTreeMap<Key, (Entry, Arrival)>,
+}
+
+/// What a replica knows of an entry beside the write itself.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Arrival {
+    /// When it came.
+    pub came: Duration,
+    /// When the [`Era`] of its writer began, or 0 if that is not known.
+    pub era: u64,
+}
+
+impl Arrival {
+    /// Returns whether the entry was written before the group was deleted.
+    const fn is_before(self, deleted: u64) -> bool {
+        self.era > 0 && self.era < deleted
+    }
 }
 
 /// What a replica has on the disk.
@@ -158,6 +174,7 @@ pub struct Listed {
 pub struct Replica {
     pub(super) writer: u64,
     written: u64,
+    era: Era,
     /// The latest stamp among the dropped entries of each bucket. Other members may still hold these, and a write has to replace them.
     dropped: BTreeMap<u16, u64>,
     pub(super) buckets: BTreeMap<u16, Bucket>,
@@ -186,6 +203,7 @@ impl Replica {
         let mut replica = Replica {
             writer,
             written: 0,
+            era: Era::default(),
             dropped: BTreeMap::new(),
             buckets: Default::default(),
             seen,
@@ -201,7 +219,7 @@ impl Replica {
         };
         if let Some(Saved { entries, seen }) = saved {
             for (key, entry) in entries {
-                replica.apply(Duration::ZERO, key, entry);
+                replica.apply(key, entry, Arrival { came: Duration::ZERO, era: 0 });
             }
             replica.see(&seen);
             replica.unsaved = Some(Unsaved::default());
@@ -234,6 +252,29 @@ impl Replica {
         if let Some(unsaved) = &mut self.unsaved {
             *unsaved = Unsaved { is_cleared: true, ..Unsaved::default() };
         }
+    }
+
+    /// Notes the eras of saved entries, by their dots.
+    #[doc(hidden)]
+    pub fn restore_eras(&mut self, eras: &BTreeMap<Dot, u64>) {
+        for (entry, arrival) in self.buckets.values_mut().flat_map(|bucket| bucket.entries.values_mut()) {
+            arrival.era = eras.get(&entry.dot).copied().unwrap_or(arrival.era);
+        }
+    }
+
+    /// Makes further writes belong to an era, and drops what was written before its deletion. Other members may not have seen that.
+    #[doc(hidden)]
+    pub fn set_era(&mut self, era: Era) {
+        if std::mem::replace(&mut self.era, era).deleted < era.deleted {
+            self.drop_if(None, |_, arrival| arrival.is_before(era.deleted));
+        }
+    }
+
+    /// Returns when the era began in which the entry with a key was written, or 0 if that is not known.
+    #[doc(hidden)]
+    pub fn era_of(&self, key: &Key) -> u64 {
+        let held = self.buckets.get(&key.bucket()).and_then(|bucket| bucket.entries.get(key));
+        held.map_or(0, |(_, arrival)| arrival.era)
     }
 
     /// Returns the watchers that have something to take.
@@ -278,7 +319,7 @@ impl Replica {
     /// Returns the entries of a map, in the order of their keys.
     pub fn entries(&self, map: &Text) -> Vec<(Text, Packed)> {
         let keys = Key(map.clone(), Slot::Key(Text::default()))..Key(map.clone(), Slot::Writer(0));
-        let read = |(Key(_, slot), (entry, _)): (&Key, &(Entry, Duration))| match slot {
+        let read = |(Key(_, slot), (entry, _)): (&Key, &(Entry, Arrival))| match slot {
             Slot::Key(key) => Some((key.clone(), entry.live()?.clone())),
             Slot::Writer(_) => None,
         };
@@ -389,7 +430,7 @@ impl Replica {
         }
         self.written = dot.number;
         self.figures.writes += 1;
-        self.apply(now, key.clone(), entry.clone());
+        self.apply(key.clone(), entry.clone(), Arrival { came: now, era: self.era.began });
         Ok((key, entry))
     }
 
@@ -418,8 +459,9 @@ impl Replica {
     /// ordered by their time, because this rises with the age of the entry. It rises at half the rate, so that the clock catches up.
     fn earliest_stamp(&self, now: Duration, key: &Key) -> u64 {
         let held = self.buckets.get(&key.bucket()).and_then(|bucket| bucket.entries.get(key));
-        let held =
-            held.map(|(entry, came)| entry.stamp.saturating_add(now.saturating_sub(*came).as_micros() as u64 / 2));
+        let held = held.map(|(entry, arrival)| {
+            entry.stamp.saturating_add(now.saturating_sub(arrival.came).as_micros() as u64 / 2)
+        });
         held.max(self.dropped.get(&key.bucket()).copied()).map_or(0, |stamp| stamp.saturating_add(1))
     }
 
@@ -450,18 +492,30 @@ impl Replica {
     /// # Errors
     /// [`CallError::over_limit`] past twice [`MOST_BYTES`]. The write does not count as seen then.
     pub fn merge(&mut self, now: Duration, key: Key, entry: Entry) -> Result<bool, CallError> {
+        let era = 0;
+        self.merge_from_era(now, key, entry, era)
+    }
+
+    /// Like [`merge`](Self::merge), for a write from an era that began at a known time. One from before the last deletion is only seen.
+    #[doc(hidden)]
+    pub fn merge_from_era(&mut self, now: Duration, key: Key, entry: Entry, era: u64) -> Result<bool, CallError> {
         if self.seen.contains(entry.dot) {
             return Ok(false);
         }
+        let arrival = Arrival { came: now, era };
+        if arrival.is_before(self.era.deleted) {
+            self.see_range(entry.dot.writer, entry.dot.number, entry.dot.number);
+            return Ok(false);
+        }
         self.check_room(&key, &entry, MOST_BYTES)?;
-        self.apply(now, key, entry);
+        self.apply(key, entry, arrival);
         Ok(true)
     }
 
-    fn apply(&mut self, now: Duration, key: Key, entry: Entry) {
+    fn apply(&mut self, key: Key, entry: Entry, arrival: Arrival) {
         self.see_range(entry.dot.writer, entry.dot.number, entry.dot.number);
         if self.entry(&key).is_none_or(|held| (held.stamp, held.dot) < (entry.stamp, entry.dot)) {
-            self.replace(key, Some((entry, now)));
+            self.replace(key, Some((entry, arrival)));
         }
     }
 
@@ -482,7 +536,7 @@ impl Replica {
     }
 
     /// The only place that changes an entry.
-    fn replace(&mut self, key: Key, entry: Option<(Entry, Duration)>) {
+    fn replace(&mut self, key: Key, entry: Option<(Entry, Arrival)>) {
         if let (Slot::Key(slot), Some(watchers)) = (&key.1, self.watchers.get_mut(&key.0)) {
             let value = entry.as_ref().and_then(|(entry, _)| entry.live());
             for (reader, watcher) in watchers {
@@ -521,9 +575,10 @@ impl Replica {
     }
 
     /// Drops entries of one bucket, or of all. Their dots stay seen.
-    pub(super) fn drop_if(&mut self, bucket: Option<u16>, is_dead: impl Fn(&Entry, Duration) -> bool) {
+    pub(super) fn drop_if(&mut self, bucket: Option<u16>, is_dead: impl Fn(&Entry, Arrival) -> bool) {
         let buckets = self.buckets.range(bucket.unwrap_or(0)..=bucket.unwrap_or(u16::MAX));
-        let dead = buckets.flat_map(|(_, bucket)| &bucket.entries).filter(|(_, (entry, came))| is_dead(entry, *came));
+        let dead =
+            buckets.flat_map(|(_, bucket)| &bucket.entries).filter(|(_, (entry, arrival))| is_dead(entry, *arrival));
         for (key, stamp) in dead.map(|(key, (entry, _))| (key.clone(), entry.stamp)).collect::<Vec<_>>() {
             self.dropped.entry(key.bucket()).and_modify(|latest| *latest = stamp.max(*latest)).or_insert(stamp);
             self.replace(key, None);
@@ -539,8 +594,8 @@ impl Replica {
     /// wrong stamp raises those of no other key.
     pub fn forget_past_removals(&mut self, now: Duration, age: Duration, time_of_day: u64) {
         if self.figures.removals > 0 {
-            self.drop_if(None, |entry, came| {
-                entry.live().is_none() && now.saturating_sub(came) >= age && entry.stamp <= time_of_day
+            self.drop_if(None, |entry, arrival| {
+                entry.live().is_none() && now.saturating_sub(arrival.came) >= age && entry.stamp <= time_of_day
             });
         }
     }

@@ -1,13 +1,13 @@
 //! [`ComparisonReply`]: what a member sends back for `comm.compare`.
 
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 use super::Answer;
 use crate::{call::CallError, envelope::read_extended_answer};
 
-/// The answer to a question of a comparison, and how far the member has come. The fields travel in this order. Earlier releases send
-/// only the first two or three, and ignore the others.
-#[derive(Debug, Serialize)]
+/// The answer to a question of a comparison, and how far the member has come. The fields travel in this order, and then the eras of
+/// the entries. Earlier releases send only the first two, three or four, and ignore the others.
+#[derive(Debug)]
 pub struct ComparisonReply {
     /// The answer of the member's replica.
     pub answer: Answer,
@@ -19,13 +19,20 @@ pub struct ComparisonReply {
     pub is_ready: bool,
 }
 
+impl Serialize for ComparisonReply {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        (&self.answer, self.has_caught_up, self.stays, self.is_ready, &self.answer.eras).serialize(serializer)
+    }
+}
+
 impl ComparisonReply {
     /// Reads a reply of any release.
     ///
     /// # Errors
     /// If it is malformed.
     pub fn read(text: &str) -> Result<ComparisonReply, CallError> {
-        if let ((answer, has_caught_up), Some((stays, is_ready))) = read_extended_answer(text)? {
+        if let Ok(((answer, has_caught_up, stays, is_ready), eras)) = read_extended_answer(text) {
+            let answer = Answer::with_eras(answer, eras.unwrap_or_default());
             return Ok(ComparisonReply { answer, has_caught_up, stays, is_ready });
         }
         let ((answer, has_caught_up), stays) = read_extended_answer(text)?;

@@ -11,7 +11,7 @@ use std::{
 
 use chinwag_actors::durable::{Durable, Storage, StorageFuture, StoredHistory};
 use chinwag_protocol::{
-    durable::{Change, LeftRumor, Memory, read_first_life, read_rosters, read_rumors, read_values},
+    durable::{Change, LeftRumor, Memory, read_rosters, read_rumors, read_values},
     identity::{Gid, NodeAddr},
     values::Saved,
 };
@@ -166,7 +166,7 @@ fn begin(path: &Path, me: &NodeAddr, now: u64) -> Result<(Folder, Found), DataEr
     let is_new = memory.node.is_none();
     let reserved = memory.life;
     let life = memory.begin(&mut entries, me, now);
-    let history = StoredHistory { rosters, first_life: read_first_life(&entries), written_at };
+    let history = StoredHistory { written_at, ..StoredHistory::new(rosters, &entries) };
     if let Err(why) = folder.replace(&entries) {
         if is_new {
             return Err(DataError::Folder { folder: path.to_owned(), why });

@@ -42,7 +42,7 @@ impl Storage for Disk {
     fn take_history(&self) -> StoredHistory {
         let entries = &*self.0.lock().unwrap();
         let rosters = durable::read_rosters(entries).unwrap();
-        StoredHistory { rosters, first_life: durable::read_first_life(entries), written_at: None }
+        StoredHistory::new(rosters, entries)
     }
 
     fn close(&self) -> StorageFuture<()> {

@@ -63,7 +63,7 @@ impl Storage for Machine {
     fn take_history(&self) -> StoredHistory {
         let entries = &self.0.lock().unwrap().entries;
         let rosters = durable::read_rosters(entries).unwrap();
-        StoredHistory { rosters, first_life: durable::read_first_life(entries), written_at: None }
+        StoredHistory::new(rosters, entries)
     }
 
     fn close(&self) -> BoxFuture<'static, ()> {

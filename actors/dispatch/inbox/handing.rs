@@ -225,19 +225,18 @@ impl Inbox {
         absence: &Absence,
     ) -> Reply {
         let clock = self.pipeline.state.clock;
-        let began = self.running_time.now();
+        let began = self.pipeline.state.now();
         // it was refused together with an earlier message, which has waited for the actor meanwhile
         let mut is_outdated = clock.since(tried) >= RETRY_PAUSE;
         loop {
-            let now = self.running_time.now();
             let may_pass = match &reply {
-                Err(why) if why.is_refused_as(&ErrorKind::Busy) => now < began + clock.to_real(RETRY_TIME),
+                Err(why) if why.is_refused_as(&ErrorKind::Busy) => self.running_time_since(began) < RETRY_TIME,
                 // no other actor ever gets such a name
                 Err(_) if is_unlisted(&message.call.service) => false,
                 Err(why) if is_missing(why) && !self.has_ended() && self.is_gone(message) => {
-                    let since = absence.get().unwrap_or(now);
+                    let since = absence.get().unwrap_or_else(|| self.pipeline.state.now());
                     absence.set(Some(since));
-                    now < since.max(message.added) + clock.to_real(METHOD_WAIT)
+                    self.running_time_since(since.max(message.added)) < METHOD_WAIT
                 }
                 Err(why) => is_outdated && is_missing(why) && !self.has_ended(),
                 Ok(_) => {
@@ -251,7 +250,7 @@ impl Inbox {
             }
             debug_assert_eq!(why.performed(), Performed::No, "a message that may have run is not tried again");
             is_outdated = false;
-            clock.sleep(RETRY_PAUSE).await;
+            self.wait(RETRY_PAUSE, pending::<()>()).await;
             let mut started = self.start(message, index..index + 1, None);
             let ended = |task: &mut Context<'_>| match started.poll(task) {
                 (mut ended, true) => Poll::Ready(ended.others.pop()),

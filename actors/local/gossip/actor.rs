@@ -94,10 +94,13 @@ impl Gossip {
         let mut outputs = Vec::new();
         let shared = self.shared.clone();
         let mut groups = shared.groups.borrow_mut();
+        let tenure = self.state.rosters.borrow().tenure(gid);
         if !groups.contains_key(gid) {
             let options = Options::of_node(&entry.config, &self.state.settings)?;
             let lives = self.liveness.lives.clone();
             let mut group = self.shared.create_group(gid, &self.state, options, lives);
+            group.follow(tenure, &self.state);
+            self.state.touch();
             group.input(&entry, &self.state, Input::Start, &mut outputs);
             if !group.has_entered() {
                 group.input(&entry, &self.state, Input::Enter { through: None }, &mut outputs);
@@ -111,6 +114,9 @@ impl Gossip {
         let retained = group.retained_bytes();
         group.configure(&entry, &self.state.settings)?;
         group.set_full(self.state.budgets.is_inbox_full() || shared.is_full.get());
+        if group.follow(tenure, &self.state) {
+            self.state.touch();
+        }
         if std::mem::take(&mut group.stopped) {
             group.input(&entry, &self.state, Input::Start, &mut outputs);
         }

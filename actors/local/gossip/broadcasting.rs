@@ -99,6 +99,7 @@ impl Gossip {
                 place,
                 messages: message.calls().2,
                 bytes: message.memory_bytes(),
+                replay,
             };
             self.tell_flow(&gid, group, entry, started);
         }

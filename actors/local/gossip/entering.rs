@@ -10,13 +10,6 @@ impl Handler<Enter> for Gossip {
     type Result = ResponseFuture<()>;
 
     fn handle(&mut self, Enter { gid, through }: Enter, _: &mut Context<Gossip>) -> ResponseFuture<()> {
-        if self.state.rosters.borrow().has_left_gossip(&gid) {
-            if let Some(group) = self.shared.groups.borrow_mut().get_mut(&gid) {
-                group.has_left = true;
-                self.state.touch();
-            }
-            return Box::pin(async {});
-        }
         let has_machine = self.shared.groups.borrow().contains_key(&gid);
         if gid.is_all() && !has_machine && !self.state.settings.membership.on {
             // Without membership, `all` carries no rumors until a user gossips in it. It is entered then.
@@ -28,11 +21,6 @@ impl Handler<Enter> for Gossip {
                 group.note_external_sender(nid, through, &entry.members);
                 nid
             });
-            if std::mem::take(&mut group.has_left) {
-                group.come_again(state.now());
-            } else if !has_machine {
-                group.comes_at(state.now());
-            }
             let entered = group.wait_for_entry();
             group.input(entry, state, Input::Enter { through }, out);
             Ok(entered)

@@ -119,6 +119,9 @@ impl Gossip {
             return Err(CallError::new(ErrorKind::UnknownGroup, format!("the sender is no longer a member of {gid}")));
         }
         let (reply, _) = self.drive(&gid, |group, entry, state, _| {
+            if matches!(question, Question::Progress { .. }) && !group.is_in_group() {
+                return Err(CallError::new(ErrorKind::UnknownGroup, format!("this node is no member of {gid}")));
+            }
             let reply = group
                 .with_flow(entry, &self.inbox, &self.liveness, |flow, context| flow.respond(context, from, question));
             let Reply::Behind(begun) = reply else { return Ok(reply) };

@@ -19,8 +19,9 @@ use chinwag_protocol::{
     peer::{Message, Method, Shared},
     rumor::{
         self, Answer, BroadcastError, Context, Handover, Input, Manner, Output, Place, Request, Ring, RingView, View,
-        flow,
+        flow::{self, Position},
     },
+    tenure::Tenure,
 };
 use tokio::sync::oneshot;
 
@@ -90,10 +91,8 @@ pub(crate) struct GroupGossip {
     pub(super) deadlines: Deadlines,
     /// Whether the machine's timers have stopped because the group was gone. It is started again if the group is back.
     pub stopped: bool,
-    /// Whether a peer has sent this node a rumor of the group, and so considers it a member.
-    pub addressed: bool,
-    /// Whether this node was removed from the group, or the group was deleted.
-    pub(super) has_left: bool,
+    /// Whether another node has taken part in the group's gossip.
+    has_had_peers: bool,
 }
 
 /// A group as the state machine sees it.
@@ -205,8 +204,7 @@ impl GroupGossip {
             instance,
             deadlines: Deadlines::default(),
             stopped: false,
-            addressed: false,
-            has_left: false,
+            has_had_peers: false,
         }
     }
 
@@ -217,7 +215,18 @@ impl GroupGossip {
 
     /// Records what this node has seen in the group.
     pub(super) fn record(&mut self, gid: &Gid, recorder: &mut Recorder) {
-        recorder.gossip_of_member(gid, &mut self.machine, !self.has_left);
+        recorder.gossip(gid, &mut self.machine);
+    }
+
+    /// Begins or ends the stay of this node as its tenure says. Returns whether it has done either.
+    pub(super) fn follow(&mut self, tenure: Tenure, state: &NodeState) -> bool {
+        self.machine.follow(state.now(), tenure, || state.time_of_day().cast_signed())
+    }
+
+    /// Goes on counting after the own rumors of a deleted group, which no member has to take any more.
+    pub(super) fn continue_after(&mut self, now: Duration, own: Position<Nid>) {
+        self.flow.continue_after(now, own);
+        self.confirmed = own.place;
     }
 
     pub(super) fn postpone(&mut self, id: &RumorId) {
@@ -304,7 +313,10 @@ impl GroupGossip {
     pub(super) fn placed(&self, message: Message, now: Duration) -> Message {
         let config = &self.options.config;
         let (place, pause) = self.flow.next_place(now, self.machine.incarnation(), config);
-        message.at(config.hop_limit.is_none().then_some(place)).after(pause)
+        message
+            .at(config.hop_limit.is_none().then_some(place))
+            .after(pause)
+            .after_replayed(self.flow.last_replayed(&self.machine))
     }
 
     pub(super) fn with_flow<T>(
@@ -315,15 +327,8 @@ impl GroupGossip {
         act: impl FnOnce(&mut Flow, &mut flow::Context<'_, Nid, Shared, FlowHost<'_>>) -> T,
     ) -> T {
         let state = &inbox.pipeline.state;
-        let host = FlowHost {
-            entry,
-            state,
-            inbox,
-            liveness,
-            lives: &self.lives,
-            reference_nodes: &self.reference_nodes,
-            is_addressed: self.addressed,
-        };
+        let host =
+            FlowHost { entry, state, inbox, liveness, lives: &self.lives, reference_nodes: &self.reference_nodes };
         act(&mut self.flow, &mut flow::Context { now: state.now(), gossip: &mut self.machine, host: &host })
     }
 
@@ -372,7 +377,7 @@ impl GroupGossip {
 
     /// Returns whether the group has had other members, and none of them has answered since the last own rumor.
     pub(super) fn is_unheard(&self, now: Duration) -> bool {
-        self.addressed && self.unconfirmed(now).is_some() && !self.flow.is_taken()
+        self.has_had_peers && self.unconfirmed(now).is_some() && !self.flow.is_taken()
     }
 
     /// Returns the own rumors that no other member is known to have, each of them once.
@@ -391,20 +396,12 @@ impl GroupGossip {
         self.machine.hold_again(now, rumor);
     }
 
-    pub(super) fn come_again(&mut self, now: Duration) {
-        self.machine.come_again(now);
-    }
-
-    pub(super) fn comes_at(&mut self, now: Duration) {
-        self.machine.comes_at(now);
-    }
-
     pub(super) fn promise(&mut self, now: Duration) {
         self.machine.promise(now);
     }
 
-    pub(super) fn is_outside(&self) -> bool {
-        self.machine.is_outside()
+    pub(super) fn is_in_group(&self) -> bool {
+        self.machine.is_in_group()
     }
 
     pub(super) fn has_entered(&self) -> bool {
@@ -529,8 +526,8 @@ impl GroupGossip {
         arc: Option<Handover>,
         out: &mut Vec<Output<Nid, Shared>>,
     ) -> (Answer<Nid, Shared>, bool) {
-        // A pull only responds to an offer of this node, so it does not show that the peer considers this node a member.
-        self.addressed |= !matches!(request, Request::Pull(_));
+        // a pull only responds to an offer of this node
+        self.has_had_peers |= !matches!(request, Request::Pull(_));
         self.with_machine(entry, state, |machine, context| match arc {
             Some(arc) => machine.take_over(context, from, (request, arc), out),
             None => (machine.respond(context, from, request, out), false),

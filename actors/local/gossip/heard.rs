@@ -82,6 +82,17 @@ pub(super) enum Way {
     Pulled,
 }
 
+impl Way {
+    /// Returns how a pushed message came, given the answer to the push. One that was refused did not come.
+    pub(super) const fn of_push(answer: &rumor::Answer<Nid, Shared>) -> Option<Way> {
+        match answer {
+            rumor::Answer::Fresh => Some(Way::Received),
+            rumor::Answer::Had => Some(Way::Repeated),
+            _ => None,
+        }
+    }
+}
+
 /// How the last messages came to this node, and how many there were.
 #[derive(Debug, Default)]
 pub(crate) struct Heard {

@@ -72,8 +72,6 @@ pub(super) struct FlowHost<'a> {
     pub liveness: &'a LivenessObserver,
     pub lives: &'a KnownLives,
     pub reference_nodes: &'a BTreeSet<Nid>,
-    /// Whether a peer considers this node a member.
-    pub is_addressed: bool,
 }
 
 impl View<Nid> for FlowHost<'_> {
@@ -109,11 +107,6 @@ impl View<Nid> for FlowHost<'_> {
 impl flow::Host<Nid, NewRumor, Box<OwnRumor>> for FlowHost<'_> {
     fn is_member(&self, node: Nid) -> bool {
         self.entry.members.contains(&node)
-    }
-
-    fn takes_part(&self) -> bool {
-        let is_removed = || self.state.rosters.borrow().has_removed(&self.entry.config.gid, &self.state.nid);
-        self.is_member(self.state.nid) || self.is_addressed && !is_removed()
     }
 
     fn is_stopping(&self) -> bool {

@@ -28,11 +28,9 @@
 //!
 //! # Entering
 //!
-//! A node that comes into a group asks a few members which rumors the group has had, and does not perform those. `groups.put`
-//! and joining wait for this (`Enter`) for at most a second, after which the ages of rumors decide. The node
-//! performs every message that is sent after that. A node
-//! that was started with a group, as in a simulation, counts as in the group from its beginning. A group that was
-//! deleted and is put again is entered again.
+//! A node performs the rumors that are started during its *stay* in a group. The rosters say when that begins and ends, and each input
+//! lets the state machine follow them. A newcomer also asks a few members which rumors the group has had. `groups.put` and joining wait
+//! for that (`Enter`) for at most a second. A node that was started with a group, as in a simulation, has been in it from the beginning.
 
 mod actor;
 mod broadcasting;

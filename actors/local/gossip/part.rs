@@ -54,11 +54,8 @@ impl Part for GossipPart {
         let gids: Vec<Gid> = {
             let groups = self.state.groups.borrow();
             let founded = self.state.founded.borrow();
-            // a node without seeds is a cluster of its own, and enters `all` when it meets another
-            let is_alone = self.state.settings.membership.seeds.is_empty()
-                && groups.get(&Gid::all()).is_ok_and(|all| all.len() < 2);
             let own = groups.listing(&self.state.nid).map(|(gid, _)| gid).filter(|gid| !gid.is_all()).cloned();
-            own.chain((!is_alone).then(Gid::all)).filter(|gid| !founded.contains(gid)).collect()
+            own.chain([Gid::all()]).filter(|gid| !founded.contains(gid)).collect()
         };
         progress.waits_for("members to tell which rumors its groups have had");
         let enter = async |gid: &Gid| {

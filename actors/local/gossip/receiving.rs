@@ -1,14 +1,23 @@
 //! Answers the requests of peers.
+//!
+//! ```text
+//! read -> check_sender -> date -> check_standing -> hand_to_machine -> respond
+//! ```
+
+use std::{sync::Arc, time::Duration};
 
 use actix::{Context, Handler};
 use chinwag_protocol::{
     call::{CallError, ErrorKind, Reply},
     group::Member,
-    peer::{self, Stated},
-    rumor,
+    identity::{Gid, Nid},
+    peer::{self, Method, Shared},
+    rumor::{self, Handover, Id, Reception, Request},
+    swim::Statement,
+    value::Text,
 };
 use futures_util::FutureExt as _;
-use tokio::time::timeout_at;
+use tokio::time::{Instant, timeout_at};
 
 use super::{
     actor::Gossip,
@@ -25,134 +34,182 @@ use crate::{
 /// The methods that peers can call.
 pub(crate) const METHODS: [&str; 7] = ["compare", "enter", "offer", "positions", "progress", "pull", "recv"];
 
-impl Gossip {
-    fn receive(&self, FromPeer { request, arc, origin }: FromPeer) -> Result<Response<peer::Answer>, CallError> {
+/// A request of gossip that has arrived.
+struct Incoming {
+    gid: Gid,
+    method: Method,
+    /// `None` for a reference node.
+    from: Option<Member>,
+    statement: Statement,
+    cluster_name: Text,
+    request: Request<Nid, Shared>,
+    arc: Option<Handover>,
+    /// Whether the sender does without the result of the rumor's call.
+    is_quiet: bool,
+    /// Whether a reference node has sent it.
+    is_direct: bool,
+    arrived: Duration,
+    deadline: Instant,
+}
+
+/// A request that the state machine has answered.
+struct Handled {
+    gid: Gid,
+    answer: rumor::Answer<Nid, Shared>,
+    reception: Reception,
+    /// The rumor, if it is a bundle or comes from a reference node.
+    id: Option<Id<Nid>>,
+    performed: Vec<PendingOutcome>,
+    deadline: Instant,
+}
+
+impl Incoming {
+    fn read(FromPeer { request, arc, origin }: FromPeer, arrived: Duration) -> Result<Incoming, CallError> {
         let method = request.method();
-        let deadline = origin.deadline();
-        let peer::Request { from, stated: Stated { mut statement, name, .. }, body } = request;
-        let peer::Body::Gossip(peer::Gossip { gid, quiet, direct, mut request }) = body else {
+        let peer::Request { from, stated, body } = request;
+        let peer::Body::Gossip(peer::Gossip { gid, quiet, direct, request }) = body else {
             return Err(unknown_method("gossip", method.name()));
         };
-        let now = self.state.now();
-        let nid = from.as_ref().map(|from| from.nid);
-        self.liveness.check_sender(&self.state, nid, &statement, &name)?;
-        if let Some(nid) = nid {
-            let clock = statement.clock.take();
-            let life = statement.incarnation.life;
-            // such a request may have lain in a socket during a partition or a pause, and no earlier one shows for how long
-            let is_undated = clock.is_some()
-                && !self.shared.transits.borrow().knows((nid, life))
-                && (self.liveness.is_outdated(&nid, statement) || self.liveness.follows_long_pause(&self.state));
-            if let Some(clock) = clock
-                && !is_undated
-            {
-                let has_ended = self.liveness.has_ended(&nid, life);
-                let delay = self.shared.transits.borrow_mut().note(now, (nid, life), has_ended, clock);
-                if let rumor::Request::Push(rumor) = &mut request {
-                    rumor.age = rumor.age.saturating_add(delay);
-                }
-            }
-            self.liveness.request_received(nid, statement);
-            if is_undated && matches!(&request, rumor::Request::Push(rumor) if !rumor.replay) {
-                return Err(CallError::new(
-                    ErrorKind::Busy,
-                    "this node cannot tell the age of the rumor, and pulls it later",
-                ));
-            }
-            if !matches!(method, peer::Method::Recv | peer::Method::Offer) {
-                self.liveness.check_reader(&self.state, &nid, &statement, &gid)?;
-            }
+        Ok(Incoming {
+            gid,
+            method,
+            from,
+            statement: stated.statement,
+            cluster_name: stated.name,
+            request,
+            arc,
+            is_quiet: quiet,
+            is_direct: direct,
+            arrived,
+            deadline: origin.deadline(),
+        })
+    }
+
+    fn sender(&self) -> Option<Nid> {
+        self.from.as_ref().map(|from| from.nid)
+    }
+
+    fn pushed(&self) -> Option<&rumor::Rumor<Nid, Shared>> {
+        if let Request::Push(rumor) = &self.request { Some(rumor) } else { None }
+    }
+}
+
+impl Gossip {
+    fn receive(&self, request: FromPeer) -> Result<Response<peer::Answer>, CallError> {
+        let mut incoming = Incoming::read(request, self.state.now())?;
+        self.liveness.check_sender(&self.state, incoming.sender(), &incoming.statement, &incoming.cluster_name)?;
+        self.date(&mut incoming)?;
+        self.check_standing(&incoming)?;
+        let handled = self.hand_to_machine(incoming)?;
+        Ok(self.respond(handled))
+    }
+
+    /// Adds the time under way to the age of a pushed rumor, and takes the request as a sign of life.
+    fn date(&self, incoming: &mut Incoming) -> Result<(), CallError> {
+        let Some(sender) = incoming.sender() else { return Ok(()) };
+        let clock = incoming.statement.clock.take();
+        let statement = incoming.statement;
+        let life = statement.incarnation.life;
+        let may_have_waited =
+            || self.liveness.is_outdated(&sender, statement) || self.liveness.follows_long_pause(&self.state);
+        let delay = clock.map_or(Some(Duration::ZERO), |clock| {
+            let has_ended = self.liveness.has_ended(&sender, life);
+            self.shared.transits.borrow_mut().date(incoming.arrived, (sender, life), has_ended, clock, may_have_waited)
+        });
+        self.liveness.request_received(sender, statement);
+        let Request::Push(rumor) = &mut incoming.request else { return Ok(()) };
+        if delay.is_none() && !rumor.replay {
+            let why = "this node cannot tell the age of the rumor, and pulls it later";
+            return Err(CallError::new(ErrorKind::Busy, why));
         }
-        // The sender's view may be old. A removed node still hands out the rumors that it sends itself.
-        if method != peer::Method::Pull && self.state.rosters.borrow().has_removed(&gid, &self.state.nid) {
+        rumor.age = rumor.age.saturating_add(delay.unwrap_or_default());
+        Ok(())
+    }
+
+    /// Refuses a request if the sender or this node was removed from the group, which the sender may not know.
+    fn check_standing(&self, incoming: &Incoming) -> Result<(), CallError> {
+        let Incoming { gid, method, statement, .. } = incoming;
+        if let Some(sender) = incoming.sender()
+            && !matches!(method, Method::Recv | Method::Offer)
+        {
+            self.liveness.check_reader(&self.state, &sender, statement, gid)?;
+        }
+        // a removed node still hands out the rumors that it sends itself
+        if *method != Method::Pull && self.state.rosters.borrow().has_removed(gid, &self.state.nid) {
             return Err(CallError::new(ErrorKind::UnknownGroup, format!("this node was removed from {gid}")));
         }
-        let opaque_id = match &request {
-            rumor::Request::Push(rumor::Rumor { id: rumor::Id::Opaque(text), .. }) if direct => Some(text.clone()),
-            _ => None,
-        };
-        let hearing = match &request {
-            rumor::Request::Push(rumor) => Hearing::of(&gid, rumor, nid, now),
-            _ => None,
-        };
-        let bundle = match &request {
-            rumor::Request::Push(rumor) if rumor.message.is_bundle() => Some(rumor.id.clone()),
-            _ => None,
-        };
-        let mut own_entry = None;
-        let (((answer, has_taken_arc), relays), mut performed) = self.drive(&gid, |group, entry, state, out| {
+        Ok(())
+    }
+
+    fn hand_to_machine(&self, incoming: Incoming) -> Result<Handled, CallError> {
+        let sender = incoming.sender();
+        let pushed = incoming.pushed();
+        let hearing = pushed.and_then(|rumor| Hearing::of(&incoming.gid, rumor, sender, incoming.arrived));
+        let is_from_reference = incoming.is_direct && pushed.is_some_and(|rumor| rumor.id.origin().is_none());
+        let id = pushed.filter(|rumor| is_from_reference || rumor.message.is_bundle()).map(|rumor| rumor.id.clone());
+        let Incoming { gid, method, from, request, arc, is_quiet, deadline, .. } = incoming;
+        let awaits_result = !is_quiet && method != Method::Offer;
+        let ((answer, reception), performed) = self.drive(&gid, |group, entry, state, out| {
             if let Some(Member { nid, node }) = from {
                 group.note_sender(nid, node, method, &entry.members);
-                if method == peer::Method::Enter {
+                if method == Method::Enter {
                     state.paths.note_restart(nid);
                     self.tell_flow(&gid, group, entry, FlowInput::PeerEntered(nid));
                 }
             }
-            group.is_outcome_awaited = !quiet;
-            let was_outside = group.is_outside();
-            let answer = group.respond(entry, state, nid, request, arc, out);
-            if method == peer::Method::Enter && was_outside && !group.is_outside() && !group.has_entered() {
-                own_entry = state.saving.clone().map(|saving| (group.wait_for_entry(), saving));
-            }
-            Ok((answer, out.iter().any(|output| matches!(output, rumor::Output::Send { .. }))))
+            group.is_outcome_awaited = awaits_result;
+            let (answer, has_taken_arc) = group.respond(entry, state, sender, request, arc, out);
+            let relays = out.iter().any(|output| matches!(output, rumor::Output::Send { .. }));
+            Ok((answer, Reception { awaits_result, is_from_reference, has_taken_arc, relays }))
         })?;
-        // A node that was alone in the group enters it with the first newcomer, which must not be ready before that entry is stored.
-        // The newcomer is not outside any more, so it answers this node at once.
-        if let Some((entered, saving)) = own_entry {
-            return Ok(Response::Later(Box::pin(async move {
-                let _ = timeout_at(deadline, entered.then(|_| saving.saved_unless_hanging())).await;
-                peer::failed(answer).map(peer::Answer::Gossip)
-            })));
-        }
-        let way = match answer {
-            rumor::Answer::Fresh => Some(Way::Received),
-            rumor::Answer::Had => Some(Way::Repeated),
-            _ => None,
-        };
-        if let Some((hearing, way)) = hearing.zip(way) {
+        if let Some((hearing, way)) = hearing.zip(Way::of_push(&answer)) {
             self.shared.heard.borrow_mut().note(hearing, way);
         }
-        // the sender of any other push waits for the result of its call
-        if has_taken_arc && (quiet || method == peer::Method::Offer) {
-            self.keep_outcomes(&gid, performed);
-            // a link lets the receipt of a leaf wait, and that of a relay follows its pushes
-            return Ok(if !relays && matches!(answer, rumor::Answer::Fresh) {
-                Response::Now(Ok(peer::Answer::receipt()))
-            } else {
+        Ok(Handled { gid, answer, reception, id, performed, deadline })
+    }
+
+    fn respond(&self, handled: Handled) -> Response<peer::Answer> {
+        let Handled { gid, answer, reception, id, mut performed, deadline } = handled;
+        let response = reception.response(&answer, || id.as_ref().is_some_and(|id| self.is_slightly_ahead(&gid, id)));
+        let answer = peer::failed(answer).map(peer::Answer::Gossip);
+        let response = match (response, id) {
+            (rumor::Response::Receipt, _) => Response::Now(Ok(peer::Answer::receipt())),
+            (rumor::Response::ReceiptAfterPushes, _) => {
                 Response::Later(Box::pin(let_woken_tasks_run().map(|()| Ok(peer::Answer::receipt()))))
-            });
-        }
-        // Otherwise each bundle would wait until the one before it has spread.
-        let is_ahead =
-            |id| self.shared.groups.borrow().get(&gid).is_some_and(|group| group.flow.order().is_slightly_ahead(id));
-        let quiet = quiet || bundle.as_ref().is_some_and(is_ahead);
-        // The second case: a relay brought the message before its own sender did.
-        let (own, kept) = match (&answer, opaque_id) {
-            (rumor::Answer::Fresh, _) if !quiet => (performed.pop(), None),
-            (rumor::Answer::Had, Some(id)) => (None, self.shared.outcomes.borrow_mut().take(&gid, &id, now)),
-            _ => (None, None),
+            }
+            (rumor::Response::Result, _) => {
+                result_or(answer, performed.pop().map(|pending| pending.outcome.map(Result::ok)), deadline)
+            }
+            (rumor::Response::KeptResult, Some(Id::Opaque(id))) => {
+                result_or(answer, self.kept_result(&gid, &id), deadline)
+            }
+            (rumor::Response::KeptResult | rumor::Response::Answer, _) => Response::Now(answer),
         };
         self.keep_outcomes(&gid, performed);
-        let answer = peer::failed(answer).map(peer::Answer::Gossip);
-        let finished = |outcome: Reply| outcome.map(peer::Answer::Performed);
-        Ok(match (own, kept) {
-            (Some(PendingOutcome { outcome, .. }), _) => Response::Later(Box::pin(async move {
-                let outcome = timeout_at(deadline, outcome).await;
-                match outcome {
-                    Ok(outcome) => outcome.map_or(answer, finished),
-                    Err(_) => Err(not_finished()),
-                }
-            })),
-            (None, Some(outcome)) => Response::Later(Box::pin(async move {
-                let outcome = timeout_at(deadline, outcome).await;
-                match outcome {
-                    Ok(outcome) => outcome.map_or(answer, |outcome| finished(outcome.reply())),
-                    Err(_) => Err(not_finished()),
-                }
-            })),
-            (None, None) => Response::Now(answer),
-        })
+        response
     }
+
+    fn is_slightly_ahead(&self, gid: &Gid, id: &Id<Nid>) -> bool {
+        self.shared.groups.borrow().get(gid).is_some_and(|group| group.flow.order().is_slightly_ahead(id))
+    }
+
+    fn kept_result(&self, gid: &Gid, id: &Arc<str>) -> Option<impl Future<Output = Option<Reply>> + use<>> {
+        let kept = self.shared.outcomes.borrow_mut().take(gid, id, self.state.now())?;
+        Some(kept.map(|kept| kept.ok().map(|kept| kept.reply())))
+    }
+}
+
+/// Responds with the result of a rumor's call, or with the `answer` of the state machine if this node makes no such call.
+fn result_or(
+    answer: peer::Reply,
+    result: Option<impl Future<Output = Option<Reply>> + Send + 'static>,
+    deadline: Instant,
+) -> Response<peer::Answer> {
+    let Some(result) = result else { return Response::Now(answer) };
+    Response::Later(Box::pin(async move {
+        let result = timeout_at(deadline, result).await.map_err(|_| not_finished())?;
+        result.map_or(answer, |result| result.map(peer::Answer::Performed))
+    }))
 }
 
 impl AnswersPeers for Gossip {

@@ -48,8 +48,6 @@ impl Gossip {
         let is_outcome_awaited = std::mem::take(&mut group.is_outcome_awaited);
         for output in outputs {
             match output {
-                // A node that sends to a group from outside obtains the rumors of others too, and does not perform them.
-                Output::Perform { .. } if !group.addressed && !entry.members.contains(&self.state.nid) => {}
                 Output::Perform { id, message } => {
                     // a reference node may ask for the outcome later
                     let outcome = (is_outcome_awaited || id.origin().is_none()).then(|| {
@@ -60,6 +58,7 @@ impl Gossip {
                     let arrived = FlowInput::Arrived {
                         id: id.clone(),
                         place: message.place(),
+                        replayed: message.replayed(),
                         messages: message.calls().2,
                         bytes: message.memory_bytes(),
                         is_news: message.is_news(),

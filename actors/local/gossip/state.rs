@@ -12,6 +12,7 @@ use chinwag_protocol::{
     durable::Recorder,
     identity::{Gid, Nid},
     rumor::{self, Remembered, Transits},
+    tenure::Tenure,
 };
 use futures_util::{future::LocalBoxFuture, stream::FuturesUnordered};
 
@@ -78,6 +79,8 @@ pub(crate) struct FormerGossip {
     pub life: u64,
     /// What it has seen, in the groups whose gossip has not started yet.
     pub groups: BTreeMap<Gid, Remembered<Nid>>,
+    /// When its stays in these groups began, in microseconds since 1970.
+    pub stays: BTreeMap<Gid, i64>,
 }
 
 impl GossipState {
@@ -139,21 +142,27 @@ impl GossipState {
         let config = options.config.clone();
         let founded = state.founded.borrow().contains(gid);
         let mut former = self.former.borrow_mut();
+        let start = state.time_of_day().saturating_sub(state.now().as_micros() as u64).cast_signed();
+        let began = former.stays.remove(gid).map(|began| began.saturating_sub(start));
         let machine = match former.groups.remove(gid) {
-            Some(remembered) => rumor::Gossip::resume(me, life, config, remembered, self.epoch),
+            Some(remembered) => rumor::Gossip::resume_stay(me, life, config, remembered, self.epoch, began),
             None if former.life > 0 => {
                 let remembered = Remembered { life: former.life, entered: founded, seen: Vec::new() };
-                rumor::Gossip::resume(me, life, config, remembered, self.epoch)
+                rumor::Gossip::resume_stay(me, life, config, remembered, self.epoch, began)
             }
             None if founded => rumor::Gossip::new(me, life, config),
             None => rumor::Gossip::newcomer(me, life, config),
         };
-        let mut machine = self.deleted_groups.borrow_mut().restore(gid, machine).on_paths(state.paths.clone());
+        let mut deleted = self.deleted_groups.borrow_mut();
+        let own_position = deleted.own_position(gid, state.now());
+        let mut machine = deleted.restore(gid, machine).on_paths(state.paths.clone());
         if state.saving.is_some() {
             machine = machine.noting_changes();
         }
         let mut group = GroupGossip::new(self.last_instance.get(), machine, options, lives, state.settings.bounds);
-        group.has_left = state.rosters.borrow().has_left_gossip(gid);
+        if let Some(own) = own_position {
+            group.continue_after(state.now(), own);
+        }
         Box::new(group)
     }
 
@@ -176,18 +185,21 @@ impl GossipState {
     }
 
     /// Records what this node has seen, so that it is stored.
-    pub(crate) fn record(&self, recorder: &mut Recorder, now: Duration) {
+    pub(crate) fn record(&self, recorder: &mut Recorder, state: &NodeState) {
         let mut groups = self.groups.borrow_mut();
         let deleted = self.deleted_groups.borrow();
         for (gid, group) in &mut *groups {
+            // a view must not be stored beside the stay of an earlier one
+            group.follow(state.rosters.borrow().tenure(gid), state);
             group.record(gid, recorder);
         }
-        let remembered = &mut self.former.borrow_mut().groups;
-        if now > MEMORY_LASTS {
+        let FormerGossip { groups: remembered, stays, .. } = &mut *self.former.borrow_mut();
+        if state.now() > MEMORY_LASTS {
             remembered.clear();
+            stays.retain(|gid, _| state.groups.borrow().entry(gid).is_ok());
         }
-        recorder
-            .forget_gossip(|gid| groups.contains_key(gid) || deleted.remembers(gid) || remembered.contains_key(gid));
+        let is_former = |gid: &Gid| remembered.contains_key(gid) || stays.contains_key(gid);
+        recorder.forget_gossip(|gid| groups.contains_key(gid) || deleted.remembers(gid) || is_former(gid));
     }
 
     /// Returns a hash of the rumors that this node holds in a group, or 0 if it holds none. Nodes with equal hashes have
@@ -203,12 +215,13 @@ impl GossipState {
         if let Some(saving) = state.saving.as_ref().filter(|saving| !saving.is_frozen()) {
             // its messages that wait are still performed, and this is the last chance to store them as seen
             group.reserve_all();
-            group.has_left = true;
+            group.follow(Tenure::Removed, state);
             saving.record(|recorder| group.record(gid, recorder));
         }
         let deleted = group.instance;
         self.timers.borrow_mut().cancel(deleted, &group.deadlines);
-        self.deleted_groups.borrow_mut().remember(gid.clone(), group.into_machine(), state.now());
+        let own_position = group.flow.own_position(state.now(), state.nid);
+        self.deleted_groups.borrow_mut().remember(gid.clone(), group.into_machine(), own_position, state.now());
         self.outcomes.borrow_mut().remove_group(gid);
         let mut requests = self.requests.borrow_mut();
         if requests.len() > MAX_ORPHANED_REQUESTS {

@@ -18,7 +18,10 @@ use chinwag_protocol::{
 use futures_util::future::join_all;
 
 use crate::{
-    runtime::owner::{Owner, Published, PublishedToAll},
+    runtime::{
+        clock::Uptime,
+        owner::{Owner, Published, PublishedToAll},
+    },
     wiring::{
         addresses::Addresses,
         group_changes::GroupChanges,
@@ -31,16 +34,18 @@ pub(crate) struct GroupMap {
     views: Owner<PublishedToAll<Groups>>,
     rosters: Owner<Published<Rosters>>,
     changes: Arc<GroupChanges>,
+    uptime: Uptime,
     /// The cluster of the node that has ordered the last edit, until the membership has looked at its members.
     pub(crate) offered_cluster: Cell<Option<ClusterId>>,
 }
 
 impl GroupMap {
-    pub(crate) fn new(views: Groups, rosters: Rosters, changes: Arc<GroupChanges>) -> GroupMap {
+    pub(crate) fn new(views: Groups, rosters: Rosters, changes: Arc<GroupChanges>, uptime: Uptime) -> GroupMap {
         GroupMap {
             views: PublishedToAll::owned(views),
             rosters: Published::owned(rosters),
             changes,
+            uptime,
             offered_cluster: Cell::default(),
         }
     }
@@ -63,6 +68,7 @@ impl GroupMap {
     pub(crate) fn change<T>(&self, input: impl FnOnce(&mut Rosters, &mut Groups) -> T) -> T {
         let mut rosters = self.rosters.borrow_mut();
         let version = rosters.version();
+        rosters.set_time(self.uptime.read());
         let output = input(&mut rosters, &mut self.views.borrow_mut());
         if rosters.version() != version {
             self.changes.report();

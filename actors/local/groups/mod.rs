@@ -14,6 +14,7 @@
 //! |---|---|
 //! | `enroll(gid, node)`, `take(gid, text)` | as `add`, and as `put` with the set as one text, but only the number of members |
 //! | `edit(order, method, gid[, argument])` | as that method; the edit has the stamp and the audience of the order |
+//! | `locate(gid)` | `"member"` if this node is in its view of the group, `"follower"` if that view follows the members', or else null |
 //! | `describe(order, gid)` | the roster, for a node that this order adds |
 //! | `receive(order, roster)` | the number of members, once that node has the group |
 //!
@@ -54,8 +55,12 @@ use crate::{
 };
 
 /// The methods that peers can call.
-pub(crate) const METHODS: [&str; 10] =
-    ["add", "del", "describe", "edit", "enroll", "get", "put", "receive", "rem", "take"];
+pub(crate) const METHODS: [&str; 11] =
+    ["add", "del", "describe", "edit", "enroll", "get", "locate", "put", "receive", "rem", "take"];
+
+/// The answers of `locate`.
+pub(crate) const MEMBER: &str = "member";
+pub(crate) const FOLLOWER: &str = "follower";
 
 /// Those that do not answer with the set, which as a value takes more memory than the group.
 const BRIEF_METHODS: [&str; 3] = ["enroll", "receive", "take"];
@@ -88,6 +93,7 @@ impl Groups {
                 let set = self.state.groups.borrow().get(&read_gid(method, argument(0))?)?;
                 return Ok(Response::Now(value(set.to_value())));
             }
+            "locate" => return Ok(Response::Now(value(self.place_in(&read_gid(method, argument(0))?)))),
             "describe" => {
                 let is_private = Order::from_value(argument(0))?.audience == Audience::Called;
                 let roster = self.map.rosters().describe(
@@ -129,17 +135,29 @@ impl Groups {
         })))
     }
 
+    /// Returns the answer of `locate`.
+    fn place_in(&self, gid: &Gid) -> Value {
+        let views = self.state.groups.borrow();
+        if views.lists(gid, &self.state.nid) {
+            MEMBER.into()
+        } else if self.map.rosters().follows(gid, &views) {
+            FOLLOWER.into()
+        } else {
+            Value::Null
+        }
+    }
+
     fn read_order(&self, argument: &Value) -> Result<Order, CallError> {
         let order = Order::from_value(argument)?;
         self.map.offered_cluster.set(ClusterId::new(order.cluster));
         Ok(order)
     }
 
-    /// Returns whether a call may be part of one that a node without rosters makes on all members. A reference node does not say so.
+    /// Returns whether a call may be part of one that a reference node makes on all members. Such a node does not say so.
     fn is_relayed(&self, call: &Call) -> bool {
         let has_passive =
             |membership: &PublishedMembership| membership.borrow().swim().passive_members().next().is_some();
-        call.context.depth > 0 || call.context.outside && self.membership.as_ref().is_some_and(has_passive)
+        (call.context.depth > 0 || call.context.outside) && self.membership.as_ref().is_some_and(has_passive)
     }
 
     /// Makes the membership and the services follow a change, even if the caller gives up.

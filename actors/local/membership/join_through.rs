@@ -196,6 +196,9 @@ impl Handler<BeginJoining> for Membership {
     fn handle(&mut self, BeginJoining { seed, through }: BeginJoining, _: &mut Context<Membership>) -> Self::Result {
         let mut membership = self.membership.borrow_mut();
         membership.joining.ask_for_admission(seed);
+        if matches!(through, Through::Seed) && self.state.settings.membership.seeds.is_empty() {
+            membership.change_groups(|rosters, views, _| rosters.note_introduction(views));
+        }
         let sync = membership.swim.begin_joining(&seed);
         let joins = !matches!(through, Through::Rejoin);
         let groups = joins.then(|| self.state.started_in(membership.swim.incarnation().life));

@@ -2,10 +2,7 @@
 
 use std::{fmt, time::Duration};
 
-use chinwag_protocol::{
-    call::{CallError, ErrorKind},
-    topics::Topics,
-};
+use chinwag_protocol::{call::CallError, topics::Topics};
 
 use super::view::require_member;
 use crate::{
@@ -24,7 +21,7 @@ pub(crate) async fn values(caller: &Caller, hub: &Hub<Values>) -> Result<(), Cal
         false if now >= end || caller.wiring().stage.is_stopping() => {
             let awaited: Vec<_> = values.schedule.awaited().take(3).map(|nid| nid.sid().to_string()).collect();
             let source = if awaited.is_empty() { "a member or a seed".to_owned() } else { awaited.join(", ") };
-            Err(not_known(caller, &format_args!("the values of {}", hub.gid), &source))
+            Err(caller.not_known(&format_args!("the values of {}", hub.gid), &source))
         }
         has_caught_up => Ok(has_caught_up.then_some(())),
     })
@@ -42,7 +39,7 @@ pub(crate) async fn topics(
 ) -> Result<(), CallError> {
     let end = deadline(caller, hub);
     hub.until(|_, now| match caller.wiring().stage.borrow().knows_members() {
-        false if now >= end => Err(not_known(caller, &format_args!("who is in {what}"), "the members")),
+        false if now >= end => Err(caller.not_known(&format_args!("who is in {what}"), "the members")),
         knows_members => Ok(knows_members.then_some(())),
     })
     .await?;
@@ -52,13 +49,4 @@ pub(crate) async fn topics(
 
 fn deadline<M: Machine>(caller: &Caller, hub: &Hub<M>) -> Duration {
     hub.now() + caller.wiring().time.clock.until(caller.time_limit().instant())
-}
-
-/// Returns the error for a read whose answer the node does not know yet.
-pub(crate) fn not_known(caller: &Caller, what: &dyn fmt::Display, awaited: &str) -> CallError {
-    let me = &caller.wiring().me;
-    let why = format!(
-        "{me} does not know {what} yet, because it is catching up and waits for {awaited}; try again. `chinwag doctor` names silent nodes, and `chinwag call local status ready` goes on without them"
-    );
-    CallError::new(ErrorKind::Busy, why)
 }

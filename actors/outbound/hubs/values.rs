@@ -85,10 +85,16 @@ pub(crate) async fn write(
         let why = format!("nothing is written, because {} has no other member that could hold the value", hub.gid);
         return Err(CallError::new(ErrorKind::Unreachable, why));
     }
-    let written = hub.with(|values| write(&mut values.replica, hub.now(), wiring.time.time_of_day()))?;
+    let era = wiring.cluster.views.borrow().era(&hub.gid);
+    let (key, entry) = hub.with(|values| {
+        values.replica.set_era(era);
+        write(&mut values.replica, hub.now(), wiring.time.time_of_day())
+    })?;
+    let dot = entry.dot;
     wiring.hubs.touch();
     // only nodes may call `comm.merge`, whoever has asked for the write
-    let letter = Letter { method: "merge".into(), message: envelope::seal(&hub.gid, &wiring.nid, &written) };
+    let letter =
+        Letter { method: "merge".into(), message: envelope::seal(&hub.gid, &wiring.nid, &(key, entry, era.began)) };
     let node = Caller::new(wiring.clone());
     let gid = hub.gid.clone();
     let spreading = async move {
@@ -108,7 +114,7 @@ pub(crate) async fn write(
         wiring.post(Box::pin(async move {
             let held = async {
                 spreading.await;
-                until_held(&node, &gid, &Seen::of(written.1.dot), Holder::InAnotherZone).await
+                until_held(&node, &gid, &Seen::of(dot), Holder::InAnotherZone).await
             };
             let silent = || {
                 CallError::new(
@@ -240,7 +246,12 @@ async fn take_notice(view: &mut View<Values>, notice: Notice) {
         Notice::Declared => view.hub.with(|values| values.schedule.declare_caught_up()),
         Notice::Changed => {
             let has_changed = view.read().await;
+            let era = view.wiring.cluster.views.borrow().era(&view.hub.gid);
             view.hub.with(|values| {
+                values.replica.set_era(era);
+                if values.replica.has_unsaved() {
+                    view.wiring.hubs.touch();
+                }
                 let since = values.member_since.unwrap_or(view.hub.now());
                 let was_member =
                     std::mem::replace(&mut values.member_since, view.is_member().then_some(since)).is_some();

@@ -1,5 +1,5 @@
-//! Rumors, offers and comparisons. Only version 3 carries the letters of a [bundle](crate::peer::Bundle) as bytes. An [arc](Handover) and
-//! the [pause](Message::after) follow their request, where an earlier release ignores them.
+//! Rumors, offers and comparisons. Only version 3 carries the letters of a [bundle](crate::peer::Bundle) as bytes. An [arc](Handover), the
+//! [pause](Message::after) and the [last rumor with replay](Message::replayed) follow their request, where an earlier release ignores them.
 
 use std::{sync::Arc, time::Duration};
 
@@ -137,7 +137,7 @@ impl<'a> RumorForm<'a> {
         })
     }
 
-    fn read(self, pause: u32) -> Result<Rumor<Nid, Shared>, CallError> {
+    fn read(self, pause: u32, replayed: Option<u64>) -> Result<Rumor<Nid, Shared>, CallError> {
         let RumorForm { id, hop, age, is_calm, replay, former, rights, place, content } = self;
         let message = match content {
             Content::Bundle(actor, method, count, letters) => Message::of_bundle(actor, method, count, letters),
@@ -156,7 +156,8 @@ impl<'a> RumorForm<'a> {
             }
         };
         let place = place.map(exact).transpose()?.map(|[life, previous, number]| Place { life, previous, number });
-        let message = Message { rights: Rights::from_bits(rights), place, pause, ..message };
+        let message = Message { rights: Rights::from_bits(rights), place, pause, ..message }
+            .with_stated_replayed(replayed, replay);
         let id = id.read()?;
         id.origin().ok_or_else(|| bad("its id has no origin"))?;
         Ok(Rumor {
@@ -175,7 +176,9 @@ impl<'a> RumorForm<'a> {
 pub(super) fn write_request(whole: &Request, version: u32, arc: Option<&Handover>) -> Option<Packed> {
     let Body::Gossip(Gossip { gid, quiet, request, .. }) = &whole.body else { return None };
     let mut text = Text::default();
-    let pause = if let rumor::Request::Push(rumor) = request { rumor.message.pause } else { 0 };
+    let pushed = if let rumor::Request::Push(rumor) = request { Some(rumor) } else { None };
+    let pause = pushed.map_or(0, |rumor| rumor.message.pause);
+    let replayed = pushed.and_then(|rumor| rumor.message.stated_replayed(rumor.replay));
     let request = match request {
         // the answer would be that of the rumor's call
         rumor::Request::Push(rumor) if !quiet && !rumor.message.is_bundle() => return None,
@@ -187,17 +190,22 @@ pub(super) fn write_request(whole: &Request, version: u32, arc: Option<&Handover
     };
     let from = Address::of(&whole.from.as_ref()?.node);
     let stated = StatedForm::of(&whole.stated);
-    Some(pack(&(Form { from, stated, gid: gid.as_str(), quiet: *quiet, request }, arc, pause)))
+    let form = Form { from, stated, gid: gid.as_str(), quiet: *quiet, request };
+    Some(match replayed {
+        Some(replayed) => pack(&(form, arc, pause, replayed)),
+        None => pack(&(form, arc, pause)),
+    })
 }
 
 pub(super) fn read_request(bytes: &[u8], last: &mut Option<Member>) -> Result<(Request, Option<Handover>), CallError> {
     let (Form { from, stated, gid, quiet, request }, rest) = postcard::take_from_bytes(bytes).map_err(bad)?;
     let (arc, rest) = postcard::take_from_bytes::<Option<Handover>>(rest).unwrap_or_default();
     let arc = arc.filter(Handover::is_bounded);
-    let pause = postcard::from_bytes(rest).unwrap_or(0);
+    let (pause, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+    let replayed = postcard::from_bytes(rest).ok();
     let ids = |ids: Vec<IdForm<'_>>| ids.into_iter().map(IdForm::read).collect::<Result<Arc<[_]>, _>>();
     let request = match request {
-        RequestForm::Push(rumor) => rumor::Request::Push(rumor.read(pause)?),
+        RequestForm::Push(rumor) => rumor::Request::Push(rumor.read(pause, replayed)?),
         RequestForm::Offer(offered) => rumor::Request::Offer(ids(offered)?),
         RequestForm::Pull(wanted) => rumor::Request::Pull(ids(wanted)?),
         RequestForm::Compare(hash, after) => {
@@ -222,7 +230,8 @@ pub(super) fn write_answer(answer: &Answer<Nid, Shared>) -> Option<Packed> {
             let forms = rumors.iter().zip(&mut texts);
             let forms = forms.map(|(rumor, text)| Some((RumorForm::of(rumor, VERSION, text)?, rumor.message.pause)));
             let form: RumorsForm<'_> = (List(forms.collect::<Option<_>>()?), *more);
-            Some(pack(&form))
+            let replayed = Vec::from_iter(rumors.iter().map(|rumor| rumor.message.stated_replayed(rumor.replay)));
+            Some(if replayed.iter().any(Option::is_some) { pack(&(form, replayed)) } else { pack(&form) })
         }
         Answer::Differs(Page { after, held, hashes, next }) if held.len() <= MAX_LISTED => {
             let held = held.iter().map(|stretch| match stretch {
@@ -240,11 +249,13 @@ pub(super) fn write_answer(answer: &Answer<Nid, Shared>) -> Option<Packed> {
 }
 
 pub(super) fn read_rumors(bytes: &[u8]) -> Result<Answer<Nid, Shared>, CallError> {
-    let (forms, more): RumorsForm<'_> = postcard::from_bytes(bytes).map_err(bad)?;
+    let ((forms, more), rest): (RumorsForm<'_>, _) = postcard::take_from_bytes(bytes).map_err(bad)?;
+    let replayed = postcard::from_bytes::<List<Option<u64>, MAX_LISTED>>(rest);
+    let mut replayed = replayed.into_iter().flat_map(|List(replayed)| replayed);
     // references and holes can make many values of a short text
     let mut room = bytes.len() + 2 * MAX_LISTED * MAX_MEMORY;
     let rumors = forms.read(|(form, pause)| {
-        let rumor = form.read(pause)?;
+        let rumor = form.read(pause, replayed.next().flatten())?;
         room = room.checked_sub(rumor.size.memory).ok_or_else(|| bad("its rumors take too much memory"))?;
         Ok(rumor)
     })?;

@@ -4,8 +4,9 @@
 //! |---|---|
 //! | is known | remembers the position |
 //! | is unknown, and its origin lives | asks the origin, and takes its word instead |
-//! | is older than the member | remembers the position, and stores that nothing of it is due |
-//! | was due to the member | seeks the rumor, and reports a gap if nobody has it |
+//! | is from before the member's stay | remembers the position, and stores that nothing of it is owed |
+//! | is owed, or doubtful | seeks the rumor, and reports a gap if nobody has it |
+//! | is still retained, and of a life whose record the member may have dropped | reports a gap |
 
 use std::time::Duration;
 
@@ -16,7 +17,10 @@ use super::{
     positions::Record,
     survey,
 };
-use crate::{peer_id::PeerId, rumor::Content};
+use crate::{
+    peer_id::PeerId,
+    rumor::{Content, history::stay::Claim},
+};
 
 /// The least time between two surveys that have no other cause than the retention age. A guess.
 const MIN_SURVEY_INTERVAL: Duration = Duration::from_secs(30);
@@ -46,6 +50,14 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         while let Some(claim) = self.survey().next_claim(now) {
             if !self.is_unknown(context, &claim) {
                 continue;
+            }
+            if may_have_missed(context, &claim) {
+                let known = self.positions.get(claim.key()).map_or(0, |known| known.place.number);
+                self.positions.advance(claim);
+                return Some(Output::Gap {
+                    origin: claim.origin,
+                    missed: claim.place.number.saturating_sub(known).max(1),
+                });
             }
             if context.host.can_ask(claim.origin) && !context.host.has_ended(claim.origin, claim.place.life) {
                 self.survey().await_origin(claim);
@@ -98,11 +110,11 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
     /// Returns whether a position names a rumor that this node has not heard of. One that names a known rumor is remembered.
     fn is_unknown<M: Content>(&mut self, context: &Context<'_, P, M, impl Host<P, T, W>>, record: &Record<P>) -> bool {
         let id = record.last_rumor();
-        if context.gossip.is_own(&id) || !self.positions.is_behind(record) || !context.host.takes_part() {
+        if context.gossip.is_own(&id) || !self.positions.is_behind(record) || !context.gossip.is_in_group() {
             return false;
         }
         let is_of_former_life = record.origin == context.gossip.me && record.place.life < context.gossip.incarnation;
-        if is_of_former_life || context.gossip.knows(&id) {
+        if is_of_former_life || context.gossip.knows(&id) && !may_have_missed(context, record) {
             self.positions.advance(*record);
             return false;
         }
@@ -111,7 +123,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
 
     /// Takes a position whose last rumor this node lacks.
     fn adopt<M: Content, H>(&mut self, context: &mut Context<'_, P, M, H>, record: Record<P>) {
-        if !context.gossip.is_due(record.born) {
+        if context.gossip.claim(&record.last_rumor(), record.born) == Claim::Earlier {
             // the next process would not know that it predates this member
             context.gossip.pass(record.key(), record.place.previous);
         } else if self.expect(context, &record) {
@@ -121,4 +133,16 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         }
         self.positions.advance(record);
     }
+}
+
+/// Returns whether a member rejects the last rumor of a position because it has dropped that life, although it may be owed the rumor.
+///
+/// The lives of expired rumors are dropped as a matter of course, long before members forget their positions, so these do not count.
+fn may_have_missed<P: PeerId, M: Content, H>(context: &Context<'_, P, M, H>, record: &Record<P>) -> bool {
+    let id = record.last_rumor();
+    let gossip = &*context.gossip;
+    gossip.superseding(&id).is_some()
+        && !has_expired(context, record.born)
+        && gossip.store.get(&id).is_none()
+        && gossip.claim(&id, record.born) != Claim::Earlier
 }

@@ -10,9 +10,6 @@ pub trait Host<P, T, W>: View<P> {
     /// Whether a node is in the group.
     fn is_member(&self, node: P) -> bool;
 
-    /// Whether this node performs the rumors of the group, and does not only send to it.
-    fn takes_part(&self) -> bool;
-
     /// Whether this node refuses calls, because it ends.
     fn is_stopping(&self) -> bool;
 
@@ -53,12 +50,13 @@ pub struct Context<'a, P, M, H> {
 #[derive(Debug)]
 #[allow(missing_docs, reason = "each variant describes its fields")]
 pub enum Input<P, T, W> {
-    /// A rumor of another node is new here. `messages` and `bytes` give its size. It has a `place` if it needs an order.
-    Arrived { id: Id<P>, place: Option<Place>, messages: u64, bytes: usize, is_news: bool, rumor: T },
+    /// A rumor of another node is new here. `messages` and `bytes` give its size. It has a `place` if it needs an order,
+    /// and follows the rumor with replay whose sequence is `replayed`.
+    Arrived { id: Id<P>, place: Option<Place>, replayed: u64, messages: u64, bytes: usize, is_news: bool, rumor: T },
     /// This node wants to start a rumor. At `due`, it starts even if a member is too far behind.
     Submitted { rumor: W, due: Option<Duration> },
     /// This node has started a rumor, at the [place](super::Flow::next_place) that it was given.
-    Started { id: Id<P>, place: Place, messages: u64, bytes: usize },
+    Started { id: Id<P>, place: Place, messages: u64, bytes: usize, replay: bool },
     /// A peer has taken an own rumor.
     Taken,
     /// The former process of this node has come this far, and perhaps no member knows.

@@ -12,7 +12,7 @@ use super::{
 use crate::{
     bounds::{Bounded, Bounds},
     peer_id::PeerId,
-    rumor::{Arrival, Content, GossipConfig, Id, Order, Place, Progress, Request, micros},
+    rumor::{Arrival, Content, Gossip, GossipConfig, Id, Order, Place, Progress, Request, micros},
 };
 
 /// How soon a node looks again for room in its inbox, and whether members have to be asked.
@@ -74,7 +74,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
     ) -> Option<Output<P, T, W>> {
         let now = context.now;
         match input {
-            Input::Arrived { id, place, messages, bytes, is_news, rumor } => {
+            Input::Arrived { id, place, replayed, messages, bytes, is_news, rumor } => {
                 if let Some(sending) = &mut self.sending {
                     sending.window.received(bytes);
                 }
@@ -82,7 +82,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
                     |place: &Place| matches!(id, Id::Numbered { incarnation, .. } if place.life <= incarnation);
                 if let Some(place) = place.filter(has_place) {
                     let arrival = Arrival { place, messages, bytes, rumor: Some(rumor) };
-                    return self.arrived(context, &id, arrival).map(Output::Perform);
+                    return self.arrived(context, &id, arrival, replayed).map(Output::Perform);
                 }
                 if let Some(origin) = id.origin()
                     && !is_news
@@ -92,11 +92,14 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
                 return Some(Output::Perform(rumor));
             }
             Input::Submitted { rumor, due } => return self.sending().submit(rumor, due).err().map(Output::Refuse),
-            Input::Started { id, place, messages, bytes } => {
+            Input::Started { id, place, messages, bytes, replay } => {
                 let Id::Numbered { origin, incarnation, sequence } = id else { return None };
                 let place =
                     if place.life == incarnation { place } else { Place { life: incarnation, ..Place::default() } };
                 self.sending().is_taken = false;
+                if replay {
+                    self.sending().last_replayed = Some(id);
+                }
                 self.sending().window.started(now, (place, sequence), messages, bytes);
                 let next = place.after(sequence, messages);
                 let most = self.max_milestones;
@@ -192,6 +195,30 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         // the first rumor of a later life follows the last one of the earlier life
         let earlier_mark = sending.window.mark(now, config).filter(|mark| mark.life < life);
         (earlier_mark.unwrap_or_else(|| sending.window.next_in(life)), sending.window.pause(now))
+    }
+
+    /// Returns the sequence of the last own rumor with replay in this life, or 0 if the node holds none.
+    pub fn last_replayed<M: Content>(&self, gossip: &Gossip<P, M>) -> u64 {
+        match self.sending.as_ref().and_then(|sending| sending.last_replayed.as_ref()) {
+            Some(id @ Id::Numbered { sequence, .. }) if gossip.is_own(id) && gossip.store.get(id).is_some() => {
+                *sequence
+            }
+            _ => 0,
+        }
+    }
+
+    /// Returns how far this node has come with its own rumors, if it has started any.
+    pub fn own_position(&self, now: Duration, me: P) -> Option<Position<P>> {
+        let window = &self.sending.as_ref()?.window;
+        Some(Position { origin: me, place: window.next(), age: window.pause(now) }).filter(|own| own.place.previous > 0)
+    }
+
+    /// Goes on counting after the own rumors of a deleted group of the same name. A member that has missed the deletion knows that count.
+    pub fn continue_after(&mut self, now: Duration, own: Position<P>) {
+        let started = now.saturating_sub(own.age);
+        let most = self.max_milestones;
+        self.sending().window.continue_after(started, own.place);
+        self.sending().milestones.note(started, own.place, most);
     }
 
     /// Returns the place after the last own rumor, while members can still get that rumor.

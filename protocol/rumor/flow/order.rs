@@ -9,7 +9,8 @@
 //!
 //! A rumor names its predecessor ([`Place`]), because the numbers of an origin have holes: the news of membership use them, too, and
 //! need no order. If the former process of the member has performed the predecessor, the rumor waits for the last one that this process
-//! left out. While an origin is cut off, its missing rumor may still come, so the later ones wait for as long as rumors are retained.
+//! left out. If the predecessor is from before the member's [stay](crate::rumor::history::stay), the rumor waits for the last one with replay.
+//! While an origin is cut off, its missing rumor may still come, so the later ones wait for as long as rumors are retained.
 
 use std::{collections::BTreeMap, fmt, ops::Bound, str::FromStr, time::Duration};
 
@@ -101,10 +102,20 @@ pub struct Order<P, T> {
 
 #[derive(Debug)]
 struct Held<T> {
-    rumors: BTreeMap<(u64, u64), Arrival<T>>,
+    rumors: BTreeMap<(u64, u64), Waiting<T>>,
     /// Since when the first of them has been the first, and how often its predecessor was denied since.
     since: Duration,
     denials: u8,
+}
+
+#[derive(Debug)]
+struct Waiting<T> {
+    /// Its `previous` becomes the rumor that it really waits for, or 0. One with messages and without a rumor is doubtful.
+    arrival: Arrival<T>,
+    /// The sequence of the last rumor with replay before it, or 0.
+    replayed: u64,
+    /// Whether a gap has counted it.
+    is_counted: bool,
 }
 
 /// How far the rumors of one life of an origin have been performed.
@@ -112,34 +123,45 @@ struct Held<T> {
 struct Done {
     /// The number of the next message, if it is known.
     number: Option<u64>,
+    /// The sequence of the last rumor that was performed.
+    sequence: u64,
     /// The rumors up to this sequence that have not come yet were reported as lost.
     lost: u64,
 }
 
 impl Done {
-    /// Notes that a rumor is performed.
+    fn counting_from(number: u64) -> Done {
+        Done { number: Some(number), ..Done::default() }
+    }
+
+    /// Notes that a rumor is performed, or reported as doubtful.
     fn advance<P: Copy>(&mut self, origin: P, sequence: u64, place: Place, messages: u64, past: &mut impl Past<P>) {
         if place.previous + 1 < sequence {
             past.pass((origin, place.life), sequence - 1);
         }
         let next = Id::Numbered { origin, incarnation: place.life, sequence: sequence + 1 };
-        self.number = past.spared(&next).is_none().then_some(place.number + messages);
+        self.number = (past.part(&next) == Part::Present).then_some(place.number + messages);
+        self.sequence = self.sequence.max(sequence);
     }
+}
+
+/// The part of its stream to which a rumor belongs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Part {
+    /// It is from before the stay.
+    Earlier,
+    /// The former process has dealt with it, but not with the one that has this sequence, unless that is 0.
+    Former(u64),
+    /// It is the task of this process.
+    Present,
 }
 
 /// What a member knows of the rumors that do not wait in its [`Order`].
 trait Past<P> {
-    /// Whether the member has seen a rumor, or has entered the group after it.
-    fn knows(&self, id: &Id<P>) -> bool;
+    fn has_seen(&self, id: &Id<P>) -> bool;
 
-    /// If this process does not have to perform a rumor, returns the sequence of the last one before it that it has to, or 0.
-    fn spared(&self, _id: &Id<P>) -> Option<u64> {
-        None
-    }
-
-    /// Whether a rumor that is lost was sent to a group with this member.
-    fn was_due(&self, _id: &Id<P>) -> bool {
-        true
+    fn part(&self, _id: &Id<P>) -> Part {
+        Part::Present
     }
 
     /// Notes that the member waits for no rumor of a life up to this sequence.
@@ -149,30 +171,113 @@ trait Past<P> {
 struct Known<F>(F);
 
 impl<P, F: Fn(&Id<P>) -> bool> Past<P> for Known<F> {
-    fn knows(&self, id: &Id<P>) -> bool {
+    fn has_seen(&self, id: &Id<P>) -> bool {
         self.0(id)
     }
 }
 
 impl<P: PeerId, M: Content> Past<P> for Gossip<P, M> {
-    fn knows(&self, id: &Id<P>) -> bool {
-        Gossip::knows(self, id)
+    fn has_seen(&self, id: &Id<P>) -> bool {
+        Gossip::has_seen(self, id)
     }
 
-    fn spared(&self, id: &Id<P>) -> Option<u64> {
-        let Id::Numbered { origin, incarnation, sequence } = *id else { return None };
+    fn part(&self, id: &Id<P>) -> Part {
+        let Id::Numbered { origin, incarnation, sequence } = *id else { return Part::Present };
         match self.performed_formerly().filter(|former| former.seen.is_marked(id)) {
-            Some(former) => Some(former.seen.unmarked_below((origin, incarnation), sequence)),
-            None => self.earlier().filter(|earlier| earlier.covers(id, None)).map(|_| 0),
+            Some(former) => Part::Former(former.seen.unmarked_below((origin, incarnation), sequence)),
+            None if self.stay.has_skipped(id) => Part::Earlier,
+            None => Part::Present,
         }
-    }
-
-    fn was_due(&self, id: &Id<P>) -> bool {
-        !self.histories().any(|history| history.covers(id, None))
     }
 
     fn pass(&mut self, life: (P, u64), sequence: u64) {
         Gossip::pass(self, life, sequence);
+    }
+}
+
+/// The first waiting rumor of an origin, beside how far its stream has come.
+struct Head<'a, P, T> {
+    origin: P,
+    sequence: u64,
+    waiting: &'a mut Waiting<T>,
+    done: &'a mut Done,
+}
+
+/// What keeps the first rumor of an origin from its turn.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Missing {
+    /// A rumor that the member is owed.
+    Owed,
+    /// A rumor with replay from before the stay. It is no loss if nobody retains it.
+    Replayed,
+}
+
+impl<P: Copy, T> Head<'_, P, T> {
+    fn id(&self, sequence: u64) -> Id<P> {
+        Id::Numbered { origin: self.origin, incarnation: self.waiting.arrival.place.life, sequence }
+    }
+
+    /// Finds the rumor that this one really follows here. Returns what that is, if it has yet to come.
+    fn missing(&mut self, past: &impl Past<P>) -> Option<Missing> {
+        let stated = self.waiting.arrival.place.previous;
+        let part = if stated > 0 { past.part(&self.id(stated)) } else { Part::Present };
+        let (previous, missing) = match part {
+            Part::Present => (stated, Missing::Owed),
+            Part::Former(previous) => (previous, Missing::Owed),
+            Part::Earlier => (self.waiting.replayed, Missing::Replayed),
+        };
+        // The numbers also count the messages of the other parts. They begin again if an origin has forgotten a deleted group.
+        let has_fallen =
+            self.done.number > Some(self.waiting.arrival.place.number) && self.sequence > self.done.sequence;
+        if part != Part::Present || has_fallen {
+            self.done.number = None;
+        }
+        self.waiting.arrival.place.previous = previous;
+        let passed = if missing == Missing::Owed { self.done.lost } else { self.done.lost.max(self.done.sequence) };
+        (passed < previous && previous < self.sequence && !past.has_seen(&self.id(previous))).then_some(missing)
+    }
+
+    /// Stops waiting for earlier rumors. Returns how many messages before this one are lost.
+    fn give_up(&mut self, missing: Option<Missing>, past: &mut impl Past<P>) -> u64 {
+        let Place { life, previous, number } = self.waiting.arrival.place;
+        let lost = match (self.done.number, missing) {
+            _ if self.sequence <= self.done.lost => 0,
+            (Some(next), _) => number.saturating_sub(next),
+            (None, Some(Missing::Owed)) => self.count_missing(past),
+            (None, Some(Missing::Replayed) | None) => 0,
+        };
+        if missing.is_some() || lost > 0 {
+            self.waiting.arrival.place.previous = 0;
+            self.waiting.replayed = 0;
+            self.done.number = Some(number);
+        }
+        if missing == Some(Missing::Owed) {
+            self.done.lost = previous;
+        }
+        if missing == Some(Missing::Owed) || lost > 0 {
+            past.pass((self.origin, life), self.done.lost);
+        }
+        lost
+    }
+
+    /// Estimates the lost messages without the number of the last one that was performed: each missing rumor counts as one.
+    fn count_missing(&self, past: &impl Past<P>) -> u64 {
+        let Place { previous, number, .. } = self.waiting.arrival.place;
+        let is_missing = |id: Id<P>| !past.has_seen(&id) && past.part(&id) != Part::Earlier;
+        match (1..=previous).rev().take(1 << 16).take_while(|at| is_missing(self.id(*at))).count() as u64 {
+            missing if missing == previous => number,
+            missing => missing.min(number),
+        }
+    }
+
+    /// Returns whether this rumor must not run, and no gap has counted it: it is doubtful, or a later one has overtaken its replay.
+    fn is_uncounted_loss(&self, past: &impl Past<P>) -> bool {
+        let Waiting { arrival, is_counted, .. } = &*self.waiting;
+        let is_loss = match arrival.rumor {
+            None => self.sequence > self.done.lost,
+            Some(_) => self.sequence < self.done.sequence && past.part(&self.id(self.sequence)) == Part::Earlier,
+        };
+        is_loss && arrival.messages > 0 && !is_counted
     }
 }
 
@@ -185,9 +290,15 @@ impl<P, T> Default for Order<P, T> {
 impl<P: Copy + Ord, T> Order<P, T> {
     /// Adds a rumor that is new here.
     pub fn add(&mut self, now: Duration, origin: P, sequence: u64, arrival: Arrival<T>) {
+        let replayed = 0;
+        self.add_after(now, origin, sequence, arrival, replayed);
+    }
+
+    /// Adds a rumor that follows the one with replay that has the sequence `replayed`.
+    pub(crate) fn add_after(&mut self, now: Duration, origin: P, sequence: u64, arrival: Arrival<T>, replayed: u64) {
         let held = self.held.entry(origin).or_insert_with(|| Held { rumors: BTreeMap::new(), since: now, denials: 0 });
         let key = (arrival.place.life, sequence);
-        if arrival.rumor.is_none() && held.rumors.contains_key(&key) {
+        if arrival.rumor.is_none() && arrival.messages == 0 && held.rumors.contains_key(&key) {
             return;
         }
         if held.rumors.first_key_value().is_some_and(|(first, _)| key < *first) {
@@ -196,9 +307,9 @@ impl<P: Copy + Ord, T> Order<P, T> {
         }
         self.count += 1;
         self.bytes += arrival.bytes;
-        if let Some(replaced) = held.rumors.insert(key, arrival) {
+        if let Some(replaced) = held.rumors.insert(key, Waiting { arrival, replayed, is_counted: false }) {
             self.count -= 1;
-            self.bytes -= replaced.bytes;
+            self.bytes -= replaced.arrival.bytes;
         }
     }
 
@@ -228,20 +339,20 @@ impl<P: Copy + Ord, T> Order<P, T> {
     /// Notes that the messages of a life before a place are not missing, unless more is known.
     pub(crate) fn count_from(&mut self, origin: P, place: Place, config: &GossipConfig) {
         if !self.held.contains_key(&origin) && !self.done.contains_key(&(origin, place.life)) {
-            self.remember(origin, place.life, Done { number: Some(place.number), lost: 0 }, config);
+            self.remember(origin, place.life, Done::counting_from(place.number), config);
         }
     }
 
     /// Notes that the messages before a place are no part of the gap that the rumors of its life wait behind. If the member `knows_next`,
     /// the rumor after that place, then it may have come further without counting.
     pub(crate) fn count_at_least_from(&mut self, origin: P, place: Place, knows_next: bool, config: &GossipConfig) {
-        let first = self.held.get(&origin).and_then(|held| held.rumors.values().next());
+        let first = self.held.get(&origin).and_then(|held| held.rumors.values().next()).map(|first| &first.arrival);
         let Some(first) = first.filter(|first| first.place.life == place.life) else { return };
         let number = place.number.min(first.place.number);
         match self.done.get_mut(&(origin, place.life)) {
             Some(done) => done.number = done.number.map(|counted| counted.max(number)),
             None if knows_next => {}
-            None => self.remember(origin, place.life, Done { number: Some(number), lost: 0 }, config),
+            None => self.remember(origin, place.life, Done::counting_from(number), config),
         }
     }
 
@@ -250,7 +361,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
         self.done.remove(&(origin, life));
         let Some(held) = self.held.get_mut(&origin) else { return };
         let before = held.rumors.len();
-        held.rumors.retain(|(of, _), arrival| *of != life || arrival.rumor.is_some());
+        held.rumors.retain(|(of, _), waiting| *of != life || waiting.arrival.rumor.is_some());
         self.count -= before - held.rumors.len();
         if held.rumors.is_empty() {
             self.held.remove(&origin);
@@ -301,74 +412,77 @@ impl<P: Copy + Ord, T> Order<P, T> {
         self.step(now, origin, config, machine)
     }
 
+    /// Moves the first stream of an origin on. Every rumor that is not simply the next one passes here, and every loss.
     fn step(&mut self, now: Duration, origin: P, config: &GossipConfig, past: &mut impl Past<P>) -> Option<Step<T>> {
         loop {
             let held = self.held.get_mut(&origin)?;
-            let mut first = held.rumors.first_entry()?;
-            let (life, sequence) = *first.key();
-            let Place { mut previous, number, .. } = first.get().place;
-            let id = |sequence| Id::Numbered { origin, incarnation: life, sequence };
-            let mut known = self.done.get_mut(&(origin, life));
-            if let Some(due) = (previous > 0).then(|| past.spared(&id(previous))).flatten() {
-                // the numbers also count the messages that this process is spared
-                previous = due;
-                first.get_mut().place.previous = due;
-                if let Some(done) = &mut known {
-                    done.number = None;
-                }
-            }
-            let mut done = known.as_deref().copied().unwrap_or_default();
-            let is_known = |sequence| past.knows(&id(sequence));
-            let is_late = sequence <= done.lost;
-            let is_missing = !is_late && previous > done.lost && previous < sequence && !is_known(previous);
-            if is_missing && held.denials < DENIALS && now.saturating_sub(held.since) < config.retained_age {
+            let is_patient = held.denials < DENIALS && now.saturating_sub(held.since) < config.retained_age;
+            let (&(life, sequence), waiting) = held.rumors.iter_mut().next()?;
+            let mut done = self.done.get(&(origin, life)).copied().unwrap_or_default();
+            let mut head = Head { origin, sequence, waiting, done: &mut done };
+            let missing = head.missing(past);
+            if missing.is_some() && is_patient {
+                self.save(origin, life, done, config);
                 return None;
             }
-            let lost = match done.number {
-                _ if is_late => 0,
-                Some(next) => number.saturating_sub(next),
-                // without the number of the last message, each missing rumor counts as one
-                None if is_missing => {
-                    match (1..=previous).rev().take(1 << 16).take_while(|at| !is_known(*at)).count() as u64 {
-                        missing if missing == previous => number,
-                        missing => missing.min(number),
-                    }
+            let step = match head.give_up(missing, past) {
+                0 if head.is_uncounted_loss(past) => {
+                    head.waiting.is_counted = true;
+                    Some(Step::Gap(head.waiting.arrival.messages))
                 }
-                None => 0,
+                0 => self.take_first(now, origin, &mut done, past),
+                lost => Some(Step::Gap(lost)),
             };
-            let mut step = None;
-            if is_missing || lost > 0 {
-                done.lost = if is_missing { previous } else { done.lost };
-                done.number = Some(number);
-                first.get_mut().place.previous = 0;
-                step = (lost > 0 && (!is_missing || past.was_due(&id(previous)))).then_some(Step::Gap(lost));
-                past.pass((origin, life), done.lost);
-            } else {
-                let Arrival { messages, bytes, rumor, .. } = first.remove();
-                self.count -= 1;
-                self.bytes -= bytes;
-                held.since = now;
-                held.denials = 0;
-                if held.rumors.is_empty() {
-                    self.held.remove(&origin);
-                    crate::release_if_empty(&mut self.held);
-                }
-                if is_late {
-                    step = rumor.map(Step::Skip);
-                } else if let Some(rumor) = rumor {
-                    done.advance(origin, sequence, Place { life, previous, number }, messages, past);
-                    step = Some(Step::Perform(rumor));
-                }
-            }
-            // the first message of a life needs no memory, so that one rumor costs a large group none
-            match known {
-                Some(known) => *known = done,
-                None if done.number > Some(1) || done.lost > 0 => self.remember(origin, life, done, config),
-                None => {}
-            }
+            self.save(origin, life, done, config);
             if step.is_some() {
                 return step;
             }
+        }
+    }
+
+    /// Removes the first rumor of an origin, whose turn has come.
+    fn take_first(&mut self, now: Duration, origin: P, done: &mut Done, past: &mut impl Past<P>) -> Option<Step<T>> {
+        let (sequence, Waiting { arrival, is_counted, .. }) = self.pop(now, origin)?;
+        let is_lost = sequence <= done.lost || sequence < done.sequence && is_counted;
+        if !is_lost && (arrival.rumor.is_some() || is_counted) {
+            done.advance(origin, sequence, arrival.place, arrival.messages, past);
+        }
+        arrival.rumor.map(if is_lost { Step::Skip } else { Step::Perform })
+    }
+
+    fn pop(&mut self, now: Duration, origin: P) -> Option<(u64, Waiting<T>)> {
+        let held = self.held.get_mut(&origin)?;
+        let ((_, sequence), waiting) = held.rumors.pop_first()?;
+        self.count -= 1;
+        self.bytes -= waiting.arrival.bytes;
+        held.since = now;
+        held.denials = 0;
+        if held.rumors.is_empty() {
+            self.held.remove(&origin);
+            crate::release_if_empty(&mut self.held);
+        }
+        Some((sequence, waiting))
+    }
+
+    /// Takes the next rumor of a member that has left the group. It misses nothing any more, and begins each stream anew if it returns.
+    pub(crate) fn pop_after_stay(&mut self, now: Duration) -> Option<T> {
+        self.done.clear();
+        loop {
+            let (_, waiting) = self.pop(now, self.first_origin(Bound::Unbounded)?)?;
+            if waiting.arrival.rumor.is_some() {
+                return waiting.arrival.rumor;
+            }
+        }
+    }
+
+    /// Keeps how far a life has come. Its first message needs no memory, so that one rumor costs a large group none.
+    fn save(&mut self, origin: P, life: u64, done: Done, config: &GossipConfig) {
+        match self.done.get_mut(&(origin, life)) {
+            Some(known) => *known = done,
+            None if done.number > Some(1) || done.lost > 0 || done.number.is_none() && done.sequence > 0 => {
+                self.remember(origin, life, done, config);
+            }
+            None => {}
         }
     }
 
@@ -385,7 +499,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
     /// Returns the rumor that the others of an origin wait for, and since when.
     pub fn missing(&self, origin: P) -> Option<(Id<P>, Duration)> {
         let held = self.held.get(&origin)?;
-        let Place { life, previous, .. } = held.rumors.first_key_value()?.1.place;
+        let Place { life, previous, .. } = held.rumors.first_key_value()?.1.arrival.place;
         Some((Id::Numbered { origin, incarnation: life, sequence: previous }, held.since))
     }
 
@@ -435,7 +549,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
         let Id::Numbered { origin, incarnation, sequence } = *id else { return false };
         let waiting = self.held.get(&origin).and_then(|held| held.rumors.get(&(incarnation, sequence)));
         let next = || self.done.get(&(origin, incarnation)).and_then(|done| done.number).unwrap_or(0);
-        waiting.is_some_and(|arrival| arrival.place.number.saturating_sub(next()) < MAX_MESSAGES_AHEAD)
+        waiting.is_some_and(|waiting| waiting.arrival.place.number.saturating_sub(next()) < MAX_MESSAGES_AHEAD)
     }
 
     /// Returns a number that changes whenever a rumor of an origin is passed on. Arrivals do not count: a member whose actor has stalled has
@@ -452,7 +566,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
 
     /// Returns all rumors that wait, in order, because the group ends.
     pub fn into_rumors(self) -> impl Iterator<Item = T> {
-        self.held.into_values().flat_map(|held| held.rumors.into_values()).filter_map(|arrival| arrival.rumor)
+        self.held.into_values().flat_map(|held| held.rumors.into_values()).filter_map(|waiting| waiting.arrival.rumor)
     }
 }
 

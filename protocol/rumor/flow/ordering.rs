@@ -9,7 +9,11 @@ use super::{
 };
 use crate::{
     peer_id::PeerId,
-    rumor::{Arrival, Content, Id, Step, history::seen::Birth, micros},
+    rumor::{
+        Arrival, Content, Extent, Id, Place, Step,
+        history::{seen::Birth, stay::Claim},
+        micros,
+    },
 };
 
 /// For how many ticks an origin is asked once per tick for a missing rumor. It is then asked ten times less often. A guess.
@@ -22,11 +26,11 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         context: &mut Context<'_, P, M, impl Host<P, T, W>>,
         id: &Id<P>,
         mut arrival: Arrival<T>,
+        replayed: u64,
     ) -> Option<T> {
         let Id::Numbered { origin, incarnation, sequence } = *id else { return arrival.rumor };
         let place = arrival.place;
-        // an origin that has had to take a later life gives one more rumor a place in the earlier one
-        let sequence = if place.life == incarnation { sequence } else { place.previous + 1 };
+        let sequence = sequence_at(place, incarnation, sequence);
         let held = context.gossip.store.get(id);
         let pause = held.and_then(|held| held.message.predecessor()).map(|(_, pause)| pause);
         let born = held.map_or(micros(context.now), |held| held.born);
@@ -34,21 +38,18 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         let is_next = !context.host.is_stopping()
             && context.host.has_room_for(origin)
             && self.order.pass_if_next(origin, sequence, &arrival, context.gossip);
+        // the birth of the rumor before it, if no member retains that any more
+        let expired = pause.map(|pause| born - micros(pause)).filter(|born| has_expired(context, *born));
         if !is_next {
             self.revoke_if_disproved(context, &record);
-            if place.previous > 0 && !context.gossip.knows(&record.rumor(place.previous)) {
-                let earlier = pause.map(|pause| born - micros(pause)).filter(|born| has_expired(context, *born));
-                match earlier {
-                    Some(born) if context.gossip.is_due(born) => record.expired = place.previous,
-                    Some(_) => {
-                        arrival.place.previous = 0;
-                        self.order.passed(origin);
-                    }
+            let previous = record.rumor(place.previous);
+            if place.previous > 0 && !context.gossip.knows(&previous) {
+                match expired.map(|born| context.gossip.claim(&previous, born)) {
+                    Some(Claim::Earlier) => context.gossip.move_cursor(&previous, Claim::Earlier),
+                    Some(Claim::Owed | Claim::Doubtful) => record.expired = place.previous,
                     None => {}
                 }
-                if arrival.place.previous > 0 {
-                    self.count_from_position(context, record.key());
-                }
+                self.count_from_position(context, record.key());
             }
         }
         if place.life == incarnation {
@@ -64,8 +65,24 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         {
             context.host.promise(rumor);
         }
-        self.order.add(context.now, origin, sequence, arrival);
+        let replayed = match expired {
+            Some(_) => 0,
+            None if context.gossip.config.replay => place.previous,
+            None => replayed,
+        };
+        self.order.add_after(context.now, origin, sequence, arrival, replayed);
         None
+    }
+
+    /// Lets the order report the rumors that the spreading has found doubtful, each in its turn.
+    fn take_doubtful<M: Content, H>(&mut self, context: &mut Context<'_, P, M, H>) {
+        let doubtful = context.gossip.traffic.as_deref_mut().map(|traffic| std::mem::take(&mut traffic.doubtful));
+        for (id, Extent { life, previous, number, messages }) in doubtful.into_iter().flatten() {
+            let Id::Numbered { origin, incarnation, sequence } = id else { continue };
+            let place = Place { life, previous, number };
+            let arrival = Arrival { place, messages, bytes: 0, rumor: None };
+            self.order.add(context.now, origin, sequence_at(place, incarnation, sequence), arrival);
+        }
     }
 
     /// Undoes what a witness has claimed, if the origin has started an earlier rumor since. A lie can thus silence no origin.
@@ -131,6 +148,10 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         &mut self,
         context: &mut Context<'_, P, M, impl Host<P, T, W>>,
     ) -> Option<Output<P, T, W>> {
+        if !context.gossip.is_in_group() {
+            return self.order.pop_after_stay(context.now).map(Output::Perform);
+        }
+        self.take_doubtful(context);
         while let Some(origin) = self.order.first_origin(self.cursor) {
             self.cursor = Bound::Included(origin);
             if context.host.has_room_for(origin) {
@@ -198,7 +219,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         if has_ended {
             return None;
         }
-        let age = context.gossip.time_since_entry(context.now)?;
+        let age = context.gossip.length_of_stay(context.now)?;
         Some(Output::Ask { to: origin, question: Question::EarlierPositions { age } })
     }
 
@@ -210,13 +231,20 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         reply: Reply<P>,
     ) {
         let Reply::Positions { positions, .. } = reply else { return };
-        // a delayed answer makes rumors look younger, so that none that was due is left out
+        // a delayed answer makes rumors look younger, so that none that is owed is left out
         let mut records = positions.into_iter().map(|position| Record::stated(position, context.now));
-        if let Some(record) = records.find(|record| record.origin == origin && !context.gossip.is_due(record.born)) {
+        let is_earlier = |record: &Record<P>| context.gossip.claim(&record.last_rumor(), record.born) == Claim::Earlier;
+        if let Some(record) = records.find(|record| record.origin == origin && is_earlier(record)) {
             let knows_next = context.gossip.knows(&record.rumor(record.place.previous + 1));
             self.order.count_at_least_from(origin, record.place, knows_next, &context.gossip.config);
         }
     }
+}
+
+/// Returns the sequence of a rumor in the life of its place. An origin that has had to take a later life gives one more rumor a place in
+/// the earlier one.
+const fn sequence_at(place: Place, incarnation: u64, sequence: u64) -> u64 {
+    if place.life == incarnation { sequence } else { place.previous + 1 }
 }
 
 /// Whether a rumor of this birth is older than members retain rumors.

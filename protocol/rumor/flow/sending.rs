@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     peer_id::PeerId,
-    rumor::{Place, Window},
+    rumor::{Id, Place, Window},
 };
 
 /// The most rumors of a group that wait to start. A guess: more than a node admits calls.
@@ -18,6 +18,7 @@ const MAX_WAITING: usize = 8_192;
 pub(super) struct Sending<P, W> {
     pub window: Window<P>,
     pub milestones: Milestones,
+    pub last_replayed: Option<Id<P>>,
     /// Whether a peer has answered a push since the last rumor was started.
     pub is_taken: bool,
     /// Whether anything has happened that may let a rumor start, or make a question due.
@@ -37,6 +38,7 @@ impl<P, W> Default for Sending<P, W> {
         Sending {
             window: Window::default(),
             milestones: Milestones::default(),
+            last_replayed: None,
             is_taken: false,
             has_changed: false,
             waiting: VecDeque::new(),

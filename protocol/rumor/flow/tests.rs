@@ -33,10 +33,6 @@ impl Host<u32, u64, ()> for Node {
         true
     }
 
-    fn takes_part(&self) -> bool {
-        true
-    }
-
     fn is_stopping(&self) -> bool {
         false
     }
@@ -82,7 +78,7 @@ fn after_a_claim(host: &Node, of_origin: &Reply<u32>, next: u64) -> Vec<String> 
     let mut done = Vec::new();
     let id = Id::Numbered { origin: ORIGIN, incarnation: 1, sequence: next };
     let place = Some(Place { life: 1, previous: next - 1, number: next - 1 });
-    let arrived = Input::Arrived { id, place, messages: 1, bytes: 0, is_news: false, rumor: next };
+    let arrived = Input::Arrived { id, place, replayed: 0, messages: 1, bytes: 0, is_news: false, rumor: next };
     let inputs = [Input::Returned].into_iter().chain((0..30).map(|_| Input::Timer)).chain([arrived]);
     for (second, input) in (0..).zip(inputs) {
         let now = 2 * HOUR + Duration::from_secs(second);

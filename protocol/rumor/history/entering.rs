@@ -1,14 +1,8 @@
-//! Entering a group: a newcomer tells the rumors that are due to it from earlier ones.
+//! Entering a group: a newcomer asks members for the last rumor of each stream.
 //!
-//! | a rumor is earlier if | because |
-//! |---|---|
-//! | its age shows that it is older than the node's time in the group | an age is never too high |
-//! | its origin states such an age, in the next rumor or in a question | the same |
-//! | it is in a history that came before the node promised to perform all further rumors | an origin numbers its rumors in order |
-//! | it is in a history that came later, and is older than the promise | the same |
-//!
-//! Ages need no answer from any peer, so silence never counts as an empty history. They can leave out time in transit, which the
-//! histories and [`Transits`](crate::rumor::Transits) make up for.
+//! The first member that has entered itself is its *sponsor*, whose answer moves the cursors of the [stay](super::stay). If nobody answers
+//! in time, or the node is alone, it enters without one. It goes on asking, because the answer also says which lives of it are known, but
+//! a late answer moves no cursor: it may name rumors that were sent after the entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -16,8 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{
-    seen::Birth,
-    stage::{Candidate, Earlier, Entering, Entry, Open, Stage},
+    cursors::Cursors,
+    sponsors::{Candidate, Inquiry, Open, Sponsors},
+    stay::Claim,
 };
 use crate::{
     pause::PAUSED,
@@ -25,7 +20,7 @@ use crate::{
     rumor::{
         Output, Timer, Token,
         gossip::Gossip,
-        message::{Answer, Content, History, Id, Request, Rumor},
+        message::{Answer, Content, History, Id, Request},
         micros,
         push::choice::following,
         turn::Turn,
@@ -47,195 +42,81 @@ const ROUNDS: u32 = 3;
 const PAGES: usize = 4;
 
 impl<P: PeerId, M: Content> Gossip<P, M> {
-    /// Returns whether this node has entered, so that it performs, pulls and compares rumors.
-    pub fn has_entered(&self) -> bool {
-        match &self.stage {
-            Stage::Outside => false,
-            Stage::Entering(entering) => entering.is_overdue,
-            Stage::Inside { .. } => true,
-        }
-    }
-
-    /// Returns whether this node has not begun to enter, because it knows no other member.
-    #[doc(hidden)]
-    pub fn is_outside(&self) -> bool {
-        matches!(self.stage, Stage::Outside)
-    }
-
-    /// Notes that a newcomer has come into the group only now, and not at the start of its process.
-    pub fn comes_at(&mut self, now: Duration) {
-        if let Some(entry) = self.entry.as_mut().filter(|entry| entry.promised == Birth::MAX) {
-            entry.came = micros(now);
-        }
-    }
-
-    /// Makes a former member a newcomer that has come now. It keeps what it has seen.
-    #[doc(hidden)]
-    pub fn come_again(&mut self, now: Duration) {
-        self.stage = Stage::Outside;
-        self.entry = Some(Box::new(Entry::at(micros(now))));
-    }
-
-    /// Makes a node that is alone in the group perform every rumor that is started from now on, also among members that it meets later.
-    pub fn promise(&mut self, now: Duration) {
-        if let Some(entry) = self.entry.as_mut()
-            && matches!(self.stage, Stage::Outside)
-        {
-            entry.promised = entry.promised.min(micros(now));
-        }
-    }
-
-    fn promised(&self) -> Birth {
-        match self.stage {
-            Stage::Inside { promised } => promised,
-            Stage::Outside | Stage::Entering(_) => self.entry.as_ref().map_or(Birth::MAX, |entry| entry.promised),
-        }
-    }
-
-    /// Returns for how long all rumors have been due to this node, if it has entered the group in this process.
-    pub(crate) fn time_since_entry(&self, now: Duration) -> Option<Duration> {
-        let promised = u64::try_from(self.promised()).ok()?;
-        now.checked_sub(Duration::from_micros(promised))
-    }
-
-    /// Returns whether this node had to perform a rumor of this birth, if it does not remember it.
-    pub(crate) fn is_due(&self, born: Birth) -> bool {
-        born > self.promised() && !self.seen.may_have_forgotten(born, &self.config)
-    }
-
-    /// Notes how late the tick is. What the node reads next may have waited in a socket for that long, which its age leaves out.
-    pub(crate) fn note_pause(&mut self, now: Duration) {
-        if let Some(entry) = &mut self.entry {
-            entry.paused = entry.paused.max(self.schedule.overdue(micros(now)));
-        }
-    }
-
-    /// Returns whether a push has to wait for the history, because its age may leave out a wait. One of an earlier release may have waited
-    /// at its sender until this process opened its port, and any may have waited while this process was paused.
-    pub(crate) fn awaits_history(&self, turn: &Turn<'_, P, M>) -> bool {
-        let was_paused = |entry: &Entry<P>| entry.promised == Birth::MAX && entry.paused > micros(PAUSED);
-        let has_just_started = turn.now < self.config.transit && turn.view.is_joining();
-        !self.has_entered() && (has_just_started || self.entry.as_deref().is_some_and(was_paused))
-    }
-
-    /// Returns whether a rumor was started before this node entered the group.
-    pub(crate) fn is_from_before_entry(&self, rumor: &Rumor<P, M>, born: Birth) -> bool {
-        let Some(entry) = &self.entry else { return false };
-        let covers = |history: &Option<Box<Earlier<P>>>, slack: Birth| {
-            history.as_ref().is_some_and(|history| {
-                born <= entry.promised.saturating_add(slack) && history.covers(&rumor.id, rumor.former)
-            })
+    /// Returns whether the age of a push may leave out a wait, so that only the sponsor can tell whether it is old. One of an earlier release
+    /// may have waited at its sender until this process opened its port, and any may have waited while this process was paused.
+    pub(crate) fn awaits_sponsor(&self, turn: &Turn<'_, P, M>) -> bool {
+        let has_just_started = || turn.now < self.config.transit && turn.view.is_joining();
+        let was_paused = || {
+            let since = turn.now.saturating_sub(self.length_of_stay(turn.now).unwrap_or_default());
+            self.paths().paused_since(since) >= PAUSED
         };
-        // Births are known to within the time of transit and of a pause, and a member that tells the history can lie.
-        self.is_older_than_entry(rumor, born)
-            || covers(&entry.earlier, 2 * micros(self.config.transit) + entry.paused)
-            || covers(&entry.belated, 0)
+        !self.has_entered() && (has_just_started() || was_paused())
     }
 
-    /// Returns whether its age alone shows that. News can be performed at any age.
-    pub(crate) fn is_older_than_entry(&self, rumor: &Rumor<P, M>, born: Birth) -> bool {
-        self.came_after(born) && !rumor.urgency.is_calm()
-    }
-
-    fn came_after(&self, born: Birth) -> bool {
-        // the wire has ages in whole milliseconds
-        self.entry.as_ref().is_some_and(|entry| born.saturating_add(1_000) < entry.came)
-    }
-
-    /// Notes that a rumor has at least this age. One that is older than the entry joins the history, which may have lacked it.
-    pub fn note_age(&mut self, now: Duration, id: &Id<P>, age: Duration) {
-        // the rates of clocks differ by less than a thousandth
-        if self.came_after(micros(now) - micros(age - age / 1_000)) && !self.config.replay && !self.knows(id) {
-            self.add_to_history(now, id);
-        }
-    }
-
-    pub(crate) fn note_predecessor(&mut self, now: Duration, rumor: &Rumor<P, M>) {
-        if let Some((origin, ((incarnation, sequence), pause))) = rumor.id.origin().zip(rumor.message.predecessor()) {
-            let previous = Id::Numbered { origin, incarnation, sequence };
-            if previous < rumor.id {
-                self.note_age(now, &previous, rumor.age.saturating_add(pause));
-            }
-        }
-    }
-
-    /// Adds a rumor from before the entry to the history, and with it those that its origin started before it.
-    pub(crate) fn add_to_history(&mut self, now: Duration, id: &Id<P>) {
-        let until = micros(now + self.memory_lasts());
-        if let (&Id::Numbered { origin, incarnation, .. }, Some(entry)) = (id, &mut self.entry) {
-            let earlier = entry.earlier.get_or_insert_with(|| Box::new(Earlier { until, ..Earlier::default() }));
-            earlier.add(id.clone(), &self.config);
-            self.seen.note_life((origin, incarnation));
-        }
-    }
-
-    /// Drops the part of the history that is of no more use.
-    pub(crate) fn expire_history(&mut self, turn: &Turn<'_, P, M>) {
-        let now = micros(turn.now);
-        let lasts = micros(self.memory_lasts());
-        let keeps = |origin, incarnation, sequence| {
-            let highest = self.seen.highest(origin, incarnation);
-            let last = Id::Numbered { origin, incarnation, sequence };
-            // a lower number that has come may show that the history was made up
-            turn.view.life(origin) == Some(incarnation)
-                && (highest == 0 || highest > sequence && !self.seen.is_marked(&last))
-        };
-        self.entry.take_if(|entry| {
-            for history in [&mut entry.earlier, &mut entry.belated] {
-                history.take_if(|history| !history.expire(now, lasts, keeps));
-            }
-            let is_empty = entry.earlier.is_none() && entry.belated.is_none();
-            is_empty && matches!(self.stage, Stage::Inside { .. }) && now > entry.promised.saturating_add(lasts)
-        });
-    }
-
-    /// Begins to enter the group, if the node has not entered and there are other members.
+    /// Begins to ask for the history, unless the node has done so or knows no other member. Says so if there is nothing to wait for.
     pub(crate) fn enter(&mut self, turn: &mut Turn<'_, P, M>, through: Option<P>) {
+        if !self.is_in_group() {
+            return turn.out.push(Output::Entered);
+        }
         if self.config.replay && !self.has_entered() {
-            return self.entered(turn, Earlier::default());
+            return self.finish_entry(turn);
+        }
+        if self.has_entered() {
+            turn.out.push(Output::Entered);
         }
         let through = through.filter(|peer| *peer != self.me && !turn.view.is_reference(*peer));
-        match &mut self.stage {
-            Stage::Inside { .. } => turn.out.push(Output::Entered),
-            Stage::Entering(entering) => {
-                if entering.is_overdue {
-                    turn.out.push(Output::Entered);
-                }
+        match &mut self.sponsors {
+            Sponsors::Unasked => self.begin_inquiry(turn, through),
+            Sponsors::Asking(inquiry) => {
                 let Some(peer) = through else { return };
-                entering.alive = true;
-                if entering.candidates.iter().any(|candidate| candidate.peer == peer) {
-                    return;
+                inquiry.alive = true;
+                if inquiry.candidates.iter().all(|candidate| candidate.peer != peer) {
+                    // before those that have not been asked
+                    inquiry.candidates.insert(inquiry.asked, Candidate::new(peer));
+                    self.ask_candidates(1, turn.out);
                 }
-                // before those that have not been asked
-                entering.candidates.insert(entering.asked, Candidate::new(peer));
-                self.ask_candidates(1, turn.out);
             }
-            Stage::Outside => {
-                let drawn = following(turn.view, self.me, MAX_PEERS_ASKED, through);
-                if drawn.is_empty() && through.is_none() {
-                    return turn.out.push(Output::Entered);
-                }
-                let peers = through.into_iter().chain(drawn);
-                // reference nodes have no history
-                let peers = peers.filter(|peer| !turn.view.is_reference(*peer));
-                let candidates: Vec<_> = peers.map(Candidate::new).collect();
-                if candidates.is_empty() {
-                    return self.entered(turn, Earlier::default());
-                }
-                self.stage = Stage::Entering(Box::new(Entering {
-                    begun: micros(turn.now),
-                    paused: self.entry.as_ref().map_or(0, |entry| entry.paused),
-                    alive: through.is_some(),
-                    is_overdue: false,
-                    candidates,
-                    asked: 0,
-                    open: Vec::new(),
-                    earlier: Earlier::default(),
-                }));
-                turn.out.push(Output::Timer { after: self.entry_round(), timer: Timer::Entry });
-                self.ask_candidates(PEERS_ASKED_FIRST, turn.out);
-            }
+            Sponsors::Answered => {}
         }
+    }
+
+    /// Asks the first peers, if a node in the group has yet to do so and knows any.
+    pub(crate) fn begin_inquiry(&mut self, turn: &mut Turn<'_, P, M>, through: Option<P>) {
+        if !self.is_in_group() || !matches!(self.sponsors, Sponsors::Unasked) {
+            return;
+        }
+        let through = through.filter(|peer| *peer != self.me && !turn.view.is_reference(*peer));
+        let drawn = following(turn.view, self.me, MAX_PEERS_ASKED, through);
+        if drawn.is_empty() && through.is_none() {
+            return self.enter_alone(turn);
+        }
+        // reference nodes have no history
+        let peers = through.into_iter().chain(drawn).filter(|peer| !turn.view.is_reference(*peer));
+        let candidates: Vec<_> = peers.map(Candidate::new).collect();
+        if candidates.is_empty() || self.config.replay {
+            return self.finish_entry(turn);
+        }
+        self.sponsors = Sponsors::Asking(Box::new(Inquiry {
+            begun: micros(turn.now),
+            alive: through.is_some(),
+            candidates,
+            asked: 0,
+            open: Vec::new(),
+            history: Cursors::default(),
+        }));
+        turn.out.push(Output::Timer { after: self.entry_round(), timer: Timer::Entry });
+        self.ask_candidates(PEERS_ASKED_FIRST, turn.out);
+    }
+
+    /// A node that is still joining is about to learn of members, and so is one whose driver has made no [promise](Self::promise).
+    fn enter_alone(&mut self, turn: &mut Turn<'_, P, M>) {
+        if self.has_entered() {
+            return;
+        }
+        if self.stay.has_tenure() && !turn.view.is_joining() {
+            self.promise(turn.now);
+        }
+        turn.out.push(Output::Entered);
     }
 
     fn entry_round(&self) -> Duration {
@@ -245,21 +126,21 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Asks the next candidates.
     fn ask_candidates(&mut self, count: usize, out: &mut Vec<Output<P, M>>) {
         for _ in 0..count {
-            let Stage::Entering(entering) = &mut self.stage else { return };
-            let at = entering.asked;
-            if at >= entering.candidates.len() {
+            let Sponsors::Asking(inquiry) = &mut self.sponsors else { return };
+            let at = inquiry.asked;
+            if at >= inquiry.candidates.len() {
                 return;
             }
-            entering.asked += 1;
+            inquiry.asked += 1;
             self.ask_for_history(at, out);
         }
     }
 
     fn ask_for_history(&mut self, at: usize, out: &mut Vec<Output<P, M>>) {
-        let Stage::Entering(entering) = &mut self.stage else { return };
-        let Some(candidate) = entering.candidates.get(at) else { return };
+        let Sponsors::Asking(inquiry) = &mut self.sponsors else { return };
+        let Some(candidate) = inquiry.candidates.get(at) else { return };
         self.number += 1;
-        entering.open.push(Open { number: self.number, to: at, page: candidate.pages });
+        inquiry.open.push(Open { number: self.number, to: at, page: candidate.pages });
         let to = candidate.peer;
         let after = candidate.after.clone();
         out.push(Output::Send { token: Token { number: self.number }, to, request: Request::Enter { after } });
@@ -273,18 +154,18 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         token: Token,
         answer: Option<&mut Answer<P, M>>,
     ) -> bool {
-        let Stage::Entering(entering) = &mut self.stage else { return false };
-        let Some(place) = entering.open.iter().position(|open| open.number == token.number) else { return false };
-        let Open { to: at, page, .. } = entering.open.swap_remove(place);
+        let Sponsors::Asking(inquiry) = &mut self.sponsors else { return false };
+        let Some(place) = inquiry.open.iter().position(|open| open.number == token.number) else { return false };
+        let Open { to: at, page, .. } = inquiry.open.swap_remove(place);
         // the next round repeats a request that failed
         let Some(Answer::Seen(history)) = answer else { return true };
         let History { entered, incarnation, ids, more } = std::mem::take(history);
         let last = ids.last().cloned();
-        for id in ids {
-            entering.earlier.add(id, &self.config);
+        for id in &ids {
+            inquiry.history.skip(id, &self.config);
         }
-        entering.alive |= entered;
-        let Some(candidate) = entering.candidates.get_mut(at).filter(|candidate| candidate.pages == page) else {
+        inquiry.alive |= entered;
+        let Some(candidate) = inquiry.candidates.get_mut(at).filter(|candidate| candidate.pages == page) else {
             return true;
         };
         candidate.pages += 1;
@@ -295,9 +176,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             candidate.after = last;
         }
         let done = candidate.done;
-        let waits = entering.candidates.iter().take(entering.asked).any(|other| !other.done);
+        let waits = inquiry.candidates.iter().take(inquiry.asked).any(|other| !other.done);
         // in a group that has just been formed, further members would only tell that nothing has happened
-        let has_past = entering.alive || entering.earlier.size() != (0, 0) || self.store.len() > 0;
+        let has_past = inquiry.alive || inquiry.history.has_skipped() || self.store.len() > 0;
         if let Some(life) = incarnation {
             self.make_room_above(turn, life, self.sequence == 0);
         }
@@ -309,8 +190,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             if has_past {
                 self.ask_candidates(MAX_PEERS_ASKED, turn.out);
             }
-            let Stage::Entering(entering) = &self.stage else { return true };
-            if entering.candidates.iter().take(entering.asked).all(|candidate| candidate.done) {
+            let Sponsors::Asking(inquiry) = &self.sponsors else { return true };
+            if inquiry.candidates.iter().take(inquiry.asked).all(|candidate| candidate.done) {
                 // all members are as new as this node
                 self.finish_entry(turn);
             }
@@ -320,32 +201,29 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Asks silent peers again, and further peers. Once the time for the entry is over, it asks ever more rarely.
     pub(crate) fn entry_timer(&mut self, turn: &mut Turn<'_, P, M>) {
-        let Stage::Entering(entering) = &mut self.stage else { return };
+        let has_entered = self.has_entered();
+        let paths = self.paths().into_owned();
+        let Sponsors::Asking(inquiry) = &mut self.sponsors else { return };
         let limit =
-            if entering.alive { self.config.entry_time } else { self.config.entry_silence.min(self.config.entry_time) };
+            if inquiry.alive { self.config.entry_time } else { self.config.entry_silence.min(self.config.entry_time) };
+        let begun = Duration::from_micros(inquiry.begun.unsigned_abs());
         // peers were not silent while this process was paused
-        let paused = self.entry.as_ref().map_or(0, |entry| entry.paused);
-        if paused > entering.paused.max(micros(PAUSED)) {
-            entering.begun = micros(turn.now).min(entering.begun + paused);
-            entering.paused = paused;
-        }
-        let spent = Duration::from_micros((micros(turn.now) - entering.begun).unsigned_abs());
-        if spent >= limit && !entering.is_overdue {
-            entering.is_overdue = true;
-            let earlier = std::mem::take(&mut entering.earlier);
+        let spent = turn.now.saturating_sub(begun).saturating_sub(paths.paused_since(begun));
+        if spent >= limit && !has_entered {
+            let history = std::mem::take(&mut inquiry.history);
             turn.out.push(Output::Timer { after: self.config.entry_time, timer: Timer::Entry });
-            return self.take_part(turn, earlier);
+            return self.take_part(turn, &history);
         }
-        if entering.is_overdue && spent > self.config.retained_age {
+        if has_entered && spent > self.config.retained_age {
             // no rumor from before the entry is left
             return self.finish_entry(turn);
         }
         // a link loses nothing, so a second request would only wait behind the first
         let has_links = turn.view.ring().is_some_and(|ring| ring.linked.is_some());
-        let is_under_way = |at| has_links && entering.open.iter().any(|open| open.to == at);
+        let is_under_way = |at| has_links && inquiry.open.iter().any(|open| open.to == at);
         let silent =
-            Vec::from_iter((0..entering.asked).filter(|at| !entering.candidates[*at].done && !is_under_way(*at)));
-        let after = if entering.is_overdue { spent } else { self.entry_round().min(limit - spent) };
+            Vec::from_iter((0..inquiry.asked).filter(|at| !inquiry.candidates[*at].done && !is_under_way(*at)));
+        let after = if has_entered { spent.max(self.config.entry_time) } else { self.entry_round().min(limit - spent) };
         turn.out.push(Output::Timer { after, timer: Timer::Entry });
         for at in silent {
             self.ask_for_history(at, turn.out);
@@ -355,43 +233,30 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     fn finish_entry(&mut self, turn: &mut Turn<'_, P, M>) {
-        let Stage::Entering(entering) = &mut self.stage else { return };
-        for Open { number, .. } in entering.open.drain(..) {
-            turn.out.push(Output::Cancel { token: Token { number } });
+        let mut history = Cursors::default();
+        if let Sponsors::Asking(inquiry) = std::mem::replace(&mut self.sponsors, Sponsors::Answered) {
+            turn.out.extend(inquiry.open.iter().map(|open| Output::Cancel { token: Token { number: open.number } }));
+            history = inquiry.history;
         }
-        let earlier = std::mem::take(&mut entering.earlier);
-        self.entered(turn, earlier);
-    }
-
-    fn entered(&mut self, turn: &mut Turn<'_, P, M>, history: Earlier<P>) {
-        self.stage = Stage::Inside { promised: self.promised().min(micros(turn.now)) };
-        self.take_part(turn, history);
+        self.take_part(turn, &history);
     }
 
     /// Takes in a history, and performs, pulls and compares from now on.
-    fn take_part(&mut self, turn: &mut Turn<'_, P, M>, history: Earlier<P>) {
+    fn take_part(&mut self, turn: &mut Turn<'_, P, M>, history: &Cursors<P>) {
         let now = micros(turn.now);
-        let until = micros(turn.now + self.memory_lasts());
-        if let Some(entry) = self.entry.as_mut()
-            && history.size() != (0, 0)
-        {
-            let is_belated = entry.promised < now;
-            if !is_belated {
-                self.seen.note_earlier(now, history.lives.keys().copied(), &history.opaque);
+        if !self.has_entered() {
+            for id in history.skipped_ids() {
+                self.move_cursor(&id, Claim::Earlier);
             }
-            let known = if is_belated { &mut entry.belated } else { &mut entry.earlier }.get_or_insert_default();
-            known.until = until;
-            known.merge(history, &self.config);
-        }
-        if let Some(entry) = &mut self.entry {
-            entry.promised = entry.promised.min(now);
+            self.seen.note_earlier(now, history.opaque());
+            self.stay.enter(now);
         }
         turn.out.push(Output::Entered);
         // A node that asks for replay has not asked for the history.
-        if self.histories().next().is_none() && self.store.len() == 0 && !self.config.replay {
-            self.rest(turn);
-        } else {
+        if history.has_skipped() || self.store.len() > 0 || self.config.replay {
             self.wake(turn);
+        } else {
+            self.rest(turn);
         }
     }
 
@@ -419,11 +284,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             for (key, sequence) in self.seen.lives_after(from, matters).take(limit + 1) {
                 add(key, sequence);
             }
-            for earlier in self.histories() {
-                let range = earlier.lives.range((from, Bound::Unbounded)).take(limit + 1);
-                for (key, sequence) in range {
-                    add(*key, *sequence);
-                }
+            let skipped = self.stay.cursors().into_iter().flat_map(|cursors| cursors.skipped_after(from));
+            for (key, sequence) in skipped.take(limit + 1) {
+                add(key, sequence);
             }
             let own = (self.me, self.incarnation);
             let is_after = match from {
@@ -442,8 +305,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if ids.len() <= limit {
             let mut first: BTreeSet<Arc<str>> =
                 self.seen.opaque_after(opaque.as_ref()).take(limit + 1).cloned().collect();
-            for earlier in self.histories() {
-                let range = earlier.opaque.range::<str, _>((opaque.as_ref().map(|text| &**text), Bound::Unbounded));
+            if let Some(cursors) = self.stay.cursors() {
+                let range = cursors.opaque().range::<str, _>((opaque.as_ref().map(|text| &**text), Bound::Unbounded));
                 first.extend(range.take(limit + 1).cloned());
             }
             ids.extend(first.into_iter().map(Id::Opaque));
@@ -451,6 +314,6 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let more = ids.len() > limit;
         ids.truncate(limit);
         let incarnation = newcomer.and_then(|newcomer| self.seen.latest(newcomer));
-        History { entered: matches!(self.stage, Stage::Inside { .. }), incarnation, ids, more }
+        History { entered: self.has_entered() && matches!(self.sponsors, Sponsors::Answered), incarnation, ids, more }
     }
 }

@@ -16,7 +16,8 @@ use std::time::Duration;
 use super::{
     former::{Former, Performed},
     seen::{Birth, Mark, Seen},
-    stage::Stage,
+    sponsors::Sponsors,
+    stay::{Claim, Stay},
     store::{Held, Source},
     stored::{Remembered, SeenChange},
 };
@@ -26,7 +27,7 @@ use crate::{
         Output, Token,
         config::GossipConfig,
         gossip::Gossip,
-        message::{Answer, Content, History, Id, Request, Rumor},
+        message::{Content, History, Id, Request, Rumor},
         micros,
         push::{choice::following, spreading::rumor},
         repair::wants::Discovery,
@@ -49,21 +50,56 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         remembered: Remembered<P>,
         epoch: i64,
     ) -> Gossip<P, M> {
+        let began = None;
+        Gossip::resume_stay(me, incarnation, config, remembered, epoch, began)
+    }
+
+    /// Like [`resume`](Self::resume), for a stay that [`began`](Self::stay_began) at a known time, in microseconds since the start of this
+    /// process. Any other began before every rumor.
+    #[doc(hidden)]
+    pub fn resume_stay(
+        me: P,
+        incarnation: u64,
+        config: Arc<GossipConfig>,
+        remembered: Remembered<P>,
+        epoch: i64,
+        began: Option<i64>,
+    ) -> Gossip<P, M> {
         let mut gossip = Gossip::newcomer(me, incarnation, config);
         for change in remembered.seen {
             gossip.seen.restore(change, epoch);
         }
-        gossip.seen.finish_restoring(&gossip.config);
+        let is_of_earlier_release = began.is_none();
+        gossip.seen.finish_restoring(is_of_earlier_release, &gossip.config);
         let until = micros(gossip.config.retained_age) + 2 * micros(gossip.config.transit);
         let seen = gossip.seen.clone();
         let performed = Some(Performed { until, seen, regained: Seen::default(), has_asked: false });
         gossip.former = Some(Box::new(Former { life: remembered.life, performed }));
+        match began.filter(|began| *began <= 0) {
+            Some(began) => gossip.continue_stay(began),
+            // a beginning in the future shows that the clock was set back
+            None if remembered.entered => gossip.stay = Stay::of_founder(),
+            None => {}
+        }
         if remembered.entered {
-            // the node keeps its first entry
-            gossip.stage = Stage::Inside { promised: Birth::MIN };
-            gossip.entry = None;
+            gossip.stay.enter(0);
+            gossip.sponsors = Sponsors::Answered;
         }
         gossip
+    }
+
+    /// Continues the stay of the former process. In each stream of which that has seen a rumor from its stay, all further ones are owed.
+    fn continue_stay(&mut self, began: Birth) {
+        self.stay = Stay::of_newcomer(began);
+        for id in self.seen.first_unseen_of_lives_since(began) {
+            self.stay.note(&id, Claim::Owed, &self.config);
+        }
+    }
+
+    /// Returns when the stay began, in microseconds since 1970, unless the node is outside or it began before every rumor.
+    #[doc(hidden)]
+    pub fn stay_began(&self) -> Option<i64> {
+        self.stay.beginning_since_1970()
     }
 
     /// Returns the machine, which from now on notes how its seen set changes, for [`take_changes`](Self::take_changes).
@@ -81,8 +117,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Returns how the seen set has changed since the last call. Rumors from before this node entered count as seen, so
     /// that the node does not perform them after a restart. `epoch` is as in [`resume`](Self::resume).
     pub fn take_changes(&mut self, epoch: i64) -> Vec<SeenChange<P>> {
-        let earlier = self.entry.as_ref().and_then(|entry| entry.earlier.as_deref());
-        self.seen.take_changes(epoch, |key| earlier.and_then(|earlier| earlier.lives.get(key).copied()).unwrap_or(0))
+        let cursors = self.stay.cursors();
+        let began = self.stay.beginning().unwrap_or(0);
+        self.seen.take_changes(epoch, began, |stream| cursors.map_or(0, |cursors| cursors.skipped(stream)))
     }
 
     /// Notes that the driver cannot perform a rumor yet that it was just told to perform. The rumor is not stored as seen until it is
@@ -185,19 +222,16 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Holds a rumor for others that the former process has performed.
-    pub(crate) fn regain(&mut self, turn: &mut Turn<'_, P, M>, rumor: Rumor<P, M>) -> Answer<P, M> {
+    pub(crate) fn regain(&mut self, turn: &mut Turn<'_, P, M>, rumor: &Rumor<P, M>) {
         let id = rumor.id.clone();
-        let &Rumor { hop, age, urgency, .. } = &rumor;
+        let &Rumor { hop, age, urgency, .. } = rumor;
         self.arrived(&id, turn.out);
         let now = micros(turn.now);
         let born = now - micros(age);
         let is_useful = age <= self.config.age_limit(urgency) && self.config.hop_limit.is_none_or(|limit| hop < limit);
-        let Some(before) = self.former.as_deref_mut().and_then(Former::performed_mut) else {
-            return Answer::Had;
-        };
+        let Some(before) = self.former.as_deref_mut().and_then(Former::performed_mut) else { return };
         if is_useful && before.regained.mark(&id, born, now, &self.config) == Mark::New {
-            self.hold(&id, Held::new(rumor, born, Source::Regained));
+            self.hold(&id, Held::new(rumor.clone(), born, Source::Regained));
         }
-        Answer::Had
     }
 }

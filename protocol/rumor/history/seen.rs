@@ -56,8 +56,6 @@ struct Changed<P> {
     /// The births of opaque ids, or `None` for those that were forgotten.
     opaque: BTreeMap<Arc<str>, Option<Birth>>,
     horizons: bool,
-    /// When the node entered the group.
-    entered: Birth,
     /// The rumors that are seen but wait to be performed, and are therefore not stored. Each has the id that it had before, if any.
     postponed: BTreeMap<Id<P>, Option<Id<P>>>,
     /// The sequences up to which the node waits for no rumor of a life: those that it has not seen are lost, or need no order.
@@ -70,7 +68,6 @@ impl<P> Default for Changed<P> {
             lives: BTreeSet::new(),
             opaque: BTreeMap::new(),
             horizons: false,
-            entered: 0,
             postponed: BTreeMap::new(),
             passed: BTreeMap::new(),
         }
@@ -126,8 +123,13 @@ impl<P: Copy + Ord> Seen<P> {
         }
     }
 
-    /// Marks a rumor that was born at `born` as seen.
+    /// Marks a rumor that was born at `born` as seen. One that [may be forgotten](Self::may_have_forgotten) counts as seen already.
     pub(crate) fn mark(&mut self, id: &Id<P>, born: Birth, now: Birth, config: &GossipConfig) -> Mark {
+        if self.may_have_forgotten(id, born, config) { Mark::Seen } else { self.insert(id, born, now, config) }
+    }
+
+    /// Marks a rumor as seen, whatever its age.
+    pub(crate) fn insert(&mut self, id: &Id<P>, born: Birth, now: Birth, config: &GossipConfig) -> Mark {
         let was_marked = cfg!(debug_assertions) && self.is_marked(id);
         let mark = match id {
             Id::Numbered { origin, incarnation, sequence } => {
@@ -227,9 +229,25 @@ impl<P: Copy + Ord> Seen<P> {
         }
     }
 
-    /// Returns whether a rumor of this birth may have been seen and forgotten.
-    pub(crate) fn may_have_forgotten(&self, born: Birth, config: &GossipConfig) -> bool {
-        is_beyond(self.horizon, born, config)
+    /// Returns whether a rumor of this birth may have been seen and forgotten. Births are known to within [`GossipConfig::transit`].
+    pub(crate) fn may_have_forgotten(&self, id: &Id<P>, born: Birth, config: &GossipConfig) -> bool {
+        let horizon = match id {
+            Id::Numbered { origin, incarnation, .. } => {
+                self.lives.get(&(*origin, *incarnation)).map_or(self.horizon, |life| life.horizon)
+            }
+            Id::Opaque(_) => self.opaque_horizon,
+        };
+        born <= horizon.saturating_add(micros(config.transit))
+    }
+
+    /// Iterates over the lives with a rumor that was born after some time, and gives the first id of each that is not marked.
+    pub(crate) fn first_unseen_of_lives_since(&self, since: Birth) -> impl Iterator<Item = Id<P>> {
+        let lives = self.lives.iter().filter(move |(_, life)| life.youngest > since);
+        lives.map(|(&(origin, incarnation), life)| Id::Numbered {
+            origin,
+            incarnation,
+            sequence: life.watermark.saturating_add(1),
+        })
     }
 
     /// Iterates over the lives that matter, given the birth of their youngest rumor, starting after one of them, with the highest
@@ -279,16 +297,9 @@ impl<P: Copy + Ord> Seen<P> {
         self.changed.as_deref().is_some_and(changed)
     }
 
-    /// Notes that the history from before this node's entry counts as seen when it is stored.
-    pub(crate) fn note_earlier(
-        &mut self,
-        now: Birth,
-        lives: impl Iterator<Item = (P, u64)>,
-        opaque: &BTreeSet<Arc<str>>,
-    ) {
+    /// Notes that the opaque ids from before this node's stay count as seen when they are stored.
+    pub(crate) fn note_earlier(&mut self, now: Birth, opaque: &BTreeSet<Arc<str>>) {
         let Some(changed) = &mut self.changed else { return };
-        changed.entered = now;
-        changed.lives.extend(lives);
         for id in opaque {
             changed.opaque.entry(id.clone()).or_insert(Some(now));
         }
@@ -320,11 +331,16 @@ impl<P: Copy + Ord> Seen<P> {
         }
     }
 
-    /// Returns what has changed since the last call. `earlier` is the highest sequence of a life in the history from
-    /// before this node's entry.
-    pub(crate) fn take_changes(&mut self, epoch: i64, earlier: impl Fn(&(P, u64)) -> u64) -> Vec<SeenChange<P>> {
+    /// Returns what has changed since the last call. `earlier` is the highest sequence of a life from before the stay, which
+    /// `began` at that time.
+    pub(crate) fn take_changes(
+        &mut self,
+        epoch: i64,
+        began: Birth,
+        earlier: impl Fn(&(P, u64)) -> u64,
+    ) -> Vec<SeenChange<P>> {
         let Some(changed) = &mut self.changed else { return Vec::new() };
-        let Changed { lives, opaque, horizons, entered, postponed, passed } = &mut **changed;
+        let Changed { lives, opaque, horizons, postponed, passed } = &mut **changed;
         let mut changes = Vec::new();
         for key in std::mem::take(lives) {
             let (origin, incarnation) = key;
@@ -332,7 +348,7 @@ impl<P: Copy + Ord> Seen<P> {
                 passed.remove(&key);
             }
             let before = earlier(&key).max(passed.get(&key).copied().unwrap_or(0));
-            let entry = || Life { youngest: *entered, horizon: Birth::MIN, ..Life::default() };
+            let entry = || Life { youngest: began, horizon: Birth::MIN, ..Life::default() };
             let life = self.lives.get(&key).map(|life| (**life).clone()).or_else(|| (before > 0).then(entry));
             let seen = life.map(|mut life| {
                 life.raise(before);
@@ -388,15 +404,18 @@ impl<P: Copy + Ord> Seen<P> {
         }
     }
 
-    /// Concludes from all restored lives which origins may have had earlier ones, because that is not stored.
-    pub(crate) fn finish_restoring(&mut self, config: &GossipConfig) {
+    /// Concludes from all restored lives which origins may have had earlier ones, because that is not stored. Drops the lives
+    /// beyond the bound, which the file can have because it also holds those from before the stay.
+    pub(crate) fn finish_restoring(&mut self, is_of_earlier_release: bool, config: &GossipConfig) {
+        while self.lives.len() > config.origins.max(1) && self.forget_origins(Birth::MAX) {}
         let origins = BTreeSet::from_iter(self.lives.keys().map(|(origin, _)| *origin));
         for origin in origins {
             let count = self.lives_of(origin).count();
             if let Some((_, oldest)) = self.lives.range_mut((origin, 0)..).next() {
                 let has_expired = oldest.youngest < expiry_limit(0, config) && oldest.has_rumors();
                 // an earlier release may have dropped a life of any age
-                oldest.supersedes_earlier = count == USUAL_LIVES || (count > USUAL_LIVES && has_expired);
+                oldest.supersedes_earlier =
+                    (count == USUAL_LIVES && is_of_earlier_release) || (count >= USUAL_LIVES && has_expired);
             }
         }
     }
@@ -445,8 +464,7 @@ impl<P: Copy + Ord> Seen<P> {
             }
             return mark;
         }
-        let too_old = is_beyond(self.horizon, born, config);
-        if sequence == 0 || too_old || self.superseded(key.0, key.1, config) {
+        if sequence == 0 || self.superseded(key.0, key.1, config) {
             return Mark::Seen;
         }
         if self.lives.len() >= config.origins.max(1) && !self.make_room(now, config) {
@@ -484,10 +502,14 @@ impl<P: Copy + Ord> Seen<P> {
         }
     }
 
-    /// Forgets the origins that have been silent longest, an eighth of all at once, so that the search is rare. All
-    /// lives of an origin are dropped together, because they decide which of them is superseded. Recent origins stay,
-    /// because copies of their rumors may be under way.
+    /// Forgets some origins. Recent ones stay, because copies of their rumors may be under way.
     fn make_room(&mut self, now: Birth, config: &GossipConfig) -> bool {
+        self.forget_origins(now - 2 * micros(config.transit))
+    }
+
+    /// Forgets the origins that have been silent longest, and since before `limit`: an eighth of all at once, so that the search is rare.
+    /// All lives of an origin are dropped together, because they decide which of them is superseded.
+    fn forget_origins(&mut self, limit: Birth) -> bool {
         let mut origins: Vec<(Birth, P)> = Vec::new();
         for ((origin, _), life) in &self.lives {
             match origins.last_mut() {
@@ -497,7 +519,6 @@ impl<P: Copy + Ord> Seen<P> {
         }
         origins.sort_unstable();
         origins.truncate((origins.len() / 8).max(1));
-        let limit = now - 2 * micros(config.transit);
         let before = self.lives.len();
         for (youngest, origin) in origins.into_iter().take_while(|(youngest, _)| *youngest < limit) {
             self.horizon = self.horizon.max(youngest);
@@ -512,8 +533,7 @@ impl<P: Copy + Ord> Seen<P> {
     }
 
     fn mark_opaque(&mut self, text: &Arc<str>, born: Birth, now: Birth, config: &GossipConfig) -> Mark {
-        let too_old = is_beyond(self.opaque_horizon, born, config);
-        if too_old || self.opaque.contains_key(text) {
+        if self.opaque.contains_key(text) {
             return Mark::Seen;
         }
         if self.opaque.len() >= config.opaque_ids.max(1) {
@@ -619,7 +639,7 @@ impl Life {
     fn mark(&mut self, sequence: u64, born: Birth, now: Birth, config: &GossipConfig) -> Mark {
         self.close_gaps_before(now - micros(config.retained_age) - micros(config.transit));
         loop {
-            if self.contains(sequence) || is_beyond(self.horizon, born, config) {
+            if self.contains(sequence) {
                 return Mark::Seen;
             }
             let at = self.stretches.partition_point(|stretch| stretch.last < sequence);
@@ -686,10 +706,4 @@ fn shifted(time: Birth, epoch: i64) -> i64 {
 /// was set back meanwhile.
 fn restored(time: i64, since: i64) -> Birth {
     shifted(time, since).min(0)
-}
-
-/// Returns whether a rumor may have been forgotten together with those that set this horizon. Births are known to
-/// within [`GossipConfig::transit`].
-fn is_beyond(horizon: Birth, born: Birth, config: &GossipConfig) -> bool {
-    born <= horizon.saturating_add(micros(config.transit))
 }

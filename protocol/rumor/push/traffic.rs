@@ -12,7 +12,7 @@ use crate::rumor::{
     Output, Timer, Token,
     doubts::Doubts,
     history::seen::Birth,
-    message::{Id, Size},
+    message::{Extent, Id, Size},
     micros,
     repair::wants::Wants,
 };
@@ -36,6 +36,8 @@ pub(crate) struct Traffic<P> {
     pub(crate) wants: Wants<P>,
     /// Boxed, because a node rarely has any.
     pub(crate) doubts: Option<Box<Doubts<P>>>,
+    /// The rumors that the node neither performs nor may skip in silence, until its flow reports them.
+    pub(crate) doubtful: Vec<(Id<P>, Extent)>,
     pub(crate) queue: VecDeque<QueuedRumor<P>>,
     /// The calm rumors of others, which wait to be spread together.
     pub(crate) calm: VecDeque<QueuedRumor<P>>,
@@ -161,6 +163,7 @@ impl<P> Default for Traffic<P> {
         Traffic {
             wants: Wants::default(),
             doubts: None,
+            doubtful: Vec::new(),
             queue: VecDeque::new(),
             calm: VecDeque::new(),
             young: Vec::new(),
@@ -183,6 +186,7 @@ impl<P: Copy + Ord> Traffic<P> {
             && self.far_offers.is_empty()
             && self.sent.is_empty()
             && self.own.is_empty()
+            && self.doubtful.is_empty()
             && self.doubts.as_deref().is_none_or(Doubts::is_empty)
     }
 

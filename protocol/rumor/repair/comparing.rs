@@ -11,7 +11,7 @@ use crate::{
     rumor::{
         Output, Timer, Token,
         gossip::Gossip,
-        history::{seen::Birth, stage::Stage},
+        history::seen::Birth,
         message::{Answer, Content, Id, Page, Request, Stretch},
         micros,
         push::{choice::choose, traffic::Sending},
@@ -40,16 +40,17 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let after = interval.mul_f64(turn.chance.random_range(0.9..1.1));
         self.set_tick(turn, after);
         self.expire(turn.now);
-        self.expire_history(turn);
+        self.thin_out_cursors(turn);
         if let Some(doubts) = self.doubts() {
             doubts.tick(micros(turn.now));
         }
-        match self.stage {
-            Stage::Outside => self.enter(turn, None),
-            Stage::Entering(_) | Stage::Inside { .. } => {}
-        }
+        self.begin_inquiry(turn, None);
         self.ask_witnesses(turn);
-        if stretch > 1 || !self.has_entered() || self.would_only_find_traffic(turn.now) {
+        if !self.is_in_group() && !self.hands_out_rumors() {
+            return self.schedule.rest();
+        }
+        let is_entering = self.is_in_group() && !self.has_entered();
+        if stretch > 1 || is_entering || self.would_only_find_traffic(turn.now) {
             return;
         }
         // Usually one peer is drawn. A reference node cannot compare: it is sent what it may have missed, and another
@@ -65,6 +66,20 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         // there is no peer to compare with
         if missed {
             self.schedule.quicken();
+        } else {
+            self.schedule.same();
+        }
+    }
+
+    /// Returns whether this node holds rumors of its own, which members may lack. Outside the group, it compares only for these.
+    fn hands_out_rumors(&self) -> bool {
+        self.store.between(None, None).any(|id| id.origin() == Some(self.me))
+    }
+
+    /// Notes that a peer holds other rumors. That is no sign of loss outside the group, where a node holds only a few.
+    fn note_difference(&mut self, turn: &mut Turn<'_, P, M>) {
+        if self.is_in_group() {
+            self.tick_within(turn, 0.9..1.0);
         } else {
             self.schedule.same();
         }
@@ -134,7 +149,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.comparison = 0;
         match answer {
             Answer::Differs(page) => {
-                self.tick_within(turn, 0.9..1.0);
+                self.note_difference(turn);
                 if let Some(next) = self.compare(turn, from, page) {
                     self.number += 1;
                     self.comparison = self.number as u32;
@@ -159,7 +174,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(crate) fn compared_late(&mut self, turn: &mut Turn<'_, P, M>, from: P, answer: Answer<P, M>) {
         match answer {
             Answer::Differs(page) => {
-                self.tick_within(turn, 0.9..1.0);
+                self.note_difference(turn);
                 self.compare(turn, from, page);
             }
             Answer::Same => {
@@ -188,7 +203,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             let mut theirs = held.iter().peekable();
             for id in self.store.between(after.as_ref(), next.as_ref()) {
                 while theirs.next_if(|stretch| is_below(stretch, id)).is_some() {}
-                if !theirs.peek().is_some_and(|stretch| holds(stretch, id)) && !self.store.is_arriving(id, since) {
+                if !theirs.peek().is_some_and(|stretch| holds(stretch, id))
+                    && !self.store.is_arriving(id, since)
+                    && (self.is_in_group() || id.origin() == Some(self.me))
+                {
                     lacking.push(id.clone());
                 }
             }

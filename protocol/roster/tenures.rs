@@ -1,0 +1,49 @@
+//! The [`Tenure`] of this node in each group, from which gossip takes the beginning and the end of its stay.
+
+use std::time::Duration;
+
+use super::machine::Rosters;
+use crate::{group::Groups, identity::Gid, tenure::Tenure};
+
+impl Rosters {
+    /// Notes the time since the node started. Call this before each input.
+    #[doc(hidden)]
+    pub const fn set_time(&mut self, now: Duration) {
+        self.now = now;
+    }
+
+    /// Returns what the views of a group have said of this node.
+    #[doc(hidden)]
+    pub fn tenure(&self, gid: &Gid) -> Tenure {
+        if gid.is_all() {
+            // a node that was removed from `all` still needs the news of membership
+            return Tenure::listed_at(self.introduced);
+        }
+        self.rosters.get(gid).map_or(Tenure::Removed, |roster| roster.tenure)
+    }
+
+    /// Notes that an operator brings this node together with others. If it has always been alone, it is a newcomer in their `all`.
+    #[doc(hidden)]
+    pub fn note_introduction(&mut self, groups: &Groups) {
+        let is_alone = groups.entry(&Gid::all()).is_ok_and(|all| all.members.len() <= 1);
+        if self.is_watching && is_alone && self.absent.is_empty() && self.expelled.is_empty() {
+            self.introduced = self.now;
+        }
+    }
+
+    /// Returns whether a shared edit has removed this node from a group other than `all`.
+    pub fn has_left_gossip(&self, gid: &Gid) -> bool {
+        !gid.is_all() && self.has_removed(gid, &self.me)
+    }
+
+    /// Brings the tenure up to date after a view has come or gone, or the seat of this node may have changed.
+    pub(super) fn update_tenure(&mut self, gid: &Gid, groups: &Groups) {
+        let is_removed = !groups.has(gid) || self.has_left_gossip(gid);
+        let is_listed = groups.lists(gid, &self.me);
+        let Some(roster) = self.rosters.get_mut(gid) else { return };
+        let tenure = if is_removed { Tenure::Removed } else { roster.tenure.with_view(self.now, is_listed) };
+        if std::mem::replace(&mut roster.tenure, tenure) != tenure && is_removed && groups.has(gid) {
+            self.services.entered.insert(gid.clone());
+        }
+    }
+}

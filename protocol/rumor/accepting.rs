@@ -1,0 +1,248 @@
+//! The way of a rumor into a node, whether it was pushed or pulled.
+//!
+//! ```text
+//! check_origin -> check_novelty -> check_room -> judge -> deliver -> pass_on
+//! can it exist?   is it new?       can it wait?  whose?   perform    hold, and spread
+//! ```
+//!
+//! Each of the first four stages can end it with an answer.
+
+use std::ops::ControlFlow::{self, Break, Continue};
+
+use super::{
+    Output,
+    doubts::MarkedFor,
+    gossip::Gossip,
+    history::{
+        seen::{Birth, Mark},
+        stay::Claim,
+        store::{Held, Source},
+    },
+    message::{Answer, Content, Id, Rumor, stable_hash},
+    micros,
+    push::{
+        arcs::Handover,
+        traffic::{Queue, QueuedRumor},
+    },
+    repair::{arriving::LONG_PUSH, wants::Expected},
+    turn::Turn,
+};
+use crate::peer_id::PeerId;
+
+/// The length of the longest opaque id that is accepted, in bytes. Ids are kept for a long time, and real ones have 64
+/// bytes.
+pub const MAX_OPAQUE_ID: usize = 256;
+
+/// A rumor that a comparison found is spread from here if it is younger than this many ticks. An older one has been
+/// spread, and missed this node or could not reach it: comparison brings it to the few other such nodes without further
+/// requests, and after a partition to many within a few ticks. Among other arcs, it may only be late.
+const FRESH_TICKS: u32 = 5;
+
+/// A rumor that has just been marked as seen.
+struct Judged {
+    born: Birth,
+    claim: Claim,
+    /// Whether this node performs it.
+    runs: bool,
+}
+
+/// How a rumor has come.
+struct Route<P> {
+    from: Option<P>,
+    /// Whether its arcs bring it to all members, so that it needs no epidemic.
+    is_covered: bool,
+    /// What the node knew of it before.
+    expected: Expected,
+}
+
+impl<P: PeerId, M: Content> Gossip<P, M> {
+    /// Takes a rumor. It `is_covered` if its arcs bring it to all members.
+    pub(super) fn accept(
+        &mut self,
+        turn: &mut Turn<'_, P, M>,
+        from: Option<P>,
+        rumor: Rumor<P, M>,
+        is_covered: bool,
+    ) -> Answer<P, M> {
+        let judged = match self.admit(turn, &rumor) {
+            Continue(judged) => judged,
+            Break(answer) => return answer,
+        };
+        let expected = self.arrived(&rumor.id, turn.out);
+        let is_covered = is_covered || expected.arcs.iter().any(|arc| self.covers(turn, arc));
+        self.deliver(turn, &rumor, &judged);
+        self.pass_on(turn, rumor, &judged, Route { from, is_covered, expected });
+        Answer::Fresh
+    }
+
+    fn admit(&mut self, turn: &mut Turn<'_, P, M>, rumor: &Rumor<P, M>) -> ControlFlow<Answer<P, M>, Judged> {
+        self.check_origin(turn, rumor)?;
+        self.check_novelty(turn, rumor)?;
+        self.check_room(turn, rumor)?;
+        self.judge(turn, rumor)
+    }
+
+    /// Refuses a rumor that its origin cannot have started, or whose life is superseded.
+    fn check_origin(&mut self, turn: &Turn<'_, P, M>, rumor: &Rumor<P, M>) -> ControlFlow<Answer<P, M>> {
+        let Id::Numbered { origin, incarnation, sequence } = rumor.id else { return Continue(()) };
+        let former = rumor.id.formerly(rumor.former);
+        let mut ids = [Some(&rumor.id), former.as_ref()].into_iter().flatten();
+        if let Some(why) = ids.find_map(|id| self.disbelieves(turn.view, id)) {
+            return Break(Answer::Disbelieved(why));
+        }
+        if origin == self.me {
+            for (life, sequence) in [(incarnation, sequence)].into_iter().chain(rumor.former) {
+                self.note_own(turn, life, sequence);
+            }
+        } else if let Some(stated) = turn.view.life(origin)
+            && !self.seen.has_room_after(origin, stated, incarnation, &self.config)
+        {
+            return Break(Answer::Busy);
+        }
+        self.superseding(&rumor.id).map_or(Continue(()), |incarnation| Break(Answer::Stale { incarnation }))
+    }
+
+    /// Answers for a rumor that this node has had, or has no use for.
+    fn check_novelty(&mut self, turn: &mut Turn<'_, P, M>, rumor: &Rumor<P, M>) -> ControlFlow<Answer<P, M>> {
+        let id = &rumor.id;
+        if !self.is_in_group() || rumor.age > self.config.age_limit(rumor.urgency) {
+            self.arrived(id, turn.out);
+        } else if self.lacks_again(id) {
+            self.regain(turn, rumor);
+        } else if !self.has_seen(id) {
+            return Continue(());
+        }
+        // An opaque id has no origin to ask, so its messages are not hashed.
+        let differs = |held: &Held<P, M>| held.message.digest() != rumor.message.digest();
+        if id.origin().is_some() && self.store.get(id).is_some_and(differs) {
+            self.doubt_held(turn, id);
+        }
+        Break(Answer::Had)
+    }
+
+    /// Refuses a rumor for now. A comparison brings it later.
+    fn check_room(&mut self, turn: &mut Turn<'_, P, M>, rumor: &Rumor<P, M>) -> ControlFlow<Answer<P, M>> {
+        let is_too_long = matches!(&rumor.id, Id::Opaque(text) if text.len() > MAX_OPAQUE_ID);
+        let can_wait = rumor.is_ordered() && turn.view.can_hold_back();
+        if is_too_long || !self.has_room(rumor.size) || !can_wait && turn.view.is_over_share(&rumor.id) {
+            self.wake(turn);
+            return Break(Answer::Busy);
+        }
+        Continue(())
+    }
+
+    /// Decides whether this node is owed a rumor, and marks it as seen.
+    fn judge(&mut self, turn: &mut Turn<'_, P, M>, rumor: &Rumor<P, M>) -> ControlFlow<Answer<P, M>, Judged> {
+        let id = &rumor.id;
+        let now = micros(turn.now);
+        let born = now - micros(rumor.age);
+        let mut claim = self.claim_of(rumor, born);
+        let mut runs = self.is_to_perform(rumor, claim);
+        let mark = if !self.seen.may_have_forgotten(id, born, &self.config) {
+            self.seen.insert(id, born, now, &self.config)
+        } else if self.reports_gap_for(rumor) && self.store.get(id).is_none() {
+            // this node may have performed it
+            if runs {
+                claim = Claim::Doubtful;
+            }
+            runs = false;
+            self.seen.insert(id, born, now, &self.config)
+        } else {
+            Mark::Seen
+        };
+        match mark {
+            Mark::New => Continue(Judged { born, claim, runs }),
+            Mark::Full => Break(Answer::Busy),
+            Mark::Seen => {
+                self.arrived(id, turn.out);
+                Break(Answer::Had)
+            }
+        }
+    }
+
+    /// Returns whether a [flow](super::flow::Flow) reports this rumor if it is doubtful.
+    fn reports_gap_for(&self, rumor: &Rumor<P, M>) -> bool {
+        rumor.is_ordered() && self.stay.has_tenure()
+    }
+
+    /// Returns whether a rumor with this claim runs here. News is of use at any age, unless the sponsor has had it.
+    pub(super) fn is_to_perform(&self, rumor: &Rumor<P, M>, claim: Claim) -> bool {
+        let is_news = rumor.urgency.is_calm() && !self.stay.has_skipped(&rumor.id);
+        claim == Claim::Owed || rumor.replay || self.config.replay || is_news
+    }
+
+    /// Moves the cursor of the rumor's stream, and has the rumor performed or reported.
+    fn deliver(&mut self, turn: &mut Turn<'_, P, M>, rumor: &Rumor<P, M>, &Judged { born, claim, runs }: &Judged) {
+        let id = &rumor.id;
+        let is_known = self.known_as(turn, rumor, born);
+        self.doubt_if_unverifiable(turn, rumor, is_known);
+        if rumor.former.is_none() && !rumor.urgency.is_calm() {
+            self.move_cursor(id, claim);
+        }
+        self.note_predecessor(turn.now, rumor);
+        if is_known {
+            return;
+        }
+        if runs {
+            turn.out.push(Output::Perform { id: id.clone(), message: rumor.message.clone() });
+        } else if claim == Claim::Doubtful && self.reports_gap_for(rumor) {
+            self.traffic_mut().doubtful.extend(rumor.message.extent().map(|extent| (id.clone(), extent)));
+        }
+    }
+
+    /// Plans to ask the origin about a rumor whose forgery no comparison would show.
+    fn doubt_if_unverifiable(&mut self, turn: &Turn<'_, P, M>, rumor: &Rumor<P, M>, is_known: bool) {
+        let id = &rumor.id;
+        // an age that only the sender vouches for can be forged
+        let was_skipped =
+            || self.stay.has_skipped(id) || id.formerly(rumor.former).is_some_and(|id| self.stay.has_skipped(&id));
+        if let Some(former) = rumor.former.filter(|_| is_known) {
+            self.doubt(turn, id, MarkedFor::Former(former));
+        } else if self.config.expires_soon(rumor.urgency, rumor.age) && !was_skipped() {
+            self.doubt(turn, id, MarkedFor::Message(stable_hash(id, &rumor.message)));
+        }
+    }
+
+    /// Holds a rumor for others, also one from before the stay, and spreads it by its arcs or as an epidemic.
+    fn pass_on(&mut self, turn: &mut Turn<'_, P, M>, rumor: Rumor<P, M>, judged: &Judged, route: Route<P>) {
+        let Route { from, is_covered, expected } = route;
+        let &Rumor { hop, age, urgency, size, .. } = &rumor;
+        if !urgency.is_calm() && !is_covered {
+            self.wake(turn);
+        }
+        if self.config.hop_limit.is_some_and(|limit| hop >= limit) {
+            return;
+        }
+        // An earlier rumor has been spread, so it is left to comparison. A push of it would look young to another newcomer.
+        let is_earlier = judged.claim != Claim::Owed && (!urgency.is_calm() || self.stay.has_skipped(&rumor.id));
+        let is_fresh = age < self.tick_length() * FRESH_TICKS && !self.has_arcs_under_way(turn.now);
+        let spreads = !is_earlier && !is_covered && (!expected.compared || is_fresh);
+        let id = rumor.id.clone();
+        let pushed_to = from.filter(|from| turn.view.is_reference(*from)).into_iter().collect();
+        self.hold(&id, Held { waiting: spreads, pushed_to, ..Held::new(rumor, judged.born, Source::Relay) });
+        if spreads {
+            self.begin_epidemic(turn, QueuedRumor { id: id.clone(), size, from, arc: None }, urgency.is_calm());
+        }
+        for arc in expected.arcs {
+            self.serve_offered_arc(turn, &id, size.wire, arc);
+        }
+    }
+
+    fn begin_epidemic(&mut self, turn: &Turn<'_, P, M>, queued: QueuedRumor<P>, is_calm: bool) {
+        if is_calm && turn.view.len() < 2 {
+            // This node has nobody to pass it to, unless the rumor itself names members.
+            self.calm_due = self.calm_due.max(micros(turn.now) + micros(self.config.calm_interval));
+        }
+        self.enqueue(if is_calm { Queue::Calm } else { Queue::Main }, queued);
+    }
+
+    /// Serves an arc that came with the offer of a rumor of so many bytes.
+    fn serve_offered_arc(&mut self, turn: &mut Turn<'_, P, M>, id: &Id<P>, bytes: usize, mut arc: Handover) {
+        // Links lose nothing, so the first relay has served neither this node nor the others. An offer would cost each level a round trip.
+        let has_links = || self.ring(turn).is_some_and(|ring| ring.linked.is_some());
+        if arc.repeats == 1 && bytes < LONG_PUSH && has_links() {
+            arc.repeats = 0;
+        }
+        self.take_arc(turn, id, arc);
+    }
+}

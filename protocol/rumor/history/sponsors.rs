@@ -1,0 +1,55 @@
+//! [`Sponsors`]: the members that a newcomer asks for the history of its group.
+
+use super::{cursors::Cursors, seen::Birth};
+use crate::rumor::message::Id;
+
+#[derive(Clone, Debug)]
+pub(crate) enum Sponsors<P> {
+    /// The node knows no other member yet.
+    Unasked,
+    Asking(Box<Inquiry<P>>),
+    /// The node has the history, or needs none.
+    Answered,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Inquiry<P> {
+    pub(crate) begun: Birth,
+    /// Whether a peer with a history is known to be alive, so that it is worth waiting for it.
+    pub(crate) alive: bool,
+    /// The peers to ask, in this order.
+    pub(crate) candidates: Vec<Candidate<P>>,
+    /// The number of candidates that have been asked.
+    pub(crate) asked: usize,
+    /// The requests without an answer.
+    pub(crate) open: Vec<Open>,
+    /// What the answers so far have named.
+    pub(crate) history: Cursors<P>,
+}
+
+/// A request without an answer.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Open {
+    pub(crate) number: u64,
+    /// The index of the candidate that was asked.
+    pub(crate) to: usize,
+    /// The number of the requested page. A page that was requested twice can arrive twice.
+    pub(crate) page: usize,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Candidate<P> {
+    pub(crate) peer: P,
+    /// The number of pages that it has sent.
+    pub(crate) pages: usize,
+    /// The last id of its last page.
+    pub(crate) after: Option<Id<P>>,
+    /// Whether it has sent its whole history.
+    pub(crate) done: bool,
+}
+
+impl<P> Candidate<P> {
+    pub(crate) fn new(peer: P) -> Self {
+        Candidate { peer, pages: 0, after: None, done: false }
+    }
+}

@@ -1,0 +1,238 @@
+//! [`Stay`]: one unbroken time of a node in a group, and which rumors the node is owed for it.
+//!
+//! A stay begins when the node's own view comes to list it. Views may differ, so a push or an offer also begins one, which dates from
+//! when the node got its view. It ends with a shared removal or a deletion, and outlasts failures, private removals, and restarts from a
+//! disk. [`Stay::claim`] judges every rumor, however it has come, and every rumor that is only known to exist:
+//!
+//! | the first that holds | the rumor is |
+//! |---|---|
+//! | it follows a rumor of its stream that was born in the stay | owed |
+//! | the sponsor had it before the node entered, or it precedes a rumor from before the stay | earlier |
+//! | it was born in the stay | owed |
+//! | it was born in the stay by the time of day, which went on while the node's own clock stood still | doubtful |
+//! | otherwise | earlier |
+//!
+//! No rule without a clock would do. A node that starts alone sees the same events whether a rumor was sent before its start or after it.
+//! An age is never too high. It can leave out time in transit, which the sponsor and [`Transits`](crate::rumor::Transits) make up for.
+
+use std::time::Duration;
+
+use super::{cursors::Cursors, seen::Birth};
+use crate::{
+    pause::PAUSED,
+    rumor::{config::GossipConfig, message::Id, micros},
+    tenure::Tenure,
+};
+
+/// The wire has some ages in whole milliseconds.
+const AGE_RESOLUTION: Birth = 1_000;
+
+/// What a rumor is to a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Claim {
+    /// The node performs it, or reports a gap.
+    Owed,
+    /// It is from before the stay. The node skips it in silence, unless it asks for replay.
+    Earlier,
+    /// The node cannot tell, and reports a gap.
+    Doubtful,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Standing {
+    /// The node is outside, and no request brings it in.
+    Removed,
+    /// The node is outside until a peer treats it as a member.
+    Unlisted,
+    /// The stay has begun, and a sponsor may still say what came before.
+    Entering,
+    /// The node has entered.
+    Inside,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Stay<P> {
+    standing: Standing,
+    /// The `since` of the [`Tenure`] that the stay belongs to, or `None` if the driver states no tenure.
+    tenure: Option<Birth>,
+    /// `None` if the stay began before every rumor. The nodes of a large simulation then take no memory for it.
+    beginning: Option<Box<Beginning<P>>>,
+}
+
+#[derive(Clone, Debug)]
+struct Beginning<P> {
+    at: Birth,
+    /// When the node entered, or [`Birth::MAX`] until then.
+    entered: Birth,
+    /// The time of day at which the node's own clock was zero: as it was first read, and as it was last read.
+    epochs: Option<(i64, i64)>,
+    cursors: Cursors<P>,
+    /// When the cursors were last thinned out, or else when the stay began.
+    thinned: Birth,
+}
+
+impl<P> Beginning<P> {
+    fn at(at: Birth) -> Box<Beginning<P>> {
+        Box::new(Beginning { at, entered: Birth::MAX, epochs: None, cursors: Cursors::default(), thinned: at })
+    }
+
+    /// Returns the beginning by the time of day, if that has advanced more than the node's own clock. The clock of a virtual machine stands
+    /// still while its host sleeps.
+    fn earliest(&self) -> Birth {
+        let lead = self.epochs.map_or(0, |(first, last)| last.saturating_sub(first));
+        if lead > micros(PAUSED) { self.at.saturating_sub(lead) } else { self.at }
+    }
+}
+
+impl<P: Copy + Ord> Stay<P> {
+    /// Returns the stay of a node that has been in the group since before every rumor.
+    pub(crate) const fn of_founder() -> Stay<P> {
+        Stay { standing: Standing::Inside, tenure: None, beginning: None }
+    }
+
+    /// Returns a stay that begins at this time.
+    pub(crate) fn of_newcomer(at: Birth) -> Stay<P> {
+        Stay { standing: Standing::Entering, tenure: None, beginning: Some(Beginning::at(at)) }
+    }
+
+    pub(crate) fn has_begun(&self) -> bool {
+        matches!(self.standing, Standing::Entering | Standing::Inside)
+    }
+
+    pub(crate) fn has_entered(&self) -> bool {
+        self.standing == Standing::Inside
+    }
+
+    /// Returns whether the driver states the node's tenure.
+    pub(crate) fn has_tenure(&self) -> bool {
+        self.tenure.is_some()
+    }
+
+    /// Follows the node's tenure. Returns whether a stay has begun or ended.
+    pub(crate) fn follow(&mut self, tenure: Tenure) -> bool {
+        let before = (self.has_begun(), self.tenure);
+        let (since, listed) = match tenure {
+            Tenure::Removed => {
+                *self = Stay { standing: Standing::Removed, tenure: Some(Birth::MIN), beginning: None };
+                return before != (false, self.tenure);
+            }
+            Tenure::Unlisted { since } => (micros(since), None),
+            Tenure::Listed { since, listed } => (micros(since), Some(micros(listed))),
+        };
+        // a stay from before this process goes on only in the tenure with which the process has started
+        let goes_on = self.tenure.unwrap_or(0) == since && self.standing != Standing::Removed;
+        if !goes_on {
+            *self = Stay { standing: Standing::Unlisted, ..Stay::of_newcomer(since) };
+        } else if self.tenure.is_none() && listed.is_none() && !self.was_begun_by_peer() {
+            self.standing = Standing::Unlisted;
+        }
+        self.tenure = Some(since);
+        if let Some(listed) = listed
+            && self.standing == Standing::Unlisted
+        {
+            *self = Stay { tenure: self.tenure, ..Stay::of_newcomer(listed) };
+        }
+        before != (self.has_begun(), self.tenure)
+    }
+
+    /// Returns whether a node that its view does not list has a stored stay. A founder has none yet, and an earlier release has stored an
+    /// entry for every node that held a view.
+    fn was_begun_by_peer(&self) -> bool {
+        self.has_entered() && self.beginning.is_some()
+    }
+
+    /// Notes that a peer treats this node as a member. Such a stay needs no sponsor, which would hide the very rumor that begins it.
+    pub(crate) fn note_addressed(&mut self, now: Birth) {
+        if self.standing == Standing::Unlisted {
+            self.standing = Standing::Entering;
+            self.enter(now);
+        }
+    }
+
+    /// Ends the time in which a sponsor can move the cursors.
+    pub(crate) fn enter(&mut self, now: Birth) {
+        if self.standing == Standing::Entering {
+            self.standing = Standing::Inside;
+            if let Some(beginning) = &mut self.beginning {
+                beginning.entered = now;
+            }
+        }
+    }
+
+    /// Notes the time of day, in microseconds since 1970.
+    pub(crate) fn note_time_of_day(&mut self, now: Birth, time_of_day: impl FnOnce() -> i64) {
+        if let Some(beginning) = &mut self.beginning {
+            let epoch = time_of_day().saturating_sub(now);
+            let (_, last) = beginning.epochs.get_or_insert((epoch, epoch));
+            *last = epoch;
+        }
+    }
+
+    /// Returns the earliest time at which the stay can have begun, or `None` if it began before every rumor.
+    pub(crate) fn beginning(&self) -> Option<Birth> {
+        self.beginning.as_deref().map(Beginning::earliest)
+    }
+
+    /// Returns the same as a time of day, for the next process.
+    pub(crate) fn beginning_since_1970(&self) -> Option<i64> {
+        let beginning = self.beginning.as_deref().filter(|_| self.has_begun())?;
+        let (_, epoch) = beginning.epochs?;
+        Some(beginning.earliest().saturating_add(epoch))
+    }
+
+    /// Judges a rumor that was born at this time or earlier. `slack` is how much too young a rumor from before the entry can look.
+    pub(crate) fn claim(&self, id: &Id<P>, born: Birth, slack: impl FnOnce() -> Duration) -> Claim {
+        let Some(beginning) = &self.beginning else { return Claim::Owed };
+        // the bound on its birth keeps a sponsor from silencing an origin by a lie
+        let is_skipped = beginning.cursors.is_skipped(id) && born <= beginning.entered.saturating_add(micros(slack()));
+        if beginning.cursors.is_owed(id) {
+            Claim::Owed
+        } else if is_skipped {
+            Claim::Earlier
+        } else {
+            self.claim_by_age(born)
+        }
+    }
+
+    pub(crate) fn claim_by_age(&self, born: Birth) -> Claim {
+        let Some(beginning) = &self.beginning else { return Claim::Owed };
+        let born = born.saturating_add(AGE_RESOLUTION);
+        if born >= beginning.at {
+            Claim::Owed
+        } else if born >= beginning.earliest() {
+            Claim::Doubtful
+        } else {
+            Claim::Earlier
+        }
+    }
+
+    /// Moves the cursor of a stream for one of its rumors.
+    pub(crate) fn note(&mut self, id: &Id<P>, claim: Claim, config: &GossipConfig) {
+        let Some(beginning) = &mut self.beginning else { return };
+        match claim {
+            // once the stay is older than rumors get, their ages alone show that they are owed
+            Claim::Owed if beginning.thinned == beginning.at => beginning.cursors.owe(id, config),
+            Claim::Earlier => beginning.cursors.skip(id, config),
+            Claim::Owed | Claim::Doubtful => {}
+        }
+    }
+
+    pub(crate) fn cursors(&self) -> Option<&Cursors<P>> {
+        self.beginning.as_ref().map(|beginning| &beginning.cursors)
+    }
+
+    /// Returns whether the cursor of its stream has passed a rumor as earlier.
+    pub(crate) fn has_skipped(&self, id: &Id<P>) -> bool {
+        self.cursors().is_some_and(|cursors| cursors.is_skipped(id))
+    }
+
+    /// Keeps only some cursors, once rumors have had the time `lasts` to expire.
+    pub(crate) fn thin_out(&mut self, now: Birth, lasts: Birth, keeps: impl Fn((P, u64), u64) -> bool) {
+        if let Some(beginning) = &mut self.beginning
+            && now > beginning.thinned.max(beginning.entered).saturating_add(lasts)
+        {
+            beginning.thinned = now;
+            beginning.cursors.retain(keeps);
+        }
+    }
+}

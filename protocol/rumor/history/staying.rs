@@ -1,0 +1,124 @@
+//! How the machine keeps its [`Stay`].
+
+use std::time::Duration;
+
+use super::{
+    seen::Birth,
+    sponsors::Sponsors,
+    stay::{Claim, Stay},
+};
+use crate::{
+    peer_id::PeerId,
+    rumor::{
+        gossip::Gossip,
+        message::{Content, Id, Rumor},
+        micros,
+        turn::Turn,
+    },
+    tenure::Tenure,
+};
+
+impl<P: PeerId, M: Content> Gossip<P, M> {
+    /// Begins or ends the node's stay as its tenure says. Returns whether it has done either. Call this before each input.
+    ///
+    /// The time of day is in microseconds since 1970.
+    #[doc(hidden)]
+    pub fn follow(&mut self, now: Duration, tenure: Tenure, time_of_day: impl FnOnce() -> i64) -> bool {
+        let has_changed = self.stay.follow(tenure);
+        if has_changed && !self.stay.has_entered() {
+            self.sponsors = Sponsors::Unasked;
+        }
+        self.stay.note_time_of_day(micros(now), time_of_day);
+        has_changed
+    }
+
+    /// Returns whether this node is in a stay. Outside of one, it performs and pulls nothing, and only hands out its own rumors.
+    #[doc(hidden)]
+    pub fn is_in_group(&self) -> bool {
+        self.stay.has_begun()
+    }
+
+    /// Returns whether this node has entered, so that it performs, pulls and compares rumors.
+    pub fn has_entered(&self) -> bool {
+        self.stay.has_entered()
+    }
+
+    /// Notes that a newcomer has come into the group only now, and not at the start of its process.
+    pub fn comes_at(&mut self, now: Duration) {
+        if !self.has_entered() {
+            self.stay = Stay::of_newcomer(micros(now));
+        }
+    }
+
+    /// Makes a node that is alone in the group perform every rumor that is started from now on, also among members that it meets later.
+    pub fn promise(&mut self, now: Duration) {
+        if matches!(self.sponsors, Sponsors::Unasked) {
+            self.stay.enter(micros(now));
+        }
+    }
+
+    /// Returns whether this rumor has been seen, or was started before this node entered the group.
+    pub fn knows(&self, id: &Id<P>) -> bool {
+        self.has_seen(id) || self.stay.has_skipped(id)
+    }
+
+    /// Returns the most time for which the stay has lasted, or `None` if it began before every rumor.
+    pub(crate) fn length_of_stay(&self, now: Duration) -> Option<Duration> {
+        let length = micros(now).saturating_sub(self.stay.beginning()?);
+        Some(Duration::from_micros(length.try_into().ok()?))
+    }
+
+    /// Judges a rumor that was born at this time or earlier.
+    pub(crate) fn claim(&self, id: &Id<P>, born: Birth) -> Claim {
+        self.stay.claim(id, born, || {
+            let began = self.stay.beginning().and_then(|began| u64::try_from(began).ok()).unwrap_or(0);
+            2 * self.config.transit + self.paths().paused_since(Duration::from_micros(began))
+        })
+    }
+
+    /// Judges a rumor that has come. One that its origin has started again is as old as it was under its former id.
+    pub(crate) fn claim_of(&self, rumor: &Rumor<P, M>, born: Birth) -> Claim {
+        let former = rumor.id.formerly(rumor.former);
+        let is_skipped = |id: &Id<P>| self.stay.has_skipped(id) && self.claim(id, born) == Claim::Earlier;
+        if former.as_ref().is_some_and(is_skipped) { Claim::Earlier } else { self.claim(&rumor.id, born) }
+    }
+
+    /// Moves the cursor of a stream, which the next process has to know if it passes earlier rumors.
+    pub(crate) fn move_cursor(&mut self, id: &Id<P>, claim: Claim) {
+        self.stay.note(id, claim, &self.config);
+        if let (Claim::Earlier, &Id::Numbered { origin, incarnation, .. }) = (claim, id) {
+            self.seen.note_life((origin, incarnation));
+        }
+    }
+
+    /// Notes that a rumor has at least this age. One that is older than the entry joins the history, which may have lacked it.
+    pub fn note_age(&mut self, now: Duration, id: &Id<P>, age: Duration) {
+        // the rates of clocks differ by less than a thousandth
+        let born = micros(now) - micros(age - age / 1_000);
+        if self.claim(id, born) == Claim::Earlier && !self.config.replay && !self.knows(id) {
+            self.move_cursor(id, Claim::Earlier);
+        }
+    }
+
+    /// Notes what a rumor says of the age of the one before it.
+    pub(crate) fn note_predecessor(&mut self, now: Duration, rumor: &Rumor<P, M>) {
+        if let Some((origin, ((incarnation, sequence), pause))) = rumor.id.origin().zip(rumor.message.predecessor()) {
+            let previous = Id::Numbered { origin, incarnation, sequence };
+            if previous < rumor.id {
+                self.note_age(now, &previous, rumor.age.saturating_add(pause));
+            }
+        }
+    }
+
+    /// Drops the cursors that are of no more use. Those of living origins stay until their next rumor, so that no gap counts earlier ones.
+    pub(crate) fn thin_out_cursors(&mut self, turn: &Turn<'_, P, M>) {
+        let lasts = micros(self.memory_lasts());
+        self.stay.thin_out(micros(turn.now), lasts, |(origin, incarnation), sequence| {
+            let highest = self.seen.highest(origin, incarnation);
+            let last = Id::Numbered { origin, incarnation, sequence };
+            // a lower number that has come may show that the history was made up
+            turn.view.life(origin) == Some(incarnation)
+                && (highest == 0 || highest > sequence && !self.seen.is_marked(&last))
+        });
+    }
+}
