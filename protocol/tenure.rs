@@ -11,6 +11,8 @@ pub enum Tenure {
     Unlisted {
         /// When it got the view.
         since: Duration,
+        /// Whether it has put that view itself. Any other follows the edits of the members.
+        is_own_view: bool,
     },
     /// The view has listed the node. A private removal does not change that.
     Listed {
@@ -28,12 +30,12 @@ impl Tenure {
     }
 
     /// Returns the tenure of a node that has a view now, and has not been removed.
-    pub(crate) const fn with_view(self, now: Duration, is_listed: bool) -> Tenure {
-        match (self, is_listed) {
-            (Tenure::Removed, false) => Tenure::Unlisted { since: now },
-            (Tenure::Removed, true) => Tenure::listed_at(now),
-            (Tenure::Unlisted { since }, true) => Tenure::Listed { since, listed: now },
-            (Tenure::Unlisted { .. }, false) | (Tenure::Listed { .. }, _) => self,
-        }
+    pub(crate) const fn with_view(self, now: Duration, is_listed: bool, is_own_view: bool) -> Tenure {
+        let since = match self {
+            Tenure::Removed => now,
+            Tenure::Unlisted { since, .. } => since,
+            Tenure::Listed { .. } => return self,
+        };
+        if is_listed { Tenure::Listed { since, listed: now } } else { Tenure::Unlisted { since, is_own_view } }
     }
 }

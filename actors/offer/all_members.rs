@@ -83,6 +83,7 @@ impl<M: RemoteMessage> AllMembers<M> {
     /// # Ok(()) });
     /// ```
     pub async fn send(&self, message: M) -> Result<GroupReply<M::Result>, CallError> {
+        self.0.0.caller.until_members_are_known(self.0.0.gid()?).await?;
         let offering = self.0.0.offering()?;
         offering.check_for_all(&self.0.0.caller.wiring().cluster, &message)?;
         let message = pack(&message)?;

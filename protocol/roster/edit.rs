@@ -84,6 +84,9 @@ pub struct Order {
     /// The caller, if it is outside the group and holds a view of it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) follower: Option<Nid>,
+    /// Whether a command makes the edit. It then means every set of this name that was put locally, too.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_command: bool,
     /// Whether a node that the caller cannot ask may hold a group of this name, so that every node has to keep the edit.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_public: bool,

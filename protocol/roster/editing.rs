@@ -77,6 +77,7 @@ impl Rosters {
             lives,
             sets: self.digests(gid, groups),
             deleted,
+            is_command: among.is_none(),
             follower: is_follower.then_some(self.me),
             // a node that is away may be in a group of this name that no other node knows
             is_public: among.is_none() && is_put && self.absent.keys().any(|nid| !self.may_know_of(gid, nid)),
@@ -314,8 +315,9 @@ impl Rosters {
     /// A node that has put another set locally than the caller, as in an overlay, keeps the edit to itself unless it is named.
     fn choose_side(&self, Draft { gid, layer, .. }: &mut Draft, order: &Order, groups: &Groups) -> Side {
         let roster = self.rosters.get(gid);
-        let is_same_group = order.audience == Audience::All
-            || self.digests(gid, groups).iter().any(|digest| order.sets.contains(digest));
+        let means_all_sets = order.audience == Audience::All || order.is_command;
+        let is_same_group =
+            means_all_sets || self.digests(gid, groups).iter().any(|digest| order.sets.contains(digest));
         let is_meant = is_same_group || layer.mentions(&self.me) || roster.is_none_or(|roster| roster.follows);
         let is_shared = self.is_watching && order.audience != Audience::Called && is_meant;
         let mut former = BTreeSet::new();
@@ -328,7 +330,7 @@ impl Rosters {
             layer.is_public = order.audience == Audience::All || order.is_public || is_declared;
             layer.deleted = order.deleted;
             layer.followers.extend(order.follower.map(|nid| (nid, order.stamp.time)));
-            layer.on_all = if order.audience == Audience::All { order.stamp } else { Stamp::default() };
+            layer.on_all = if means_all_sets { order.stamp } else { Stamp::default() };
             if is_same_group && let Some(roster) = roster {
                 let private = &roster.private;
                 if layer.base.is_some() {

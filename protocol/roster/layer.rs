@@ -38,7 +38,7 @@ pub(super) struct Layer {
     pub horizon: u64,
     /// Whether every node of the cluster keeps the layer, because the group is declared or was edited on `all`.
     pub is_public: bool,
-    /// The last edit on `all`. The layer edits each set that was put locally before it.
+    /// The last edit on `all`, or by a command. The layer edits each set that was put locally before it.
     pub on_all: Stamp,
     /// The digests of further locally put sets that it edits.
     pub local_sets: BTreeSet<u64>,

@@ -98,7 +98,8 @@ impl Rosters {
             roster.private = Layer::of_base(Base::of(Stamp::GIVEN, entry.config.clone(), entry.members.clone()));
             roster.shown = Some(Stamp::GIVEN);
             roster.follows = false;
-            roster.tenure = Tenure::Removed.with_view(Duration::ZERO, entry.members.contains(&me));
+            let is_own_view = true;
+            roster.tenure = Tenure::Removed.with_view(Duration::ZERO, entry.members.contains(&me), is_own_view);
             Some((gid.clone(), roster))
         });
         Rosters {

@@ -41,7 +41,9 @@ impl Rosters {
         let is_removed = !groups.has(gid) || self.has_left_gossip(gid);
         let is_listed = groups.lists(gid, &self.me);
         let Some(roster) = self.rosters.get_mut(gid) else { return };
-        let tenure = if is_removed { Tenure::Removed } else { roster.tenure.with_view(self.now, is_listed) };
+        let is_own_view = roster.private.base.is_some();
+        let tenure =
+            if is_removed { Tenure::Removed } else { roster.tenure.with_view(self.now, is_listed, is_own_view) };
         if std::mem::replace(&mut roster.tenure, tenure) != tenure && is_removed && groups.has(gid) {
             self.services.entered.insert(gid.clone());
         }

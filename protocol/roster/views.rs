@@ -89,6 +89,7 @@ impl Rosters {
             }
             (true, false) => self.update_in_order(gid, touched, groups),
         }
+        self.update_tenure(gid, groups);
         self.update_era(gid, groups);
     }
 
@@ -96,7 +97,6 @@ impl Rosters {
         if let Ok(view) = groups.del(gid) {
             self.last_deleted = Some((gid.clone(), view));
             self.services.replaced.insert(gid.clone());
-            self.update_tenure(gid, groups);
             self.note_change(gid);
         }
     }

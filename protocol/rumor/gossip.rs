@@ -388,9 +388,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     ) -> (Answer<P, M>, bool) {
         self.report_overdue_tick(turn.now);
         let awaits_sponsor = self.awaits_sponsor(turn);
-        if matches!(request, Request::Push(_) | Request::Offer(_)) {
-            self.stay.note_addressed(micros(turn.now));
-        }
+        self.note_addressed(turn.now, &request);
         if from.is_some_and(|from| from != self.me) {
             // the sender may be the first known member of the group
             self.begin_inquiry(turn, from);
@@ -412,6 +410,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             Request::Pull(ids) => self.supply(turn, from, &ids),
             Request::Compare { hash, .. } if hash == self.hash(turn.now) => Answer::Same,
             Request::Compare { after, .. } => {
+                if let Some(host) = from.filter(|_| self.stay.is_guest()) {
+                    self.differs(turn, host);
+                }
                 Answer::Differs(self.store.page(after, self.config.page, self.arriving_since(turn.now)))
             }
             Request::Enter { after } => Answer::Seen(self.history(turn, from, after.as_ref())),

@@ -17,6 +17,7 @@ mod memory;
 mod origins;
 mod pacing;
 mod resuming;
+mod staying;
 
 type Node = Gossip<u32, &'static str>;
 type Outputs = Vec<Output<u32, &'static str>>;

@@ -7,7 +7,7 @@ use crate::{
     call::ErrorKind,
     durable::{self, Entries, Memory, Recorder},
     envelope::write_answer,
-    group::Group,
+    group::{Era, Group},
     identity::{Gid, Nid, NodeAddr},
     packed::Packed,
     routing::mix,
@@ -55,6 +55,23 @@ fn a_member_that_returns_after_removals_were_forgotten_drops_the_keys_and_keeps_
     pull(&mut away, &newcomer, 9);
     for replica in [newcomer, away] {
         assert_eq!(replica.entries(&map()), [("1".into(), Packed::new(&1).unwrap())]);
+    }
+}
+
+#[test]
+fn a_deletion_drops_the_writes_of_earlier_eras_and_no_others() {
+    let [mut away, mut member] = [1, 2].map(|writer| Replica::new(writer, None));
+    // the first era is unknown, and the last one has begun without word of the deletion
+    for (key, began) in [0, 10, 30].into_iter().enumerate() {
+        away.set_era(Era { began, deleted: 0 });
+        set(&mut away, 100, key, Some(1));
+    }
+    let afresh = Era { began: 30, deleted: 20 };
+    member.set_era(afresh);
+    pull(&mut member, &away, 9);
+    away.set_era(afresh);
+    for replica in [member, away] {
+        assert_eq!(Vec::from_iter(replica.entries(&map()).into_iter().map(|(key, _)| key.to_string())), ["0", "2"]);
     }
 }
 

@@ -59,4 +59,5 @@ mod support;
 mod testbed;
 mod testing;
 mod tree;
+mod whole_group;
 mod zones;

@@ -110,7 +110,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
     /// Returns whether a position names a rumor that this node has not heard of. One that names a known rumor is remembered.
     fn is_unknown<M: Content>(&mut self, context: &Context<'_, P, M, impl Host<P, T, W>>, record: &Record<P>) -> bool {
         let id = record.last_rumor();
-        if context.gossip.is_own(&id) || !self.positions.is_behind(record) || !context.gossip.is_in_group() {
+        if context.gossip.is_own(&id) || !self.positions.is_behind(record) || !context.gossip.looks_for_rumors() {
             return false;
         }
         let is_of_former_life = record.origin == context.gossip.me && record.place.life < context.gossip.incarnation;

@@ -1,8 +1,13 @@
 //! [`Stay`]: one unbroken time of a node in a group, and which rumors the node is owed for it.
 //!
-//! A stay begins when the node's own view comes to list it. Views may differ, so a push or an offer also begins one, which dates from
-//! when the node got its view. It ends with a shared removal or a deletion, and outlasts failures, private removals, and restarts from a
-//! disk. [`Stay::claim`] judges every rumor, however it has come, and every rumor that is only known to exist:
+//! A stay begins when the node's own view comes to list it. Views may differ, so a push or an offer also begins one. It ends with
+//! a shared removal or a deletion, and outlasts failures, private removals, and restarts from a disk.
+//!
+//! A stay that a peer begins dates from when the node has put its view. If its view follows the members' instead, the peer knows an edit
+//! that is still on its way, or a private one. The node is then a *guest*: its stay dates from that rumor, and it compares only with the
+//! peers that list it.
+//!
+//! [`Stay::claim`] judges every rumor, however it has come, and every rumor that is only known to exist:
 //!
 //! | the first that holds | the rumor is |
 //! |---|---|
@@ -53,6 +58,8 @@ enum Standing {
 #[derive(Clone, Debug)]
 pub(crate) struct Stay<P> {
     standing: Standing,
+    /// Whether the node's view follows the members', and does not list it.
+    is_guest: bool,
     /// The `since` of the [`Tenure`] that the stay belongs to, or `None` if the driver states no tenure.
     tenure: Option<Birth>,
     /// `None` if the stay began before every rumor. The nodes of a large simulation then take no memory for it.
@@ -87,12 +94,12 @@ impl<P> Beginning<P> {
 impl<P: Copy + Ord> Stay<P> {
     /// Returns the stay of a node that has been in the group since before every rumor.
     pub(crate) const fn of_founder() -> Stay<P> {
-        Stay { standing: Standing::Inside, tenure: None, beginning: None }
+        Stay { standing: Standing::Inside, is_guest: false, tenure: None, beginning: None }
     }
 
     /// Returns a stay that begins at this time.
     pub(crate) fn of_newcomer(at: Birth) -> Stay<P> {
-        Stay { standing: Standing::Entering, tenure: None, beginning: Some(Beginning::at(at)) }
+        Stay { standing: Standing::Entering, is_guest: false, tenure: None, beginning: Some(Beginning::at(at)) }
     }
 
     pub(crate) fn has_begun(&self) -> bool {
@@ -113,10 +120,11 @@ impl<P: Copy + Ord> Stay<P> {
         let before = (self.has_begun(), self.tenure);
         let (since, listed) = match tenure {
             Tenure::Removed => {
-                *self = Stay { standing: Standing::Removed, tenure: Some(Birth::MIN), beginning: None };
+                *self =
+                    Stay { standing: Standing::Removed, is_guest: false, tenure: Some(Birth::MIN), beginning: None };
                 return before != (false, self.tenure);
             }
-            Tenure::Unlisted { since } => (micros(since), None),
+            Tenure::Unlisted { since, .. } => (micros(since), None),
             Tenure::Listed { since, listed } => (micros(since), Some(micros(listed))),
         };
         // a stay from before this process goes on only in the tenure with which the process has started
@@ -132,7 +140,12 @@ impl<P: Copy + Ord> Stay<P> {
         {
             *self = Stay { tenure: self.tenure, ..Stay::of_newcomer(listed) };
         }
+        self.is_guest = matches!(tenure, Tenure::Unlisted { is_own_view: false, .. });
         before != (self.has_begun(), self.tenure)
+    }
+
+    pub(crate) const fn is_guest(&self) -> bool {
+        self.is_guest
     }
 
     /// Returns whether a node that its view does not list has a stored stay. A founder has none yet, and an earlier release has stored an
@@ -141,12 +154,18 @@ impl<P: Copy + Ord> Stay<P> {
         self.has_entered() && self.beginning.is_some()
     }
 
-    /// Notes that a peer treats this node as a member. Such a stay needs no sponsor, which would hide the very rumor that begins it.
-    pub(crate) fn note_addressed(&mut self, now: Birth) {
-        if self.standing == Standing::Unlisted {
-            self.standing = Standing::Entering;
-            self.enter(now);
+    /// Notes that a peer treats this node as a member, and sends it a rumor of this birth. Returns whether that begins a stay. Such a stay
+    /// needs no sponsor, which would hide that very rumor.
+    pub(crate) fn note_addressed(&mut self, now: Birth, born: Birth) -> bool {
+        if self.standing != Standing::Unlisted {
+            return false;
         }
+        if let Some(beginning) = self.beginning.as_mut().filter(|_| self.is_guest) {
+            *beginning = Beginning::at(born.max(beginning.at));
+        }
+        self.standing = Standing::Entering;
+        self.enter(now);
+        true
     }
 
     /// Ends the time in which a sponsor can move the cursors.

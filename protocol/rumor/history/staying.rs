@@ -11,7 +11,7 @@ use crate::{
     peer_id::PeerId,
     rumor::{
         gossip::Gossip,
-        message::{Content, Id, Rumor},
+        message::{Content, Id, Request, Rumor},
         micros,
         turn::Turn,
     },
@@ -36,6 +36,28 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     #[doc(hidden)]
     pub fn is_in_group(&self) -> bool {
         self.stay.has_begun()
+    }
+
+    /// Returns whether this node asks any member for what it may have missed. A guest waits for those that list it.
+    pub(crate) fn looks_for_rumors(&self) -> bool {
+        self.is_in_group() && !self.stay.is_guest()
+    }
+
+    /// Notes what a request shows of the sender's view. Only a push or an offer says that it lists this node as a member.
+    pub(crate) fn note_addressed(&mut self, now: Duration, request: &Request<P, M>) {
+        let now = micros(now);
+        match request {
+            // a replayed rumor can be of any age
+            Request::Push(rumor) => {
+                _ = self.stay.note_addressed(now, if rumor.replay { now } else { now - micros(rumor.age) })
+            }
+            Request::Offer(ids) if self.stay.note_addressed(now, now) && self.stay.is_guest() => {
+                for id in ids.iter() {
+                    self.stay.note(id, Claim::Owed, &self.config);
+                }
+            }
+            Request::Offer(_) | Request::Pull(_) | Request::Compare { .. } | Request::Enter { .. } => {}
+        }
     }
 
     /// Returns whether this node has entered, so that it performs, pulls and compares rumors.

@@ -46,7 +46,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         self.begin_inquiry(turn, None);
         self.ask_witnesses(turn);
-        if !self.is_in_group() && !self.hands_out_rumors() {
+        if !self.looks_for_rumors() && !self.hands_out_rumors() {
             return self.schedule.rest();
         }
         let is_entering = self.is_in_group() && !self.has_entered();
@@ -78,7 +78,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Notes that a peer holds other rumors. That is no sign of loss outside the group, where a node holds only a few.
     fn note_difference(&mut self, turn: &mut Turn<'_, P, M>) {
-        if self.is_in_group() {
+        if self.looks_for_rumors() {
             self.tick_within(turn, 0.9..1.0);
         } else {
             self.schedule.same();

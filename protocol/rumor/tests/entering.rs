@@ -164,13 +164,11 @@ fn silent_peers_are_asked_again_until_the_entry_times_out() {
         assert!((9..=40).contains(&requests), "{requests}");
         let (answer, _) = driver.ask(&mut new, 2, Request::Enter { after: None });
         assert!(matches!(answer, Answer::Seen(History { entered: false, .. })), "it cannot tell the history");
-        // a late history counts for the rumors from before the timeout
+        // a late history may name rumors from the stay, so their ages decide
         driver.now += Duration::from_millis(100);
         driver.answer(&mut new, &first[1], seen(true, vec![numbered(9, 1, 9)]));
-        assert_eq!(
-            [(8, 200), (9, 50)].map(|(sequence, age)| performs_aged(&mut driver, &mut new, sequence, age)),
-            [0, 1]
-        );
+        let ages = [(7, 60_000), (8, 200), (9, 50)];
+        assert_eq!(ages.map(|(sequence, age)| performs_aged(&mut driver, &mut new, sequence, age)), [0, 1, 1]);
     }
 }
 
