@@ -243,7 +243,8 @@ impl Rosters {
             let met = self.seat_under(&Gid::all(), key, groups).filter(|seat| seat.has_sid(key));
             let expelled = || self.expelled.iter().copied().find(|nid| nid.sid().as_str() == key);
             let nid = met.map(|seat| seat.node.key()).or_else(expelled)?;
-            (is_shared && self.seat_of(gid, &nid, groups).is_none()).then_some(nid)
+            let was_member = || self.rosters.get(gid).is_some_and(|roster| roster.shared().mentions(&nid));
+            ((is_shared || was_member()) && self.seat_of(gid, &nid, groups).is_none()).then_some(nid)
         };
         let nid = order.subject.or_else(|| Some(self.seat_under(gid, key, groups)?.node.key())).or_else(outsider)?;
         let seat = self.seat_of(gid, &nid, groups).and_then(|seat| seat.without(key));

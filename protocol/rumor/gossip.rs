@@ -12,7 +12,7 @@ use super::{
         cursors::Cursors,
         former::Former,
         seen::{Birth, Seen},
-        sponsors::Sponsors,
+        sponsors::Inquiry,
         stay::Stay,
         store::{BirthLimits, Held, Source, Store},
     },
@@ -54,7 +54,10 @@ pub struct Gossip<P, M> {
     /// The rumors that wait and the requests under way, or `None` at rest, so that an idle node is small.
     pub(super) traffic: Option<Box<Traffic<P>>>,
     pub(super) stay: Stay<P>,
-    pub(super) sponsors: Sponsors<P>,
+    /// The question for the history, while it is open.
+    pub(super) inquiry: Option<Box<Inquiry<P>>>,
+    /// Whether the node has the history of the group, or needs none.
+    pub(super) has_history: bool,
     pub(super) former: Option<Box<Former<P>>>,
     pub(super) schedule: ComparisonSchedule,
     /// The time from which calm rumors of others may be spread again.
@@ -88,7 +91,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     ///
     /// The node is in the group from its beginning, so it performs every rumor that it receives.
     pub fn new(me: P, incarnation: u64, config: Arc<GossipConfig>) -> Self {
-        Gossip { stay: Stay::of_founder(), sponsors: Sponsors::Answered, ..Gossip::newcomer(me, incarnation, config) }
+        Gossip { stay: Stay::of_founder(), has_history: true, ..Gossip::newcomer(me, incarnation, config) }
     }
 
     /// Creates the gossip of a node that joins a group which may have existed before. The node has to
@@ -107,7 +110,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             store: Store::default(),
             traffic: None,
             stay: Stay::of_newcomer(0),
-            sponsors: Sponsors::Unasked,
+            inquiry: None,
+            has_history: false,
             former: None,
             schedule: ComparisonSchedule::default(),
             calm_due: Birth::MIN,
@@ -388,7 +392,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     ) -> (Answer<P, M>, bool) {
         self.report_overdue_tick(turn.now);
         let awaits_sponsor = self.awaits_sponsor(turn);
-        self.note_addressed(turn.now, &request);
+        self.note_addressed(turn.now, from, &request);
         if from.is_some_and(|from| from != self.me) {
             // the sender may be the first known member of the group
             self.begin_inquiry(turn, from);

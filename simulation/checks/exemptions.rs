@@ -56,7 +56,7 @@ pub(crate) enum Exemption {
     // Messages that have not run.
     /// The message was sent before its receiver was ready and certainly in the group, or to a former life.
     ///
-    /// `docs/semantics.md`: "performs the rumors that are sent from then on, and no older ones"
+    /// `docs/semantics.md`: "The stay begins when the node's view lists it"
     BeforeEntry,
     /// The rumor was sent so soon after a newcomer's entry that the drift of the clocks can make it look older.
     ///

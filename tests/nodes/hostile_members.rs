@@ -144,14 +144,14 @@ async fn a_forged_message_that_arrives_first_does_not_displace_the_real_one() {
         tell(liar, other.addr(), "recv", forgery).await.unwrap();
     }
     let made_up = json!({
-        "message": [0], "remote": {"service": "counter", "method": "add"}, "gid": "h",
+        "message": [1_000], "remote": {"service": "counter", "method": "add"}, "gid": "h",
         "mid": format!("{:064x}/{life}/1@h", 7), "chinwag": {"age": 600_000, "numbered": true},
     });
     tell(liar, other.addr(), "recv", made_up).await.unwrap();
     other.groups().add("h", victim.addr().clone()).await.unwrap();
     let read = async || other.call(Gid::local(), "counter", "read", ()).await.unwrap().into_value();
-    // the forgery that claims to be older than the node's time in the group is not performed
-    until("the real messages are performed, too", async || read().await == Value::from(102)).await;
+    // of the forgeries that claim to be older than the node's stay, only that is performed which follows a performed one
+    until("the real messages are performed, too", async || read().await == Value::from(202)).await;
     let doubted = async || other.status().load().await.unwrap()["gossip.doubted"].held;
     until("no doubt waits for the made-up origin", async || doubted().await == 0).await;
     stop(nodes).await;

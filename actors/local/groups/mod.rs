@@ -138,9 +138,11 @@ impl Groups {
     /// Returns the answer of `locate`.
     fn place_in(&self, gid: &Gid) -> Value {
         let views = self.state.groups.borrow();
+        let rosters = self.map.rosters();
         if views.lists(gid, &self.state.nid) {
             MEMBER.into()
-        } else if self.map.rosters().follows(gid, &views) {
+        } else if rosters.follows(gid, &views) || views.entry(gid).is_ok() && rosters.has_removed(gid, &self.state.nid)
+        {
             FOLLOWER.into()
         } else {
             Value::Null

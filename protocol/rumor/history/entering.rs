@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use super::{
     cursors::Cursors,
-    sponsors::{Candidate, Inquiry, Open, Sponsors},
+    sponsors::{Candidate, Inquiry, Open},
     stay::Claim,
 };
 use crate::{
@@ -65,24 +65,25 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             turn.out.push(Output::Entered);
         }
         let through = through.filter(|peer| *peer != self.me && !turn.view.is_reference(*peer));
-        match &mut self.sponsors {
-            Sponsors::Unasked => self.begin_inquiry(turn, through),
-            Sponsors::Asking(inquiry) => {
-                let Some(peer) = through else { return };
-                inquiry.alive = true;
-                if inquiry.candidates.iter().all(|candidate| candidate.peer != peer) {
-                    // before those that have not been asked
-                    inquiry.candidates.insert(inquiry.asked, Candidate::new(peer));
-                    self.ask_candidates(1, turn.out);
-                }
-            }
-            Sponsors::Answered => {}
+        let Some((inquiry, peer)) = self.inquiry.as_mut().zip(through) else {
+            return self.begin_inquiry(turn, through);
+        };
+        inquiry.alive = true;
+        if inquiry.candidates.iter().all(|candidate| candidate.peer != peer) {
+            // before those that have not been asked
+            inquiry.candidates.insert(inquiry.asked, Candidate::new(peer));
+            self.ask_candidates(1, turn.out);
         }
+    }
+
+    /// Returns whether this node lacks the history, and has asked nobody for it.
+    pub(super) fn has_yet_to_ask(&self) -> bool {
+        !self.has_history && self.inquiry.is_none()
     }
 
     /// Asks the first peers, if a node in the group has yet to do so and knows any.
     pub(crate) fn begin_inquiry(&mut self, turn: &mut Turn<'_, P, M>, through: Option<P>) {
-        if !self.is_in_group() || !matches!(self.sponsors, Sponsors::Unasked) {
+        if !self.is_in_group() || !self.has_yet_to_ask() {
             return;
         }
         let through = through.filter(|peer| *peer != self.me && !turn.view.is_reference(*peer));
@@ -96,7 +97,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if candidates.is_empty() || self.config.replay {
             return self.finish_entry(turn);
         }
-        self.sponsors = Sponsors::Asking(Box::new(Inquiry {
+        self.inquiry = Some(Box::new(Inquiry {
             begun: micros(turn.now),
             alive: through.is_some(),
             candidates,
@@ -126,7 +127,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Asks the next candidates.
     fn ask_candidates(&mut self, count: usize, out: &mut Vec<Output<P, M>>) {
         for _ in 0..count {
-            let Sponsors::Asking(inquiry) = &mut self.sponsors else { return };
+            let Some(inquiry) = &mut self.inquiry else { return };
             let at = inquiry.asked;
             if at >= inquiry.candidates.len() {
                 return;
@@ -137,7 +138,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     fn ask_for_history(&mut self, at: usize, out: &mut Vec<Output<P, M>>) {
-        let Sponsors::Asking(inquiry) = &mut self.sponsors else { return };
+        let Some(inquiry) = &mut self.inquiry else { return };
         let Some(candidate) = inquiry.candidates.get(at) else { return };
         self.number += 1;
         inquiry.open.push(Open { number: self.number, to: at, page: candidate.pages });
@@ -154,7 +155,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         token: Token,
         answer: Option<&mut Answer<P, M>>,
     ) -> bool {
-        let Sponsors::Asking(inquiry) = &mut self.sponsors else { return false };
+        let Some(inquiry) = &mut self.inquiry else { return false };
         let Some(place) = inquiry.open.iter().position(|open| open.number == token.number) else { return false };
         let Open { to: at, page, .. } = inquiry.open.swap_remove(place);
         // the next round repeats a request that failed
@@ -190,7 +191,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             if has_past {
                 self.ask_candidates(MAX_PEERS_ASKED, turn.out);
             }
-            let Sponsors::Asking(inquiry) = &self.sponsors else { return true };
+            let Some(inquiry) = &self.inquiry else { return true };
             if inquiry.candidates.iter().take(inquiry.asked).all(|candidate| candidate.done) {
                 // all members are as new as this node
                 self.finish_entry(turn);
@@ -203,7 +204,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(crate) fn entry_timer(&mut self, turn: &mut Turn<'_, P, M>) {
         let has_entered = self.has_entered();
         let paths = self.paths().into_owned();
-        let Sponsors::Asking(inquiry) = &mut self.sponsors else { return };
+        let Some(inquiry) = &mut self.inquiry else { return };
         let limit =
             if inquiry.alive { self.config.entry_time } else { self.config.entry_silence.min(self.config.entry_time) };
         let begun = Duration::from_micros(inquiry.begun.unsigned_abs());
@@ -234,7 +235,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     fn finish_entry(&mut self, turn: &mut Turn<'_, P, M>) {
         let mut history = Cursors::default();
-        if let Sponsors::Asking(inquiry) = std::mem::replace(&mut self.sponsors, Sponsors::Answered) {
+        self.has_history = true;
+        if let Some(inquiry) = self.inquiry.take() {
             turn.out.extend(inquiry.open.iter().map(|open| Output::Cancel { token: Token { number: open.number } }));
             history = inquiry.history;
         }
@@ -314,6 +316,6 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let more = ids.len() > limit;
         ids.truncate(limit);
         let incarnation = newcomer.and_then(|newcomer| self.seen.latest(newcomer));
-        History { entered: self.has_entered() && matches!(self.sponsors, Sponsors::Answered), incarnation, ids, more }
+        History { entered: self.has_entered() && self.has_history, incarnation, ids, more }
     }
 }

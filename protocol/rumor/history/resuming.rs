@@ -16,7 +16,6 @@ use std::time::Duration;
 use super::{
     former::{Former, Performed},
     seen::{Birth, Mark, Seen},
-    sponsors::Sponsors,
     stay::{Claim, Stay},
     store::{Held, Source},
     stored::{Remembered, SeenChange},
@@ -83,7 +82,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         if remembered.entered {
             gossip.stay.enter(0);
-            gossip.sponsors = Sponsors::Answered;
+            gossip.has_history = true;
         }
         gossip
     }

@@ -1,16 +1,7 @@
-//! [`Sponsors`]: the members that a newcomer asks for the history of its group.
+//! [`Inquiry`]: how far a newcomer has come with asking members for the history of its group.
 
 use super::{cursors::Cursors, seen::Birth};
 use crate::rumor::message::Id;
-
-#[derive(Clone, Debug)]
-pub(crate) enum Sponsors<P> {
-    /// The node knows no other member yet.
-    Unasked,
-    Asking(Box<Inquiry<P>>),
-    /// The node has the history, or needs none.
-    Answered,
-}
 
 #[derive(Clone, Debug)]
 pub(crate) struct Inquiry<P> {

@@ -60,8 +60,8 @@ pub(crate) struct Stay<P> {
     standing: Standing,
     /// Whether the node's view follows the members', and does not list it.
     is_guest: bool,
-    /// The `since` of the [`Tenure`] that the stay belongs to, or `None` if the driver states no tenure.
-    tenure: Option<Birth>,
+    /// Whether the driver states the node's [`Tenure`].
+    has_tenure: bool,
     /// `None` if the stay began before every rumor. The nodes of a large simulation then take no memory for it.
     beginning: Option<Box<Beginning<P>>>,
 }
@@ -69,6 +69,8 @@ pub(crate) struct Stay<P> {
 #[derive(Clone, Debug)]
 struct Beginning<P> {
     at: Birth,
+    /// The `since` of the [`Tenure`] that the stay belongs to.
+    since: Birth,
     /// When the node entered, or [`Birth::MAX`] until then.
     entered: Birth,
     /// The time of day at which the node's own clock was zero: as it was first read, and as it was last read.
@@ -79,8 +81,8 @@ struct Beginning<P> {
 }
 
 impl<P> Beginning<P> {
-    fn at(at: Birth) -> Box<Beginning<P>> {
-        Box::new(Beginning { at, entered: Birth::MAX, epochs: None, cursors: Cursors::default(), thinned: at })
+    fn at(at: Birth, since: Birth) -> Box<Beginning<P>> {
+        Box::new(Beginning { at, since, entered: Birth::MAX, epochs: None, cursors: Cursors::default(), thinned: at })
     }
 
     /// Returns the beginning by the time of day, if that has advanced more than the node's own clock. The clock of a virtual machine stands
@@ -94,12 +96,12 @@ impl<P> Beginning<P> {
 impl<P: Copy + Ord> Stay<P> {
     /// Returns the stay of a node that has been in the group since before every rumor.
     pub(crate) const fn of_founder() -> Stay<P> {
-        Stay { standing: Standing::Inside, is_guest: false, tenure: None, beginning: None }
+        Stay { standing: Standing::Inside, is_guest: false, has_tenure: false, beginning: None }
     }
 
     /// Returns a stay that begins at this time.
     pub(crate) fn of_newcomer(at: Birth) -> Stay<P> {
-        Stay { standing: Standing::Entering, is_guest: false, tenure: None, beginning: Some(Beginning::at(at)) }
+        Stay { standing: Standing::Entering, is_guest: false, has_tenure: false, beginning: Some(Beginning::at(at, 0)) }
     }
 
     pub(crate) fn has_begun(&self) -> bool {
@@ -112,36 +114,45 @@ impl<P: Copy + Ord> Stay<P> {
 
     /// Returns whether the driver states the node's tenure.
     pub(crate) fn has_tenure(&self) -> bool {
-        self.tenure.is_some()
+        self.has_tenure
     }
 
     /// Follows the node's tenure. Returns whether a stay has begun or ended.
     pub(crate) fn follow(&mut self, tenure: Tenure) -> bool {
-        let before = (self.has_begun(), self.tenure);
-        let (since, listed) = match tenure {
-            Tenure::Removed => {
-                *self =
-                    Stay { standing: Standing::Removed, is_guest: false, tenure: Some(Birth::MIN), beginning: None };
-                return before != (false, self.tenure);
+        let before = (self.has_begun(), self.since(), self.has_tenure);
+        match tenure {
+            Tenure::Removed => *self = Stay { standing: Standing::Removed, ..Stay::of_founder() },
+            Tenure::Unlisted { since, .. } => {
+                self.belong_to(micros(since));
+                if !self.has_tenure && !self.was_begun_by_peer() {
+                    self.standing = Standing::Unlisted;
+                }
             }
-            Tenure::Unlisted { since, .. } => (micros(since), None),
-            Tenure::Listed { since, listed } => (micros(since), Some(micros(listed))),
-        };
-        // a stay from before this process goes on only in the tenure with which the process has started
-        let goes_on = self.tenure.unwrap_or(0) == since && self.standing != Standing::Removed;
-        if !goes_on {
-            *self = Stay { standing: Standing::Unlisted, ..Stay::of_newcomer(since) };
-        } else if self.tenure.is_none() && listed.is_none() && !self.was_begun_by_peer() {
-            self.standing = Standing::Unlisted;
+            Tenure::Listed { since, listed } => {
+                self.belong_to(micros(since));
+                if self.standing == Standing::Unlisted {
+                    self.standing = Standing::Entering;
+                    self.beginning = Some(Beginning::at(micros(listed), micros(since)));
+                }
+            }
         }
-        self.tenure = Some(since);
-        if let Some(listed) = listed
-            && self.standing == Standing::Unlisted
-        {
-            *self = Stay { tenure: self.tenure, ..Stay::of_newcomer(listed) };
-        }
+        self.has_tenure = true;
         self.is_guest = matches!(tenure, Tenure::Unlisted { is_own_view: false, .. });
-        before != (self.has_begun(), self.tenure)
+        before != (self.has_begun(), self.since(), true)
+    }
+
+    /// Returns the `since` of the tenure that the stay belongs to. One from before this process belongs to that with which it has started.
+    fn since(&self) -> Option<Birth> {
+        let since = self.beginning.as_ref().map_or(0, |beginning| beginning.since);
+        (self.standing != Standing::Removed).then_some(since)
+    }
+
+    /// Ends the stay, unless it belongs to the tenure since this time.
+    fn belong_to(&mut self, since: Birth) {
+        if self.since() != Some(since) {
+            self.standing = Standing::Unlisted;
+            self.beginning = Some(Beginning::at(since, since));
+        }
     }
 
     pub(crate) const fn is_guest(&self) -> bool {
@@ -154,18 +165,17 @@ impl<P: Copy + Ord> Stay<P> {
         self.has_entered() && self.beginning.is_some()
     }
 
-    /// Notes that a peer treats this node as a member, and sends it a rumor of this birth. Returns whether that begins a stay. Such a stay
-    /// needs no sponsor, which would hide that very rumor.
-    pub(crate) fn note_addressed(&mut self, now: Birth, born: Birth) -> bool {
+    /// Notes that a peer treats this node as a member, and sends it a rumor of this birth. A stay that begins thus needs no sponsor, which
+    /// would hide that very rumor.
+    pub(crate) fn note_addressed(&mut self, now: Birth, born: Birth) {
         if self.standing != Standing::Unlisted {
-            return false;
+            return;
         }
         if let Some(beginning) = self.beginning.as_mut().filter(|_| self.is_guest) {
-            *beginning = Beginning::at(born.max(beginning.at));
+            *beginning = Beginning::at(born.max(beginning.at), beginning.since);
         }
         self.standing = Standing::Entering;
         self.enter(now);
-        true
     }
 
     /// Ends the time in which a sponsor can move the cursors.

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use super::{
     seen::Birth,
-    sponsors::Sponsors,
     stay::{Claim, Stay},
 };
 use crate::{
@@ -26,7 +25,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub fn follow(&mut self, now: Duration, tenure: Tenure, time_of_day: impl FnOnce() -> i64) -> bool {
         let has_changed = self.stay.follow(tenure);
         if has_changed && !self.stay.has_entered() {
-            self.sponsors = Sponsors::Unasked;
+            self.inquiry = None;
+            self.has_history = false;
         }
         self.stay.note_time_of_day(micros(now), time_of_day);
         has_changed
@@ -44,20 +44,17 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Notes what a request shows of the sender's view. Only a push or an offer says that it lists this node as a member.
-    pub(crate) fn note_addressed(&mut self, now: Duration, request: &Request<P, M>) {
-        let now = micros(now);
-        match request {
-            // a replayed rumor can be of any age
-            Request::Push(rumor) => {
-                _ = self.stay.note_addressed(now, if rumor.replay { now } else { now - micros(rumor.age) })
-            }
-            Request::Offer(ids) if self.stay.note_addressed(now, now) && self.stay.is_guest() => {
-                for id in ids.iter() {
-                    self.stay.note(id, Claim::Owed, &self.config);
-                }
-            }
-            Request::Offer(_) | Request::Pull(_) | Request::Compare { .. } | Request::Enter { .. } => {}
+    pub(crate) fn note_addressed(&mut self, now: Duration, from: Option<P>, request: &Request<P, M>) {
+        if self.is_in_group() {
+            return;
         }
+        let age = match request {
+            Request::Push(rumor) if !rumor.replay => rumor.age,
+            // An offer states no age. After a comparison, it can name any rumor that is retained, as a replayed one can be.
+            Request::Push(_) | Request::Offer(_) => self.paths().patience(from).timeout(),
+            Request::Pull(_) | Request::Compare { .. } | Request::Enter { .. } => return,
+        };
+        self.stay.note_addressed(micros(now), micros(now) - micros(age));
     }
 
     /// Returns whether this node has entered, so that it performs, pulls and compares rumors.
@@ -74,7 +71,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Makes a node that is alone in the group perform every rumor that is started from now on, also among members that it meets later.
     pub fn promise(&mut self, now: Duration) {
-        if matches!(self.sponsors, Sponsors::Unasked) {
+        if self.has_yet_to_ask() {
             self.stay.enter(micros(now));
         }
     }

@@ -192,6 +192,7 @@ fn a_rumor_that_is_older_than_the_node_is_not_performed_although_no_history_has_
 #[test]
 fn a_node_that_was_ready_alone_performs_what_members_have_sent_since() {
     let (mut driver, mut new) = (Driver::of(1), newcomer(1));
+    new.comes_at(driver.now);
     new.promise(driver.now);
     (driver.now, driver.members.count) = (Duration::from_secs(5), 2);
     let asked = sends(&driver.tell(&mut new, enter(Some(0))));
