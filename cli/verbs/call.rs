@@ -68,6 +68,7 @@ pub(crate) async fn run(args: CallArgs) -> Result<(), Failure> {
     }
     let summed_keys = if with.is_empty() { SummedKeys::Total } else { SummedKeys::PerMember };
     if let Some((remote, message)) = for_each_member(&call, summed_keys) {
+        cluster::until_joined(&client, &call.gid).await?;
         let targets = if with.is_empty() {
             cluster::targets(&client, &call.gid).await?
         } else {

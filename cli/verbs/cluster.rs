@@ -6,7 +6,7 @@ use std::{
 };
 
 use chinwag::{
-    CallError, Gid, NodeAddr, Remote, Value,
+    Answer, Call, CallError, Gid, NodeAddr, Remote, Value,
     protocol::{group::Group, identity::Nid, routing::is_match, value::Object},
 };
 use futures_util::{Stream, StreamExt as _, stream};
@@ -109,6 +109,20 @@ pub(crate) fn find(members: &[Member], name: &str) -> Result<NodeAddr, Failure> 
 pub(crate) struct Target {
     pub(crate) sids: Vec<String>,
     pub(crate) node: NodeAddr,
+}
+
+/// Waits until a node that is joining knows the members of a group, which this program is about to call one by one.
+pub(crate) async fn until_joined(client: &Client, gid: &Gid) -> Result<(), Failure> {
+    let lifecycle = Call::new(Gid::local(), "status", "get", vec!["lifecycle".into()]);
+    match client.try_call(lifecycle, client.timeout).await.map(Answer::into_value) {
+        Ok(lifecycle) if lifecycle.get("phase").and_then(Value::as_str) == Some("starting") => {
+            // every call on the group waits, and this one reaches no other node
+            client.call(Call::new(gid.clone(), "gossip", "list", Vec::new())).await.map(drop)
+        }
+        Err(why) if !why.is_answer() => Err(client.failure(&why).await),
+        // a reference node has no phases
+        _ => Ok(()),
+    }
 }
 
 /// Returns the members of a group as a node sees it. A member that is in the group under several SIDs is one target.

@@ -44,6 +44,7 @@ pub(super) async fn run(args: QueryArgs) -> Result<(), Failure> {
     let message = arguments(&args)?;
     let json = connect.json;
     let client = Client::new(connect)?;
+    cluster::until_joined(&client, &group).await?;
     let members = cluster::members(&client).await?;
     let targets = cluster::targets_with(&client, &group, &members, &tag.concat()).await?;
     let alive = members.into_iter().filter(|member| member.status == "alive").map(|member| member.node);

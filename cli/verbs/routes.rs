@@ -165,6 +165,7 @@ async fn change(
             print(&format!("{} {}", client.node, outcome.replacen("have", "has", 1)))
         };
     };
+    cluster::until_joined(&client, &gid).await?;
     let targets = cluster::targets(&client, &gid).await?;
     let remote = Remote::new("routes", method);
     MemberAnswers::of(cluster::ask_each(&client, targets, &remote, &arguments)).await.report(outcome, json)

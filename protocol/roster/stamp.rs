@@ -46,9 +46,9 @@ impl Stamp {
         self.author == REMEMBERED_AUTHOR
     }
 
-    /// Returns whether the stamp comes from a clock.
+    /// Returns whether the stamp says where an edit stands among the others. A remembered one is just after those that its author knew.
     pub(super) const fn is_dated(self) -> bool {
-        self.time > 2 * Stamp::UNDATED.time && !self.is_remembered()
+        self.time > 2 * Stamp::UNDATED.time || self.is_remembered()
     }
 
     /// Returns a stamp that is just later.

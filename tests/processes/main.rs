@@ -43,6 +43,7 @@ mod tutorial;
 mod up;
 mod upgrade;
 mod verbs;
+mod whole_group;
 
 /// The test that each process of a [`support::members::Member`] runs.
 #[cfg(unix)]
