@@ -51,7 +51,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let age = match request {
             Request::Push(rumor) if !rumor.replay => rumor.age,
             // An offer states no age. After a comparison, it can name any rumor that is retained, as a replayed one can be.
-            Request::Push(_) | Request::Offer(_) => self.paths().patience(from).timeout(),
+            Request::Push(_) | Request::Offer(_) => self.paths().patience(from).hedge(),
             Request::Pull(_) | Request::Compare { .. } | Request::Enter { .. } => return,
         };
         self.stay.note_addressed(micros(now), micros(now) - micros(age));
