@@ -17,13 +17,13 @@ pub enum Bounded {
     Removals,
     /// The members that have failed or left.
     GoneMembers,
-    /// The declarations of nodes that its membership has forgotten.
+    /// The declarations of nodes that its membership does not know.
     Declarations,
     /// The edits that it keeps for absent members.
     MissedEdits,
     /// The deleted groups of which it remembers the performed rumors.
     DeletedGroups,
-    /// The lives of all origins in a group whose performed rumors it remembers.
+    /// The lives of all origins in a group whose performed rumors it remembers, beside one for each rumor that it may retain.
     Origins,
     /// Those of one origin.
     Lives,
@@ -39,6 +39,10 @@ pub enum Bounded {
     Paths,
     /// The seconds for which it retains a rumor.
     RetainedSeconds,
+    /// The deleted groups that it compares with its peers.
+    FreshDeletions,
+    /// The seconds for which it remembers a member that has failed or left.
+    GoneSeconds,
 }
 
 impl Bounded {
@@ -59,6 +63,8 @@ impl Bounded {
         Bounded::Clocks,
         Bounded::Paths,
         Bounded::RetainedSeconds,
+        Bounded::FreshDeletions,
+        Bounded::GoneSeconds,
     ];
 }
 

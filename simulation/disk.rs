@@ -64,12 +64,23 @@ impl Disk {
 #[derive(Clone)]
 pub(super) struct Contents(Arc<Mutex<State>>);
 
+/// What the processes of a node have appended to its file.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct DiskWrites {
+    /// The batches.
+    pub batches: u64,
+    /// Their bytes.
+    pub bytes: u64,
+}
+
 struct State {
     file: Vec<u8>,
     /// Where the next batch belongs.
     length: usize,
     write: Latency,
     rng: ChaCha8Rng,
+    written: DiskWrites,
 }
 
 /// What a node finds on its disk when it starts.
@@ -91,7 +102,17 @@ impl Contents {
     /// Returns the empty disk of a node in the run of a seed.
     pub(super) fn new(seed: u64, node: usize, write: Latency) -> Contents {
         let rng = generator(seed, DISKS + node as u64, 0);
-        Contents(Arc::new(Mutex::new(State { file: Vec::new(), length: 0, write, rng })))
+        Contents(Arc::new(Mutex::new(State {
+            file: Vec::new(),
+            length: 0,
+            write,
+            rng,
+            written: DiskWrites::default(),
+        })))
+    }
+
+    pub(super) fn written(&self) -> DiskWrites {
+        self.lock().written
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -158,6 +179,8 @@ impl Storage for Contents {
             let (batch, part, steps) = {
                 let state = &mut *disk.lock();
                 let batch = append(state.length as u64, &changes);
+                state.written.batches += 1;
+                state.written.bytes += batch.len() as u64;
                 let part = state.rng.random_range(0..=batch.len());
                 let whole = state.write.draw(&mut state.rng).as_millis() as u64;
                 let lands = state.rng.random_range(0..=whole);

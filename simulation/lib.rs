@@ -89,7 +89,7 @@ use chinwag_protocol::{
 use futures_util::future::LocalBoxFuture;
 
 pub use chinwag_protocol::overlay::Overlay;
-pub use disk::Disk;
+pub use disk::{Disk, DiskWrites};
 pub use error::{MAX_NODES, SimulationError};
 pub use latency::{Latency, LatencyError};
 pub use machine::moment::Moment;

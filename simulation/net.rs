@@ -39,7 +39,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{
     checks::timeline::{Fault, Losses, Timeline},
-    disk::Contents,
+    disk::{Contents, DiskWrites},
     edits::chronicle::{Chronicle, Occurrence},
     machine::{
         process::Process,
@@ -115,6 +115,10 @@ pub(super) struct Overrides {
     pub bounds: Bounds,
 }
 
+/// The messages that a node has refused to gossip, because it was still joining.
+#[derive(Default)]
+pub(crate) struct RefusedTells(pub RefCell<BTreeSet<String>>);
+
 impl Overrides {
     pub(super) fn apply(self, settings: &mut Settings) {
         if let Some(width) = self.tree_width {
@@ -124,6 +128,9 @@ impl Overrides {
         settings.bounds = self.bounds;
         if let Some(gone) = self.bounds.get(Bounded::GoneMembers) {
             settings.membership.detection.remembered = gone.into();
+        }
+        if let Some(seconds) = self.bounds.get(Bounded::GoneSeconds) {
+            settings.membership.detection.forget_after = Duration::from_secs(seconds.into());
         }
         if let Some(seconds) = self.bounds.get(Bounded::RetainedSeconds) {
             settings.retained_age = Duration::from_secs(seconds.into());
@@ -300,6 +307,11 @@ impl Net {
         Rc::new(transport(conditions.bandwidth.map(|_| transport(None).into_links())))
     }
 
+    /// Returns by how many milliseconds the clock of a node's present life was set ahead.
+    pub(crate) fn clock_offset(&self, index: usize) -> i64 {
+        self.slot(index, |slot| slot.clock.offset())
+    }
+
     pub(crate) fn skew(&self, index: usize) -> Skew {
         self.0.clocks.borrow().get(&index).copied().unwrap_or_else(|| Skew::none(index))
     }
@@ -363,9 +375,14 @@ impl Net {
         let node = self.node(from);
         let gid = self.group().to_owned();
         self.0.network.event(format_args!("tell {from}"));
+        let refused = self.state::<RefusedTells>();
         self.0.network.spawn(async move {
-            let told = node.group(&gid).gossip().send((message,), &remote).await;
+            let was_ready = node.phase() == chinwag_protocol::lifecycle::Phase::Ready;
+            let told = node.group(&gid).gossip().send((message.clone(),), &remote).await;
             if let Err(why) = told {
+                if !was_ready && why.kind == chinwag_protocol::call::ErrorKind::Busy {
+                    refused.0.borrow_mut().insert(message);
+                }
                 log::debug!(target: "chinwag::simulation", "{node:?} could not send the message: {why}");
             }
         });
@@ -441,6 +458,11 @@ impl Net {
     /// The number of messages so far.
     pub fn counts(&self) -> Counts {
         self.0.recorder.counts()
+    }
+
+    /// Returns what a node has written to its disk.
+    pub fn disk_writes(&self, index: usize) -> DiskWrites {
+        self.0.disks.borrow().get(&index).map(|disk| disk.written()).unwrap_or_default()
     }
 
     /// Counts the messages that carry this payload from now on, and the hops that it takes from the node `from`.

@@ -284,6 +284,9 @@ impl Scenario {
             if let Action::Restart { node } | Action::Join { node, .. } = event.what {
                 history.will_restart(net, node).await;
             }
+            if let Action::Join { node, .. } = event.what {
+                history.will_join(net, node).await;
+            }
             tasks.extend(perform(&event.what, net, history, application));
             // a test has hundreds of actions
             if !application.is_tested || !matches!(event.what, Action::Act { .. }) {

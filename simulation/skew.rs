@@ -114,7 +114,11 @@ impl WallClock {
         self.offset.store(offset, Ordering::Relaxed);
     }
 
+    pub(super) fn offset(&self) -> i64 {
+        self.offset.load(Ordering::Relaxed)
+    }
+
     pub(super) fn microseconds(&self) -> u64 {
-        self.skew.offset(self.offset.load(Ordering::Relaxed)).time_of_day(self.started.elapsed()) * 1_000
+        self.skew.offset(self.offset()).time_of_day(self.started.elapsed()) * 1_000
     }
 }

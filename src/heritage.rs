@@ -54,6 +54,7 @@ fn shared(Config { limits, settings, .. }: &Config) -> Vec<(&'static str, String
         ("STALL_TOLERANCE", detection.stall_tolerance),
         ("RECONNECT_INTERVAL", detection.reconnect_interval),
         ("NEWS_INTERVAL", detection.news_interval),
+        ("FORGET_AFTER", detection.forget_after),
     ];
     let times = times.map(|(name, time)| (name, format!("{}ms", time.max(Duration::from_millis(1)).as_millis())));
     let counts = [

@@ -273,6 +273,17 @@ impl Inbox {
         self.unfinished.borrow().values().sum()
     }
 
+    /// Returns whether a message has not ended that is not news of the membership.
+    pub(crate) fn has_messages_of_users(&self) -> bool {
+        let lines = self.lines.borrow();
+        let queued =
+            lines.values().flat_map(|line| line.queue.iter().chain(&line.parked)).map(|queued| &queued.message);
+        let begun = Vec::from_iter(self.begun.borrow().iter().filter_map(Weak::upgrade));
+        // a lone rumor only takes a turn
+        self.pipeline.state.budgets.performing.held() > begun.len() + lines.len()
+            || queued.chain(&begun).any(|message| !message.call.is_protocol())
+    }
+
     /// Adds what has been accepted. `outcome` is called before the next message of its line begins.
     pub(crate) fn add(
         self: &Rc<Inbox>,

@@ -309,12 +309,13 @@ impl Pipeline {
     fn meter(&self, routed: &Result<Routed, CallError>, call: &Call) -> Rc<Meter> {
         let meters = &self.state.meters;
         let Ok(Routed::Here(route, method)) = routed else { return meters.other(&call.gid) };
-        let service = match route.kind {
-            Kind::Callback => "callback",
-            Kind::Address => "address",
-            _ => &call.service,
-        };
-        route.meters[*method].get_or_init(|| meters.of(&call.gid, service, &call.method)).clone()
+        let meter = route.meters[*method].get_or_init(|| match route.kind {
+            Kind::Callback => meters.of(&call.gid, "callback", &call.method).lasting(),
+            Kind::Address => meters.of(&call.gid, "address", &call.method).lasting(),
+            Kind::BuiltIn => meters.of(&call.gid, &call.service, &call.method).lasting(),
+            Kind::Installed | Kind::Offered | Kind::Put { .. } => meters.of(&call.gid, &call.service, &call.method),
+        });
+        meter.clone()
     }
 
     /// Reads the request of gossip or membership that a call carries, and passes it on.

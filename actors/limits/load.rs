@@ -81,7 +81,7 @@ impl Fill {
 }
 
 /// The caches. A full one drops its oldest entries, so a healthy node fills them in time.
-const CACHES: [&str; 16] = [
+const CACHES: [&str; 17] = [
     "gossip.retained",
     "gossip.retainedBytes",
     "gossip.totalBytes",
@@ -95,6 +95,7 @@ const CACHES: [&str; 16] = [
     "gossip.strangers",
     "membership.gone",
     "membership.addresses",
+    "membership.missedEditBytes",
     "membership.missedEdits",
     "rosters",
     "sessions",

@@ -40,7 +40,7 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
     let mut seeds = Default::default();
     if let Some(membership) = &sources.membership {
         let membership = membership.borrow();
-        for (_, status, _) in membership.swim().peers() {
+        for (_, status, _) in membership.peers() {
             *members.entry(status_name(status).to_owned()).or_default() += 1;
         }
         changes = membership.changes();

@@ -7,7 +7,7 @@ use chinwag_protocol::{
     envelope::{open, open_extended, write_answer},
     identity::{Gid, Nid},
     lifecycle::Phase,
-    values::{ComparisonReply, Entry, Key, Purpose, Question, Replica, Saved},
+    values::{ComparisonReply, Dot, Entry, Key, Purpose, Question, Replica, Saved, Seen},
 };
 
 use crate::{
@@ -54,15 +54,25 @@ impl Sharing {
                 Ok(String::new())
             }
             _ => {
-                let (gid, from, question, purpose) = open_extended(blob)?;
+                if let Ok((gid, from, (question, purpose), write)) = open_extended::<_, Option<Dot>>(blob) {
+                    return Ok(write_answer(&self.compare(&gid, from, question, purpose, write.flatten())));
+                }
                 // a node of an earlier release waits for any member to catch up
-                Ok(write_answer(&self.compare(&gid, from, question, purpose.unwrap_or(Purpose::Follow))))
+                let (gid, from, question) = open(blob)?;
+                Ok(write_answer(&self.compare(&gid, from, question, Purpose::Follow, None)))
             }
         }
     }
 
-    /// Answers a question of a comparison.
-    fn compare(&self, gid: &Gid, from: Nid, question: Question, purpose: Purpose) -> ComparisonReply {
+    /// Answers a question of a comparison, which may be about a single `write`.
+    fn compare(
+        &self,
+        gid: &Gid,
+        from: Nid,
+        question: Question,
+        purpose: Purpose,
+        write: Option<Dot>,
+    ) -> ComparisonReply {
         let hubs = &self.wiring.hubs;
         let phase = self.wiring.stage.phase();
         let is_ready = phase == Phase::Ready;
@@ -85,8 +95,12 @@ impl Sharing {
         }
         let hub = values::hub(&self.wiring, gid, Saved::default());
         let reply = hub.with(|values| {
-            let answer = values.replica.answer(question);
+            let answer = match write {
+                Some(write) => values.replica.confirm(write),
+                None => values.replica.answer(question),
+            };
             match purpose {
+                _ if write.is_some_and(|write| answer.covers(&Seen::of(write))) => {}
                 Purpose::HandOver => values.schedule.urges(from),
                 _ if answer.shows_difference() => values.schedule.differs(from),
                 _ => {}

@@ -4,9 +4,10 @@ use std::{cell::RefCell, collections::BTreeMap, fmt, rc::Rc, sync::Arc};
 
 use actix::{Actor, Context, Handler, ResponseFuture};
 use chinwag_protocol::{call::CallError, identity::Gid, lifecycle::Input};
-use futures_util::future::join;
+use futures_util::{FutureExt as _, future::join};
 
 use crate::{
+    dispatch::inbox::Inbox,
     handle::NodeHandle,
     lifecycle::part::AnyPart,
     node::{
@@ -17,7 +18,9 @@ use crate::{
     runtime::supervise::{Deliver, Supervised},
     service::{AnyService, Scope},
     wiring::{
-        messages::{AddPart, Advance, Close, Deleted, FinishSaving, Keep, Reconcile, RemoveGroup, Save, Stop},
+        messages::{
+            AddPart, Advance, Close, Deleted, FinishSaving, Keep, Observed, Reconcile, RemoveGroup, Save, Stop,
+        },
         state::NodeState,
     },
 };
@@ -30,6 +33,7 @@ pub(crate) struct Lifecycle {
     services: [Arc<[AnyService]>; 2],
     running: Rc<RefCell<Running>>,
     phases: Rc<Phases>,
+    inbox: Rc<Inbox>,
 }
 
 /// What runs. It is kept outside the actor, so that a panic loses none of it.
@@ -67,8 +71,21 @@ impl Lifecycle {
         services: [Arc<[AnyService]>; 2],
         running: Rc<RefCell<Running>>,
         phases: Rc<Phases>,
+        inbox: Rc<Inbox>,
     ) -> Lifecycle {
-        Lifecycle { state, node, services, running, phases }
+        Lifecycle { state, node, services, running, phases, inbox }
+    }
+
+    /// Gives the phases an input. A stop is dated at once, because an edit that follows its answer has to be later than the farewell.
+    fn advance(&self, input: Input) {
+        if matches!(input, Input::Stop)
+            && self.state.saving.is_none()
+            && let Some(membership) = &self.node.caller().wiring().actors.membership
+        {
+            // Delivery fails if the node has ended.
+            crate::runtime::task::spawn(membership.deliver(Observed::Stop(self.state.retirement())).map(drop));
+        }
+        self.phases.give(input);
     }
 
     /// Returns the supervisor of a group, and starts it unless it runs.
@@ -139,7 +156,7 @@ impl Handler<Advance> for Lifecycle {
     type Result = ();
 
     fn handle(&mut self, Advance(input): Advance, _: &mut Context<Lifecycle>) {
-        self.phases.give(input);
+        self.advance(input);
     }
 }
 
@@ -149,7 +166,7 @@ impl Handler<Stop> for Lifecycle {
     fn handle(&mut self, _: Stop, _: &mut Context<Lifecycle>) {
         // this happens before the answer, so that a node performs no call of a caller that has the answer
         self.node.refuse_calls();
-        self.phases.give(Input::Stop);
+        self.advance(Input::Stop);
         let on_stop = self.running.borrow_mut().on_stop.take();
         if let Some(on_stop) = on_stop {
             on_stop();
@@ -188,8 +205,9 @@ impl Handler<Close> for Lifecycle {
 
     fn handle(&mut self, _: Close, _: &mut Context<Lifecycle>) -> Self::Result {
         // a node with a folder for its state has said what becomes of its rumors, but not of other messages
-        let loses =
-            self.state.budgets.posted.held() > 0 || self.state.saving.is_none() && self.state.budgets.has_messages();
+        let budgets = &self.state.budgets;
+        let has_rumors = budgets.held_back.held() > 0 || budgets.has_messages() && self.inbox.has_messages_of_users();
+        let loses = budgets.posted.held() > 0 || self.state.saving.is_none() && has_rumors;
         if loses && self.node.is_stopping() {
             log::warn!(target: "chinwag::messages", "this node ends while rumors or one-way messages wait, which are not performed");
         }

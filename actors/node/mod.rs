@@ -112,7 +112,8 @@ pub fn start(environment: Environment) -> NodeHandle {
     let (mut known, founded) =
         known_groups(&me, settings.bounds, environment.groups, environment.sharing, environment.founding);
     environment.members.serve(&mut known);
-    let mut rosters = Rosters::new(me.key(), settings.membership.on, &known, &environment.members);
+    let mut rosters = Rosters::new(me.key(), settings.membership.on, &known, &environment.members)
+        .forgetting_after(settings.membership.detection.forget_after);
     let Restored { saving, returning, former, epoch, tags, permanent, values, eras } = match environment.durable {
         Some(durable) => restore(&me, clock, durable, &mut known, &mut rosters),
         None => Restored::default(),
@@ -319,6 +320,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         let state = state.clone();
         let caller = caller.clone();
         let gossip_state = gossip_state.clone();
+        let inbox = inbox.clone();
         move || Gossip::new(state.clone(), caller.clone(), gossip_state.clone(), liveness.clone(), inbox.clone())
     });
     if let (Some(membership_state), Some(members)) = (membership_state.clone(), &members) {
@@ -349,7 +351,14 @@ pub fn start(environment: Environment) -> NodeHandle {
         move || {
             // the closure has to own the guard, and not only its field
             let guard = &guard;
-            Lifecycle::new(state.clone(), node.clone(), definitions.clone(), running.clone(), guard.0.clone())
+            Lifecycle::new(
+                state.clone(),
+                node.clone(),
+                definitions.clone(),
+                running.clone(),
+                guard.0.clone(),
+                inbox.clone(),
+            )
         }
     };
     let closers: [Box<dyn Fn()>; 7] = [

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, future::pending, rc::Rc};
 
 use chinwag_protocol::{
-    durable::{self, Recorder},
+    durable::{self, Recorder, StoredDepartures},
     group::Groups,
     identity::{Gid, NodeAddr},
     roster::{Rosters, StoredGroups},
@@ -49,8 +49,12 @@ pub(super) fn restore(
     known: &mut Groups,
     rosters: &mut Rosters,
 ) -> Restored {
-    let StoredHistory { rosters: mut stored, first_life, written_at, mut stays, eras } = storage.take_history();
-    let recorder = Recorder::new(&memory, epoch).with_stays(stays.clone());
+    let StoredHistory { rosters: mut stored, first_life, written_at, mut stays, eras, mut departures } =
+        storage.take_history();
+    let recorder = Recorder::new(&memory, epoch).with_stays(stays.clone()).with_history(&departures, stored.keys());
+    if let Some((_, all)) = memory.groups.iter().find(|(config, _)| config.gid.is_all()) {
+        departures.complete(all, &memory.lives, &memory.left);
+    }
     if written_at.is_some_and(|written| written.cast_signed() > epoch) {
         // the clock was set back, so that every rumor may look older than these
         stays.clear();
@@ -74,10 +78,11 @@ pub(super) fn restore(
     for (gid, why) in rosters.restore(stored, epoch.max(0).cast_unsigned(), known) {
         log::error!(target: "chinwag::data", cause:% = why; "{me} continues without the group {gid}: {why}");
     }
-    let all = known.get(&Gid::all()).unwrap_or_default();
-    let members = all.iter().map(|(_, member)| member.node.clone()).filter(|node| !node.is_same_node(me)).collect();
+    rosters.restore_absences(departures.nodes(), known);
+    let members = members_to_join(me, known, &departures);
     let saving = Saving::new(storage, clock, recorder, memory.performing);
-    let returning = Returning { former_lives, lives: memory.lives, cluster: memory.cluster, members, groups };
+    let returning =
+        Returning { former_lives, lives: memory.lives, cluster: memory.cluster, members, groups, departures };
     Restored {
         saving: Some(Rc::new(saving)),
         // a node that starts for the first time does not join members again
@@ -89,6 +94,17 @@ pub(super) fn restore(
         values,
         eras,
     }
+}
+
+/// Returns the members through which a node joins again. One that was alone may have been cut off, and tries the last that failed.
+fn members_to_join(me: &NodeAddr, known: &Groups, departures: &StoredDepartures) -> Vec<NodeAddr> {
+    let all = known.get(&Gid::all()).unwrap_or_default();
+    let listed = all.iter().map(|(_, member)| &member.node).filter(|node| !node.is_same_node(me));
+    let mut members = Vec::from_iter(listed.chain(departures.unjudged.values().map(|(node, _)| node)).cloned());
+    if members.is_empty() {
+        members.extend(departures.last_failed().cloned());
+    }
+    members
 }
 
 /// Saves the node's state from now on, if it remembers it. Returns what ends that.
@@ -115,13 +131,11 @@ pub(super) fn keep_saving(
             return;
         }
         recorder.life(state.standing.life());
-        let membership = membership.as_ref().map(|membership| membership.borrow());
-        let swim = membership.as_ref().map(|membership| membership.swim());
-        for gid in recorder.rosters(&state.rosters.borrow(), &state.groups.borrow(), swim) {
+        for gid in recorder.rosters(&state.rosters.borrow(), &state.groups.borrow()) {
             log::error!(target: "chinwag::data", "the group {gid} is too large to be saved");
         }
-        if let Some(swim) = swim {
-            recorder.members(swim);
+        if let Some(membership) = &membership {
+            membership.borrow().record(recorder, &state);
         }
         if let Some(own) = wiring.cluster.facts.known().members.get(&state.nid) {
             recorder.tags(own, &state.settings.membership.tags);

@@ -132,7 +132,7 @@ pub(super) async fn note_answer<T>(
     from: &NodeAddr,
     reply: &Result<T, CallError>,
 ) {
-    if cluster.standing.has_unheard() && reply.as_ref().err().is_none_or(CallError::is_answer) {
+    if cluster.standing.has_unheard() && reply.as_ref().err().is_none_or(CallError::is_sign_of_life) {
         // A node with membership off returns an error, which is ignored.
         let _ = Box::pin(actors.ask_membership(Inputs::of([Input::Answered(from.key())]))).await;
     }

@@ -5,7 +5,7 @@
 use std::{collections::BTreeMap, fmt, io, pin::Pin, sync::Arc};
 
 use chinwag_protocol::{
-    durable::{Change, Entries, LeftRumor, Memory, read_eras, read_first_life, read_stays},
+    durable::{Change, Entries, LeftRumor, Memory, StoredDepartures, read_eras, read_first_life, read_stays},
     identity::Gid,
     roster::StoredRoster,
     values::{Dot, Saved},
@@ -49,6 +49,8 @@ pub struct StoredHistory {
     pub stays: BTreeMap<Gid, i64>,
     /// When the eras of the shared values began.
     pub eras: BTreeMap<Gid, BTreeMap<Dot, u64>>,
+    /// The members that have failed or left.
+    pub departures: StoredDepartures,
 }
 
 impl StoredHistory {
@@ -60,6 +62,7 @@ impl StoredHistory {
             written_at: None,
             stays: read_stays(entries),
             eras: read_eras(entries),
+            departures: StoredDepartures::read(entries),
         }
     }
 }

@@ -3,7 +3,7 @@
 //! `status.get("calls")` returns the counts since the start of the node, as a [`Metered`].
 //!
 //! Only names of services and methods that exist are counted by name, and at most [`MOST_METHODS`] of them, so that callers cannot
-//! fill the memory, or a monitoring system, with names that they make up. The rest counts as `other`.
+//! fill the memory, or a monitoring system, with names that they make up. The rest counts as `other`. The counts of a service go with it.
 
 use std::{
     cell::{Cell, RefCell},
@@ -69,9 +69,20 @@ impl TimeCounts {
 pub(crate) struct Meter {
     errors: Cell<u64>,
     times: TimeCounts,
+    /// Whether the counts stay while no route has them, because further routes of that name come and go.
+    is_lasting: Cell<bool>,
 }
 
 impl Meter {
+    pub(crate) fn lasting(self: Rc<Meter>) -> Rc<Meter> {
+        self.is_lasting.set(true);
+        self
+    }
+
+    fn is_in_use(self: &Rc<Meter>) -> bool {
+        self.is_lasting.get() || Rc::strong_count(self) > 1
+    }
+
     /// Counts a call that was answered after this time.
     pub(crate) fn count(&self, took: Duration, failed: bool) {
         self.count_many(1, took, failed.into());
@@ -142,25 +153,29 @@ impl Meters {
         self.requests.borrow().iter().map(|(method, count)| ((*method).to_owned(), *count)).collect()
     }
 
-    /// The counts of a method, which must exist.
+    /// The counts of a method, which must exist. They are kept while its route holds them.
     pub(crate) fn of(&self, gid: &Gid, service: &str, method: &str) -> Rc<Meter> {
         let mut meters = self.methods.borrow_mut();
-        let mut key = (!gid.is_local(), service.into(), method.into());
+        let key = (!gid.is_local(), service.into(), method.into());
         if meters.len() >= MOST_METHODS && !meters.contains_key(&key) {
-            key.1 = OTHER.into();
-            key.2 = OTHER.into();
+            meters.retain(|_, meter| meter.is_in_use());
+            if meters.len() >= MOST_METHODS {
+                drop(meters);
+                return self.other(gid);
+            }
         }
         meters.entry(key).or_default().clone()
     }
 
     /// The counts of calls on what does not exist.
     pub(crate) fn other(&self, gid: &Gid) -> Rc<Meter> {
-        self.of(gid, OTHER, OTHER)
+        self.methods.borrow_mut().entry((!gid.is_local(), OTHER.into(), OTHER.into())).or_default().clone().lasting()
     }
 
     /// Reads the counts.
     pub(crate) fn read(&self) -> Metered {
         self.collect_deferred();
+        self.methods.borrow_mut().retain(|_, meter| meter.is_in_use());
         let read = |((group, service, method), meter): (&(bool, Text, Text), &Rc<Meter>)| {
             let Times { micros, classes } = meter.times.read();
             let service = service.to_string();
@@ -243,7 +258,7 @@ mod tests {
         meter.count(Duration::from_micros(100), false);
         meter.count(Duration::from_micros(101), true);
         meter.count(Duration::from_secs(60), false);
-        meters.of(&Gid::all(), "counter", "add").count(Duration::ZERO, false);
+        meters.of(&Gid::all(), "counter", "add").lasting().count(Duration::ZERO, false);
         let metered: Metered = meters.read();
         let [own, of_group] = &metered.methods[..] else { panic!("{metered:?}") };
         assert_eq!((own.calls, own.errors, own.micros, own.group), (3, 1, 60_000_201, false));
@@ -252,10 +267,20 @@ mod tests {
     }
 
     #[test]
+    fn removed_routes_leave_no_counts_and_keep_out_no_new_one() {
+        let meters = Meters::default();
+        for number in 0..2 * MOST_METHODS {
+            meters.of(&Gid::local(), &number.to_string(), "run").count(Duration::ZERO, false);
+        }
+        let _route = meters.of(&Gid::local(), "shop", "buy");
+        assert_eq!(Vec::from_iter(meters.read().methods.into_iter().map(|method| method.service)), ["shop"]);
+    }
+
+    #[test]
     fn the_number_of_methods_is_bounded() {
         let meters = Meters::default();
         for number in 0..2 * MOST_METHODS {
-            meters.of(&Gid::local(), "shop", &number.to_string()).count(Duration::ZERO, false);
+            meters.of(&Gid::local(), "shop", &number.to_string()).lasting().count(Duration::ZERO, false);
         }
         let metered: Metered = meters.read();
         assert_eq!(metered.methods.len(), MOST_METHODS + 1);

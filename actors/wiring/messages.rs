@@ -13,7 +13,7 @@ use chinwag_protocol::{
     lifecycle,
     packed::Packed,
     peer,
-    roster::{Edit, Order},
+    roster::{Edit, Order, Stamp},
     rumor::Urgency,
     swim::{Input, Statement},
     value::{Function, Text, Value},
@@ -321,6 +321,8 @@ pub(crate) enum Observed {
     RoundTrip(Duration),
     /// An event for the subscribers.
     Event(Event),
+    /// This node has no data directory, and has been told to stop at this time.
+    Stop(Stamp),
 }
 
 /// Asks which members have never answered anybody, although they were asked.

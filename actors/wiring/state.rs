@@ -5,11 +5,12 @@ use std::{cell::RefCell, collections::BTreeMap, ops::RangeInclusive, rc::Rc, syn
 use chinwag_protocol::{
     Chance,
     call::{Call, CallContext},
+    durable::StoredDepartures,
     group::{Groups, Member},
     identity::{Gid, Nid, NodeAddr},
     path::{Paths, Patience},
     peer::{self, Outgoing},
-    roster::{Rosters, start_marker},
+    roster::{Rosters, Stamp, start_marker},
     swim::ClusterId,
     value::Object,
 };
@@ -223,6 +224,11 @@ impl NodeState {
         draw(&mut self.chance.borrow_mut())
     }
 
+    /// Returns the stamp with which this node marks itself out of its groups if it stops now.
+    pub(crate) fn retirement(&self) -> Stamp {
+        self.rosters.borrow().retirement(self.time_of_day())
+    }
+
     /// Draws a unique name.
     pub(crate) fn uuid(&self) -> Uuid {
         uuid::Builder::from_random_bytes(self.chance(|chance| chance.random())).into_uuid()
@@ -241,6 +247,8 @@ pub(crate) struct Returning {
     pub members: Vec<NodeAddr>,
     /// The groups that the node was in.
     pub groups: Vec<Gid>,
+    /// The members that are not known to be alive.
+    pub departures: StoredDepartures,
 }
 
 /// The parts of a node's state other than its identity and its settings.

@@ -168,7 +168,7 @@ mod tests {
             assert_ne!(told(&configured(&[format!("--{name}={other}")])), told(&before), "--{name}");
             options += 1;
         }
-        assert_eq!(options, 18 + 27);
+        assert_eq!(options, 18 + 28);
     }
 
     #[test]

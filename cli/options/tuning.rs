@@ -63,6 +63,9 @@ pub(crate) struct TuningArgs {
     /// Most failed and departed members that the node remembers [default: 1024]
     #[arg(long, value_name = "N", hide_short_help = true, help_heading = DETECTION_HEADING)]
     max_removed_members: Option<u32>,
+    /// How long the node remembers a member that has failed or left [default: 72h]
+    #[arg(long, value_name = "TIME", value_parser = values::TIME, hide_short_help = true, help_heading = DETECTION_HEADING)]
+    forget_after: Option<Duration>,
     /// Least time between two messages about members that joined, left or failed [default: 200ms]
     #[arg(long, value_name = "TIME", value_parser = values::TIME, hide_short_help = true, help_heading = DETECTION_HEADING)]
     news_interval: Option<Duration>,
@@ -131,6 +134,7 @@ impl TuningArgs {
         set(&mut detection.asks, self.asks);
         set(&mut detection.members, self.max_members);
         set(&mut detection.remembered, self.max_removed_members);
+        set(&mut detection.forget_after, self.forget_after);
         set(&mut detection.news_interval, self.news_interval);
         let scripts = &mut config.settings.scripts;
         set(&mut scripts.turn, self.script_turn);

@@ -129,6 +129,7 @@ pub(super) async fn run(args: GroupsArgs) -> Result<(), Failure> {
             let json = connect.json;
             let client = Client::new(connect)?;
             let sid = key_of(&client, &gid, sid).await?;
+            note_if_unknown(&client, &gid, &sid).await;
             change(
                 &client,
                 &gid,
@@ -298,6 +299,19 @@ async fn key_of(client: &Client, gid: &Gid, member: String) -> Result<String, Fa
     let listed = targets.into_iter().find(|target| target.node.is_same_node(&node));
     // a member that is away is not listed
     Ok(listed.and_then(|target| target.sids.into_iter().next()).unwrap_or_else(|| node.sid().to_string()))
+}
+
+/// Warns of a removal that may change nothing. It is no error, so that it can be repeated.
+async fn note_if_unknown(client: &Client, gid: &Gid, key: &str) {
+    let Ok(targets) = cluster::targets(client, gid).await else { return };
+    if !targets.iter().flat_map(|target| &target.sids).any(|sid| sid == key)
+        && cluster::members(client).await.is_ok_and(|members| members.iter().all(|member| member.sid != key))
+    {
+        note(&format_args!(
+            "{} knows no member {key}. To remove a forgotten one that was started with --group, put {gid} without it",
+            client.node
+        ));
+    }
 }
 
 /// Has the connected node make an edit. Returns each member's error, or null, by SID. Returns `None` if the node has no rosters, so that

@@ -349,6 +349,22 @@ impl CallError {
             && self.cause.get("code").and_then(Value::as_str) == Some(REFUSED_CODE)
     }
 
+    /// Returns whether another node has refused the request, because it has the address and not the name of the one that was called.
+    #[doc(hidden)]
+    pub fn is_misdirected(&self) -> bool {
+        self.is_refused_as(&ErrorKind::BadCall) && self.message.contains(CallError::NOT_THIS_NODE)
+    }
+
+    /// The words of such a refusal. Every release says them, and earlier ones have no other mark.
+    #[doc(hidden)]
+    pub const NOT_THIS_NODE: &str = "which is not this node";
+
+    /// Returns whether the error shows that the node which was called runs.
+    #[doc(hidden)]
+    pub fn is_sign_of_life(&self) -> bool {
+        self.is_answer() && !self.is_misdirected()
+    }
+
     /// Returns whether the node that was called has no such method, as nodes of the JavaScript reference do not have
     /// most methods of the protocols.
     pub fn lacks_method(&self) -> bool {

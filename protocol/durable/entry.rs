@@ -8,7 +8,7 @@
 //! | `cluster` | the id of the cluster, and its former ids |
 //! | `performing` | how many messages of gossip are being performed |
 //! | `member/NID` | the life of a member |
-//! | `group/GID` | `[configuration, members[, left]]`, in the wire format; members that a verdict removed and that may return are among them, and `left` said farewell |
+//! | `group/GID` | `[configuration, members[, left]]`, in the wire format; earlier releases have the failed members among them, and in `left` those that said farewell |
 //! | `roster/GID` | the edits from which that view is computed, and the hash of its entry, as JSON |
 //! | `tag/NAME` | the value, in the wire format |
 //! | `service/GID/NAME` | the service, in the wire format |

@@ -10,7 +10,8 @@
 //! | the node's address | another node must not take its place |
 //! | the last life that it may have used | peers ignore what a node says in a life that is not later |
 //! | the cluster, the members and their lives | the node joins again through them |
-//! | the groups, with the members that are away | a cluster whose nodes all restart has its groups again |
+//! | the members that have failed or left | they stay out of its views, and a partition still heals |
+//! | the groups and their edits | a cluster whose nodes all restart has its groups again |
 //! | tags that were set, and services that were put permanently | |
 //! | the shared values of each group | they survive a restart of all members |
 //! | the gossip that it has performed, and when its stay began, per group | it performs nothing twice, and then what it missed |
@@ -28,6 +29,7 @@
 //!
 //! Files and threads: the library has them. Rumors of other origins that the node holds for others: it asks its peers for them again.
 
+mod departures;
 mod entry;
 mod file;
 mod memory;
@@ -37,6 +39,8 @@ mod rumors;
 mod tests;
 mod values;
 
+#[doc(hidden)]
+pub use departures::{GoneMember, StoredDepartures};
 pub use entry::{Change, Entries};
 #[allow(deprecated, reason = "programs still use it")]
 pub use file::MAX_FILE_BYTES;

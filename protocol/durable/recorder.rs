@@ -3,9 +3,11 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Weak},
+    time::Duration,
 };
 
 use super::{
+    departures::{DepartureLog, StoredDepartures},
     entry::{self, Change, Entry},
     memory::{Memory, RESERVED_LIVES, Service},
     rumors::{self, LeftRumor},
@@ -16,6 +18,7 @@ use crate::{
     facts::NodeFacts,
     group::{Group, GroupConfig, Groups},
     identity::{Gid, Nid, NodeAddr},
+    member_list::AddressBook,
     roster::Rosters,
     rumor::{Content, Gossip, SeenChange},
     swim::{ClusterId, Status, Swim},
@@ -59,8 +62,9 @@ pub struct Recorder {
     groups: BTreeMap<Gid, Stored>,
     /// The version of each stored roster, and the hash of the view that it was stored with.
     rosters: BTreeMap<Gid, (Option<u64>, Option<Nid>)>,
-    /// The version of all rosters, and the number of failed peers, when they were last looked at.
-    rosters_seen: Option<(u64, usize)>,
+    /// The version of all rosters when they were last looked at.
+    rosters_seen: Option<u64>,
+    departures: DepartureLog,
     tags: BTreeMap<String, Value>,
     /// The keys of the permanent services.
     services: BTreeSet<String>,
@@ -97,6 +101,7 @@ impl Recorder {
             groups: memory.groups.iter().map(stored).collect(),
             rosters: BTreeMap::new(),
             rosters_seen: None,
+            departures: DepartureLog::default(),
             tags: memory.tags.clone(),
             services: memory.services.iter().map(Service::key).collect(),
             gossip: gossip.collect(),
@@ -111,6 +116,14 @@ impl Recorder {
     #[must_use]
     pub fn with_stays(self, stays: BTreeMap<Gid, i64>) -> Recorder {
         Recorder { stays, ..self }
+    }
+
+    /// Returns the recorder of a file that has these departures, and the rosters of these groups.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_history<'a>(self, departures: &StoredDepartures, rosters: impl Iterator<Item = &'a Gid>) -> Recorder {
+        let rosters = rosters.map(|gid| (gid.clone(), (None, None))).collect();
+        Recorder { departures: DepartureLog::of(departures), rosters, ..self }
     }
 
     /// Records the present life of the node, and reserves the next ones when it has used up those that are reserved, or has given
@@ -141,7 +154,7 @@ impl Recorder {
                 self.cluster = ids;
             }
         }
-        // those that were removed are members again when the next process begins, and without a life it could not judge them
+        // an edit of the next process has to overrule what a failed member has declared in its life
         let known = swim.peers().filter(|(_, status, _)| status.is_known() || *status == Status::Failed);
         let lives: BTreeMap<Nid, u64> = known.map(|(nid, _, incarnation)| (nid, incarnation.life)).collect();
         let before = std::mem::take(&mut self.lives);
@@ -154,38 +167,46 @@ impl Recorder {
         self.lives = lives;
     }
 
+    /// Records the members that have failed or left. `clock` is the time of day in microseconds.
+    #[doc(hidden)]
+    pub fn departures(&mut self, swim: &Swim<Nid>, addresses: &AddressBook, now: Duration, clock: u64) {
+        for change in self.departures.changes(swim, addresses, now, clock) {
+            self.take_in(change);
+        }
+    }
+
     /// Records the rosters and their views. Returns the groups that are too large to be stored.
     #[doc(hidden)]
-    pub fn rosters(&mut self, rosters: &Rosters, groups: &Groups, swim: Option<&Swim<Nid>>) -> Vec<Gid> {
-        let failed = swim.into_iter().flat_map(Swim::peers).filter(|(_, status, _)| *status == Status::Failed).count();
-        let seen = (rosters.version(), failed);
-        if self.rosters_seen.replace(seen) == Some(seen) {
+    pub fn rosters(&mut self, rosters: &Rosters, groups: &Groups) -> Vec<Gid> {
+        let seen = self.rosters_seen.replace(rosters.version());
+        if seen == self.rosters_seen {
             return Vec::new();
         }
-        let mut too_large =
-            self.views(groups, |gid| swim.map(|swim| rosters.failed_and_left(gid, swim, groups)).unwrap_or_default());
-        let mut before = std::mem::take(&mut self.rosters);
-        for gid in BTreeSet::from_iter(rosters.names().chain(groups.names())) {
-            let view = self.groups.get(gid).and_then(|stored| stored.hash);
-            let state = (rosters.version_of(gid), view);
-            if before.remove(gid) != Some(state) {
-                match rosters.store(gid, view) {
-                    Ok(text) => self.take_in(Change::Set(entry::roster_key(gid), text)),
-                    Err(_) => too_large.push(gid.clone()),
+        let mut names = BTreeSet::from_iter(self.groups.keys().chain(groups.names()).cloned());
+        match seen.and_then(|seen| rosters.changed_since(seen)) {
+            Some(changed) => names.extend(changed.cloned()),
+            None => names.extend(rosters.names().chain(self.rosters.keys()).cloned()),
+        }
+        let mut too_large = self.views(groups, |_| Default::default());
+        for gid in names {
+            let view = self.groups.get(&gid).and_then(|stored| stored.hash);
+            let version = rosters.version_of(&gid);
+            if version.is_none() && !groups.has(&gid) {
+                self.rosters.remove(&gid);
+                self.remove(entry::roster_key(&gid));
+            } else if self.rosters.insert(gid.clone(), (version, view)) != Some((version, view)) {
+                match rosters.store(&gid, view) {
+                    Ok(text) => self.take_in(Change::Set(entry::roster_key(&gid), text)),
+                    Err(_) => too_large.push(gid),
                 }
             }
-            self.rosters.insert(gid.clone(), state);
-        }
-        for gid in before.keys() {
-            self.remove(entry::roster_key(gid));
         }
         too_large
     }
 
-    /// Records the views, given the failed members of each and those that left. Returns those that are too large to be stored.
+    /// Records the views. Returns those that are too large to be stored.
     ///
-    /// Members that a verdict has removed are stored as members, if they come back when they return: the next process finds out
-    /// for itself whether they are there. Otherwise two sides of a partition that both restart would never find each other again.
+    /// A caller that records no departures gives the failed members of each view, which are stored as members, and those that left.
     pub(crate) fn views(&mut self, groups: &Groups, away: impl Fn(&Gid) -> [Group; 2]) -> Vec<Gid> {
         let mut too_large = Vec::new();
         let gone: Vec<Gid> = self.groups.keys().filter(|gid| groups.entry(gid).is_err()).cloned().collect();

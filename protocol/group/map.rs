@@ -116,6 +116,10 @@ impl Groups {
         self.bounds.or(Bounded::Groups, MAX_GROUPS)
     }
 
+    pub(crate) fn is_full(&self) -> bool {
+        self.entries.len() >= self.capacity()
+    }
+
     /// Returns the map, which from now on shares its sets with the maps of other nodes of this program.
     #[must_use]
     pub fn sharing(mut self, sharing: Sharing) -> Groups {
@@ -269,7 +273,7 @@ impl Groups {
     pub(crate) fn check_put(&self, config: &GroupConfig, members: &Group) -> Result<(), CallError> {
         let gid = &config.gid;
         self.nameable(gid)?;
-        if !self.entries.contains_key(gid) && self.entries.len() >= self.capacity() {
+        if !self.entries.contains_key(gid) && self.is_full() {
             return Err(CallError::new(ErrorKind::Busy, format!("a node keeps at most {} groups", self.capacity())));
         }
         let options = option_bytes(config);

@@ -13,11 +13,13 @@
 //! shows the change, so a change that failed or was undone reaches nobody. What is absent: storage. A node that restarts holds no changes.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet, BinaryHeap},
     sync::{Arc, Mutex, PoisonError, Weak},
 };
 
 use crate::{
+    allowance::Allowance,
     bounds::{Bounded, Bounds},
     call::{Call, Rights},
     group::{Group, GroupConfig, Groups},
@@ -29,6 +31,9 @@ use crate::{
 /// The most changes that wait, for all peers together. The oldest gives way. A guess: sixteen for each removed peer that a node
 /// remembers.
 const MAX_HINTS: usize = 16_384;
+
+/// The most memory of their arguments, in bytes. A guess: four puts with the largest options.
+const MAX_HINT_BYTES: usize = 4 * crate::group::MAX_OPTION_BYTES;
 
 /// A change of a group.
 #[derive(Clone, Debug, PartialEq)]
@@ -67,7 +72,7 @@ pub trait Membership {
     fn swim(&self) -> &Swim<Nid>;
     /// Returns where a peer is.
     fn address(&self, peer: &Nid) -> Option<&NodeAddr>;
-    /// Returns the members of a group that have failed or left.
+    /// Returns the members of a group that have failed or left, and may return with their state.
     fn away(&self, gid: &Gid) -> Group;
     /// Returns whether a peer has the state of an earlier life in this one, or `None` if it has not said so yet.
     fn continues(&self, peer: &Nid, life: u64) -> Option<bool>;
@@ -84,11 +89,16 @@ struct Hint {
     ordered: Option<Vec<Value>>,
     /// If a node is admitted: the members that it learns of anyway.
     introduced: Mutex<BTreeSet<Nid>>,
+    /// Its part of the memory of all changes.
+    bytes: Allowance,
 }
 
 impl Hint {
-    fn new(MissedEdit { gid, change, rights, ordered }: MissedEdit, before: Weak<GroupConfig>) -> Arc<Hint> {
-        Arc::new(Hint { gid, change, before, rights, ordered, introduced: Mutex::default() })
+    fn new(edit: MissedEdit, before: Weak<GroupConfig>, of_all: &Allowance) -> Arc<Hint> {
+        let MissedEdit { gid, change, rights, ordered } = edit;
+        let mut bytes = of_all.share();
+        bytes.set(ordered.iter().flatten().map(Value::memory_bytes).sum());
+        Arc::new(Hint { gid, change, before, rights, ordered, introduced: Mutex::default(), bytes })
     }
 
     /// Returns the hint that lets a node add another one after this admission. A node with rosters needs none, so it gets the same edit.
@@ -97,6 +107,7 @@ impl Hint {
         Hint::new(
             MissedEdit { gid: self.gid.clone(), change, rights: self.rights, ordered: self.ordered.clone() },
             Weak::new(),
+            &self.bytes,
         )
     }
 
@@ -144,17 +155,30 @@ enum Step {
 }
 
 /// The changes that wait on one node.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Handoff {
     peers: BTreeMap<Nid, Waiting>,
     numbers: u64,
     bounds: Bounds,
+    bytes: Allowance,
+}
+
+impl Default for Handoff {
+    fn default() -> Handoff {
+        Handoff::within(Bounds::default())
+    }
 }
 
 impl Handoff {
     #[doc(hidden)]
     pub fn within(bounds: Bounds) -> Handoff {
-        Handoff { bounds, ..Handoff::default() }
+        Handoff { peers: BTreeMap::new(), numbers: 0, bounds, bytes: Allowance::new(MAX_HINT_BYTES) }
+    }
+
+    /// Returns the memory of the changes that wait.
+    #[doc(hidden)]
+    pub const fn bytes(&self) -> &Allowance {
+        &self.bytes
     }
 
     /// Returns how many changes wait, and their bound.
@@ -175,7 +199,7 @@ impl Handoff {
             return false;
         }
         let before = known.groups().entry(&edit.gid).map(|entry| Arc::downgrade(&entry.config)).unwrap_or_default();
-        let missed = Hint::new(edit, before);
+        let missed = Hint::new(edit, before, &self.bytes);
         missed.strangers(members_of(known.groups(), &missed.gid).chain(away.iter().map(|(_, member)| &member.node)));
         for (_, member) in away.iter() {
             self.add(member.nid, missed.clone(), known.swim());
@@ -190,7 +214,7 @@ impl Handoff {
     /// Notes that these members have not answered a change.
     #[doc(hidden)]
     pub fn keep_for_silent(&mut self, silent: &[Nid], edit: MissedEdit, groups: &Groups, swim: &Swim<Nid>) {
-        let missed = Hint::new(edit, Weak::new());
+        let missed = Hint::new(edit, Weak::new(), &self.bytes);
         missed.strangers(members_of(groups, &missed.gid));
         for peer in silent {
             self.add(*peer, missed.clone(), swim);
@@ -199,12 +223,16 @@ impl Handoff {
     }
 
     fn drop_oldest(&mut self) {
-        let mut numbers: Vec<u64> = self.peers.values().flat_map(|waiting| waiting.hints.keys().copied()).collect();
-        if let Some(excess) = numbers.len().checked_sub(self.capacity()) {
-            let oldest = *numbers.select_nth_unstable(excess).1;
-            for waiting in self.peers.values_mut() {
-                waiting.hints.retain(|number, _| *number >= oldest);
-            }
+        let (mut count, most) = self.fill();
+        let first = |peer: Nid, waiting: &Waiting| Some(Reverse((*waiting.hints.first_key_value()?.0, peer)));
+        let mut oldest = BinaryHeap::from_iter(self.peers.iter().filter_map(|(peer, waiting)| first(*peer, waiting)));
+        while (count > most || self.bytes.held() > self.bytes.most())
+            && let Some(Reverse((_, peer))) = oldest.pop()
+            && let Some(waiting) = self.peers.get_mut(&peer)
+        {
+            waiting.hints.pop_first();
+            count -= 1;
+            oldest.extend(first(peer, waiting));
         }
     }
 
@@ -229,11 +257,11 @@ impl Handoff {
         let swim = known.swim();
         let mut due = Vec::new();
         self.peers.retain(|peer, waiting| {
-            let (Some(status), Some(to)) = (swim.status(peer), known.address(peer)) else { return false };
-            let life = swim.incarnation_of(peer).map_or(0, |incarnation| incarnation.life);
-            if status != Status::Alive {
-                return !waiting.hints.is_empty();
+            if swim.status(peer) != Some(Status::Alive) {
+                return !waiting.hints.is_empty() && swim.remembers(peer);
             }
+            let Some(to) = known.address(peer) else { return false };
+            let life = swim.incarnation_of(peer).map_or(0, |incarnation| incarnation.life);
             if ![0, life].contains(&waiting.life) && known.continues(peer, life) != Some(true) {
                 // A peer that has forgotten its groups learns them anew. It may not have said yet whether it has.
                 return known.continues(peer, life).is_none();

@@ -15,7 +15,7 @@ pub enum Outcome {
     Unsupported,
     /// It is stopping.
     Ending,
-    /// Nobody listens at its address.
+    /// Nobody listens at its address, or another node does.
     Refused,
     /// Nothing is known: the time is over, the connection broke, or the node there does not accept this node's key.
     Silent,
@@ -30,7 +30,7 @@ impl Outcome {
     /// Classifies its error.
     pub fn of_error(why: &CallError) -> Outcome {
         match (&why.kind, why.performed()) {
-            _ if why.is_refusal() => Outcome::Refused,
+            _ if why.is_refusal() || why.is_misdirected() => Outcome::Refused,
             _ if why.lacks_method() => Outcome::Unsupported,
             (_, Performed::Yes) => Outcome::Answered,
             (ErrorKind::Stopping, _) => Outcome::Ending,

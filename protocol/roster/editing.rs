@@ -80,7 +80,9 @@ impl Rosters {
             is_command: among.is_none(),
             follower: is_follower.then_some(self.me),
             // a node that is away may be in a group of this name that no other node knows
-            is_public: among.is_none() && is_put && self.absent.keys().any(|nid| !self.may_know_of(gid, nid)),
+            is_public: among.is_none()
+                && is_put
+                && self.absent.keys().any(|nid| !self.has_retired(nid) && !self.may_know_of(gid, nid)),
             ..Order::default()
         }
     }
@@ -132,6 +134,7 @@ impl Rosters {
                 format!("no clock shows the time {}", order.stamp.time),
             ));
         }
+        self.set_clock(clock);
         let draft = self.draft(edit, order, groups)?;
         match self.later_time(&draft, order) {
             Some(time) if !order.is_late => Err(objection(&draft.gid, time)),
@@ -202,7 +205,7 @@ impl Rosters {
     }
 
     /// Checks an edit, and turns it into a layer.
-    fn draft(&self, edit: Edit, order: &Order, groups: &Groups) -> Result<Draft, CallError> {
+    fn draft(&mut self, edit: Edit, order: &Order, groups: &mut Groups) -> Result<Draft, CallError> {
         let gid = edit.gid().clone();
         let stamp = order.stamp;
         let mut text = None;
@@ -213,6 +216,7 @@ impl Rosters {
                     NodeSet::Nodes(set) => groups.share_set(&set),
                     NodeSet::Text(set) => groups.read_set(text.insert(set))?,
                 };
+                self.make_room_for(&gid, groups);
                 groups.check_put(&config, &set)?;
                 Layer::of_base(Base::of(stamp, Arc::new(config), set))
             }

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     declarations::Declaration,
-    layer::{Layer, fold},
+    layer::{Layer, fold, is_zero},
     layers::Roster,
     machine::Rosters,
     snapshot::Snapshot,
@@ -62,6 +62,12 @@ pub struct RosterQuery {
     lacking_sets: BTreeSet<Gid>,
     /// Whether the sender has its members from a disk, and so not from pages that carry their declarations.
     is_restored: bool,
+    /// The time before which the sender's deletions are dormant.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    horizon: u64,
+    /// The further groups of which the sender has a view. The receiver may have their dormant deletions.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    shown: BTreeSet<Gid>,
 }
 
 /// The answer to a [`RosterQuery`].
@@ -71,6 +77,9 @@ pub struct RosterPage {
     pub rosters: Vec<Snapshot>,
     /// Whether further ones follow.
     pub has_more: bool,
+    /// The time before which the sender's deletions are dormant.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    horizon: u64,
 }
 
 impl RosterQuery {
@@ -114,7 +123,8 @@ impl RosterPage {
 impl Rosters {
     /// Returns the hash of the shared layers that concern both this node and a peer, or 0 if there are none.
     pub fn hash_for(&self, peer: &Nid) -> u64 {
-        let common = self.concerning(peer, None).filter(|roster| roster.concerns(&self.me, &self.declarations));
+        let common =
+            self.concerning(peer, None, self.horizon).filter(|roster| roster.concerns(&self.me, &self.declarations));
         let named = |roster: &Roster| {
             // this differs if one of two members has not copied the set yet
             let has_set = roster.founding_put().is_some()
@@ -129,15 +139,20 @@ impl Rosters {
         self.rosters.range::<Gid, _>((start, Bound::Unbounded)).map(|(_, roster)| &**roster)
     }
 
-    fn concerning(&self, peer: &Nid, after: Option<&Gid>) -> impl Iterator<Item = &Roster> {
-        self.rosters_after(after)
-            .filter(|roster| !roster.shared().is_empty() && roster.concerns(peer, &self.declarations))
+    fn concerning(&self, peer: &Nid, after: Option<&Gid>, horizon: u64) -> impl Iterator<Item = &Roster> {
+        let is_dormant = self.dormancy(peer, horizon);
+        self.rosters_after(after).filter(move |roster| {
+            !is_dormant(roster) && !roster.shared().is_empty() && roster.concerns(peer, &self.declarations)
+        })
     }
 
     /// Creates the query for the first page, or for the one after a group.
-    pub fn query(&self, peer: &Nid, purpose: Purpose, after: Option<Gid>) -> RosterQuery {
-        let held = self.concerning(peer, after.as_ref());
-        let held = held.map(|roster| (roster.gid.clone(), (roster.hash(), roster.shared().base_stamp()))).collect();
+    pub fn query(&self, peer: &Nid, purpose: Purpose, after: Option<Gid>, groups: &Groups) -> RosterQuery {
+        let held = self.concerning(peer, after.as_ref(), self.horizon_for(purpose, self.horizon));
+        let held =
+            BTreeMap::from_iter(held.map(|roster| (roster.gid.clone(), (roster.hash(), roster.shared().base_stamp()))));
+        let shown =
+            groups.names().filter(|gid| !gid.is_all() && Some(*gid) > after.as_ref() && !held.contains_key(*gid));
         let names = |is_meant: &dyn Fn(&Roster) -> bool| {
             self.rosters_after(after.as_ref())
                 .filter(|roster| is_meant(roster))
@@ -146,6 +161,8 @@ impl Rosters {
         };
         RosterQuery {
             purpose,
+            horizon: self.horizon,
+            shown: shown.cloned().collect(),
             held,
             offered_sets: names(&|roster| self.offers_set(roster, peer)),
             lacking_sets: names(&|roster| self.lacks_set(roster)),
@@ -158,18 +175,23 @@ impl Rosters {
     pub fn owes_query(&self, query: &RosterQuery) -> bool {
         let differs = |gid: &Gid, hash: u64| self.rosters.get(gid).is_none_or(|roster| roster.hash() != hash);
         let lacks_set = |gid: &Gid| self.rosters.get(gid).is_some_and(|roster| self.lacks_set(roster));
+        let may_hide_deletions = query.horizon > 0;
         query.purpose != Purpose::Reply
-            && (query.held.iter().any(|(gid, (hash, _))| differs(gid, *hash))
+            && (may_hide_deletions
+                || query.held.iter().any(|(gid, (hash, _))| differs(gid, *hash))
                 || query.offered_sets.iter().any(lacks_set))
     }
 
     /// Answers the query of a peer.
     pub fn answer(&self, peer: &Nid, query: &RosterQuery, groups: &Groups) -> RosterPage {
-        let mut page = RosterPage::default();
+        let mut page = RosterPage { horizon: self.horizon, ..RosterPage::default() };
         let mut size = 0;
-        for snapshot in
-            self.rosters_after(query.after.as_ref()).filter_map(|roster| self.difference(roster, peer, query, groups))
-        {
+        let horizon = self.horizon.max(query.horizon);
+        let is_dormant = self.dormancy(peer, self.horizon_for(query.purpose, horizon));
+        let is_named = |gid: &Gid| query.held.contains_key(gid) || query.shown.contains(gid);
+        let wanted =
+            self.rosters_after(query.after.as_ref()).filter(|roster| !is_dormant(roster) || is_named(&roster.gid));
+        for snapshot in wanted.filter_map(|roster| self.difference(roster, peer, query, groups)) {
             size += 1
                 + snapshot.len()
                 + (snapshot.shared.option_bytes() + snapshot.private.option_bytes()) / BYTES_PER_NODE;
@@ -216,9 +238,7 @@ impl Rosters {
 
     /// Returns whether a newcomer gets a declaration with the pages of this node's members.
     pub(super) fn is_on_pages(&self, declaration: &Declaration) -> bool {
-        !declaration.is_partial
-            && declaration.groups.len() < peer::MAX_LISTED_GROUPS
-            && !self.is_expelled(&declaration.nid)
+        !declaration.is_partial && declaration.groups.len() < peer::MAX_LISTED_GROUPS
     }
 
     /// Takes the rosters of a page. `watch` is asked for each member that this node has not met, and says whether the membership has
@@ -234,8 +254,12 @@ impl Rosters {
         groups: &mut Groups,
     ) -> Result<(), CallError> {
         self.check_room(&page.rosters)?;
+        self.raise_horizon(page.horizon);
         for mut snapshot in page.rosters {
             let gid = snapshot.gid.clone();
+            if self.has_forgotten(&snapshot, purpose) {
+                continue;
+            }
             let hash = self.rosters.get(&gid).map_or(0, |roster| roster.hash());
             let joins = purpose == Purpose::Join;
             let inherits = self.inherits(&snapshot, joins, groups);
@@ -255,7 +279,8 @@ impl Rosters {
                 roster.drop_copy_before(stamp, &self.me);
             }
             self.take_in(snapshot, watch, groups);
-            if !joins && (inherits || self.rosters[&gid].hash() != hash) {
+            self.yield_to_late_edit(&gid, groups);
+            if !joins && (inherits || self.rosters.get(&gid).is_some_and(|roster| roster.hash() != hash)) {
                 let neighbours = groups.entry(&gid).ok().and_then(|entry| entry.members.around(&self.me));
                 for neighbour in neighbours.into_iter().flatten() {
                     self.note_behind(&gid, &neighbour, groups);

@@ -84,19 +84,6 @@ impl Roster {
         }
     }
 
-    /// Passes on the farewells from before the first shared edit of a locally put group. A node that was killed while it stopped may have
-    /// told only some members.
-    fn share_retirements(&mut self) {
-        if !self.follows || self.shared().is_empty() {
-            return;
-        }
-        for (nid, stamp) in std::mem::take(&mut self.retirements) {
-            if self.founding_put().is_some() && self.private.latest(Some(&nid)) == stamp {
-                self.merge(Side::Shared, Layer::of_mark(nid, Mark::out(stamp)));
-            }
-        }
-    }
-
     /// Returns whether a member of the founding put has started without its state since, which only a former process of this node may have seen.
     pub(super) fn was_lost_by(&self, declaration: &Declaration) -> bool {
         self.is_stored

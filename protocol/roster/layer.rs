@@ -158,6 +158,12 @@ impl Layer {
         self.base.as_ref().map(|base| base.stamp)
     }
 
+    /// Returns the time of the del, if nobody has been seated since.
+    pub(super) fn deleted_at(&self) -> Option<u64> {
+        let del = self.base.as_ref().filter(|base| base.put.is_none())?;
+        self.marks.values().all(|mark| mark.seat.is_none()).then_some(del.stamp.time)
+    }
+
     /// Returns whether this layer alone has the node in the group.
     pub(super) fn seats(&self, nid: &Nid) -> bool {
         match self.marks.get(nid) {

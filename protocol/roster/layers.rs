@@ -23,6 +23,14 @@ pub(super) enum Side {
     Private,
 }
 
+/// The farewell of a node without a data directory.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Retirement {
+    pub stamp: Stamp,
+    /// Whether it has come after the node's next start. That process may have copied the group, and hears only of shared marks.
+    pub is_late: bool,
+}
+
 /// What a node knows of the edits of one group. It may hold no view of the group.
 #[derive(Debug)]
 pub(super) struct Roster {
@@ -30,6 +38,8 @@ pub(super) struct Roster {
     shared: Layer,
     /// The hash of `shared`, once it was needed.
     hash: OnceCell<u64>,
+    /// When `shared` has deleted the group. Each probe reads this of every roster.
+    deleted_at: Option<u64>,
     pub private: Layer,
     /// Whether the shared layer counts here. It does not if the group was put locally, and the layer edits another set of that name.
     pub follows: bool,
@@ -40,7 +50,9 @@ pub(super) struct Roster {
     /// The nodes that a private edit has removed while they were away. They may think that they are still in the group.
     pub barred: BTreeSet<Nid>,
     /// The private marks that come from farewells, until members compare this roster.
-    pub retirements: BTreeMap<Nid, Stamp>,
+    pub retirements: BTreeMap<Nid, Retirement>,
+    /// Whether this node has dropped its view for lack of members, and makes it again for the next one.
+    pub is_vacated: bool,
     /// What the views of the group have said of this node.
     pub tenure: Tenure,
     /// The version of the machine at the last change.
@@ -53,12 +65,14 @@ impl Roster {
             gid,
             shared: Layer::default(),
             hash: OnceCell::new(),
+            deleted_at: None,
             private: Layer::default(),
             follows: true,
             shown: None,
             is_stored: false,
             barred: BTreeSet::new(),
             retirements: BTreeMap::new(),
+            is_vacated: false,
             tenure: Tenure::Removed,
             version: 0,
         }
@@ -79,11 +93,20 @@ impl Roster {
         *self.hash.get_or_init(|| self.shared.hash())
     }
 
+    pub(super) const fn deleted_at(&self) -> Option<u64> {
+        self.deleted_at
+    }
+
+    pub(super) fn is_unedited(&self) -> bool {
+        self.shared.is_empty() && self.private.is_empty()
+    }
+
     pub(super) fn merge(&mut self, side: Side, edits: Layer) {
         match side {
             Side::Shared => {
                 self.hash.take();
                 self.shared.merge(edits);
+                self.deleted_at = self.shared.deleted_at();
             }
             Side::Private => {
                 // nobody has to hear of a private put, so it needs no record of the former members
@@ -180,6 +203,11 @@ impl Roster {
         let declarers = declarations.all_naming(&self.gid).map(|declaration| declaration.nid);
         let marked = self.layers().flat_map(|layer| layer.marks.keys().copied());
         self.base().into_iter().flat_map(Base::nodes).chain(marked).chain(declarers)
+    }
+
+    /// Iterates over the nodes in the roster, dead or alive. One can come several times.
+    pub(super) fn members<'a>(&'a self, declarations: &'a Declarations) -> impl Iterator<Item = Nid> {
+        self.candidates(declarations).filter(|nid| self.lists(nid, declarations))
     }
 
     /// Returns whether an operator has removed a node from this roster, which is that of `all`, and it has not started since.

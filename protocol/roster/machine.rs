@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::{
     declarations::{Declaration, Declarations, MemberTable},
+    journal::Journal,
     layer::{Base, Layer},
     layers::Roster,
     stamp::Stamp,
@@ -16,6 +17,7 @@ use crate::{
     group::{Group, Groups, Seat},
     identity::{Gid, Nid, NodeAddr},
     peer::{self, known::Known},
+    swim::SwimConfig,
     tenure::Tenure,
 };
 
@@ -29,10 +31,22 @@ pub struct Rosters {
     pub(super) declarations: Declarations,
     /// The lives that a former process has stored, of the peers whose whole declarations have yet to arrive.
     pub(super) undeclared: BTreeMap<Nid, u64>,
-    /// The nodes that have failed or left. One that is neither here, nor expelled, nor in the view of `all` counts as gone, too.
+    /// The nodes that have failed or left. One that is neither here, nor `hidden`, nor in the view of `all` counts as gone, too.
     pub(super) absent: BTreeMap<Nid, Absence>,
     /// The nodes that the roster of `all` expels. They stay in their other groups.
     pub(super) expelled: BTreeSet<Nid>,
+    /// Those of them that `all` would list otherwise. The membership watches them like any member.
+    pub(super) hidden: BTreeMap<Nid, NodeAddr>,
+    /// The last farewell of each node that has stopped without a data directory.
+    pub(super) retired: BTreeMap<Nid, Stamp>,
+    /// How many records of the membership had expired when the rosters last followed that.
+    pub(super) pruned_at: u64,
+    /// The age at which they expire.
+    pub(super) forget_after: Duration,
+    /// The time before which deletions are dormant. See `deletions.rs`.
+    pub(super) horizon: u64,
+    /// The time of day at the last edit or comparison, in microseconds.
+    pub(super) clock: u64,
     /// The time since the node started.
     pub(super) now: Duration,
     /// When this node, alone until then, was brought into a cluster. Zero for every other node.
@@ -42,6 +56,7 @@ pub struct Rosters {
     /// The view that was deleted last. A del may arrive twice, or after a comparison has brought it.
     pub(super) last_deleted: Option<(Gid, Arc<Group>)>,
     pub(super) version: u64,
+    pub(super) journal: Journal,
     pub(super) services: ServiceChanges,
     pub(super) news: RosterNews,
     pub(super) bounds: Bounds,
@@ -79,8 +94,10 @@ impl ServiceChanges {
 pub struct RosterNews {
     /// The groups whose views have changed.
     pub changed: BTreeSet<Gid>,
-    /// The nodes that have become [expelled](Rosters::is_expelled), or have ceased to be, with their addresses if these are known.
-    pub expulsions: BTreeMap<Nid, Option<NodeAddr>>,
+    /// The nodes that `all` has come to [hide](Rosters::hidden).
+    pub hidden: Vec<NodeAddr>,
+    /// The nodes that it takes back, and that this node has not met.
+    pub readmitted: Vec<NodeAddr>,
     /// The peers that may lack an edit.
     pub behind: BTreeSet<Nid>,
     /// The newcomers that may lack a locally put set. No call brings it, and their own calls miss its members until they have it.
@@ -110,15 +127,34 @@ impl Rosters {
             undeclared: BTreeMap::new(),
             absent: BTreeMap::new(),
             expelled: BTreeSet::new(),
+            hidden: BTreeMap::new(),
+            retired: BTreeMap::new(),
+            pruned_at: 0,
+            forget_after: SwimConfig::default().forget_after,
+            horizon: 0,
+            clock: 0,
             now: Duration::ZERO,
             introduced: Duration::ZERO,
             last_time: 0,
             last_deleted: None,
             version: 0,
+            journal: Journal::default(),
             services: ServiceChanges::default(),
             news: RosterNews::default(),
             bounds: groups.bounds(),
         }
+    }
+
+    /// Returns the rosters of a node that forgets its members at this age.
+    #[must_use]
+    pub fn forgetting_after(self, forget_after: Duration) -> Rosters {
+        Rosters { forget_after, ..self }
+    }
+
+    /// Notes the time of day in microseconds. Call this before each step of a comparison.
+    pub fn set_clock(&mut self, clock: u64) {
+        self.clock = clock;
+        self.advance_horizon();
     }
 
     /// Returns a number that rises with each change of a roster or a view.
@@ -141,9 +177,15 @@ impl Rosters {
         self.expelled.contains(nid)
     }
 
-    /// Iterates over these peers.
-    pub fn expelled(&self) -> impl Iterator<Item = Nid> {
-        self.expelled.iter().copied()
+    /// Returns when that was, in milliseconds since 1970.
+    pub fn expelled_at(&self, nid: &Nid) -> Option<u64> {
+        let mark = self.rosters.get("all")?.mark(nid).filter(|_| self.is_expelled(nid))?;
+        Some(mark.stamp.time / 1_000)
+    }
+
+    /// Iterates over the expelled peers that have neither failed nor left.
+    pub fn hidden(&self) -> impl Iterator<Item = &NodeAddr> {
+        self.hidden.values()
     }
 
     /// Returns whether a node gets no rumors of a group: a shared edit has removed it, or any edit while it was away, and nothing has
@@ -218,9 +260,15 @@ impl Rosters {
         self.declarations.of(nid).filter(|declaration| !declaration.is_partial)
     }
 
+    pub(super) fn remove_roster(&mut self, gid: &Gid) {
+        self.roster_mut(gid);
+        self.rosters.remove(gid);
+    }
+
     /// Returns a roster that is about to change.
     pub(super) fn roster_mut(&mut self, gid: &Gid) -> &mut Roster {
         self.version += 1;
+        self.journal.note(self.version, gid);
         let roster = self.rosters.entry(gid.clone()).or_insert_with(|| Box::new(Roster::new(gid.clone())));
         roster.version = self.version;
         roster

@@ -26,10 +26,14 @@
 //! have no rosters, and get calls and listings that are made from the view (`listings.rs`).
 
 mod declarations;
+mod deletions;
 mod edit;
 mod editing;
 mod exchange;
+mod farewells;
+mod forgetting;
 mod inheriting;
+mod journal;
 mod layer;
 mod layers;
 mod listings;

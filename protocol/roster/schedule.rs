@@ -21,8 +21,6 @@ pub struct Comparisons {
     behind: BTreeSet<Nid>,
     /// The two hashes that still differed after a comparison. Private edits can make a layer concern a pair on one side only.
     explained: BTreeMap<Nid, [u64; 2]>,
-    /// The silent peers that this node does not probe, with the number of probes since they fell silent.
-    silent: BTreeMap<Nid, u64>,
 }
 
 impl Comparisons {
@@ -52,23 +50,8 @@ impl Comparisons {
         }
     }
 
-    /// Notes whether a peer that this node does not probe has still to answer. It is asked again after pauses that double.
-    pub fn note_silence(&mut self, peer: Nid, is_silent: bool) {
-        if !is_silent {
-            self.silent.remove(&peer);
-        } else if self.silent.len() < MAX_PEERS {
-            self.silent.entry(peer).or_default();
-        }
-    }
-
     /// Notes that this node sends a probe.
     pub fn note_probe(&mut self) {
-        for (peer, probes) in &mut self.silent {
-            *probes += 1;
-            if probes.is_power_of_two() {
-                self.behind.insert(*peer);
-            }
-        }
         if let Some(peer) = self.behind.pop_first() {
             self.plan(peer, Purpose::Repair, 0);
         }

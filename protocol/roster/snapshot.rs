@@ -207,13 +207,16 @@ impl Rosters {
         }
         self.conclude(&gid, touched, groups);
         for nid in named {
-            let is_unmet = groups.has(&gid) && !groups.has_met(&nid) && !self.absent.contains_key(&nid);
+            let is_unmet = groups.has(&gid)
+                && !groups.has_met(&nid)
+                && !self.hidden.contains_key(&nid)
+                && !self.absent.contains_key(&nid);
             let Some(seat) = is_unmet.then(|| self.rosters[&gid].seat(&nid, &self.declarations)).flatten() else {
                 continue;
             };
             if gone.contains(&nid) {
                 self.depart(&seat.node, groups);
-            } else if !self.is_expelled(&nid) && watch(&seat.node) {
+            } else if watch(&seat.node) {
                 self.arrive(&seat.node, groups);
             }
         }
@@ -238,6 +241,9 @@ impl Rosters {
 
     /// Checks that all layers together stay within twice the bounds of the views.
     pub(super) fn check_room(&self, snapshots: &[Snapshot]) -> Result<(), CallError> {
+        if snapshots.is_empty() {
+            return Ok(());
+        }
         let held = self.rosters.values().flat_map(|roster| [roster.shared(), &roster.private]);
         let layers = held.chain(snapshots.iter().flat_map(|snapshot| [&snapshot.shared, &snapshot.private]));
         let nodes: usize = layers.clone().map(Layer::len).sum();

@@ -23,7 +23,7 @@ use super::{
 use crate::{
     call::CallError,
     group::{Group, GroupConfig, Groups},
-    identity::{Gid, Nid},
+    identity::{Gid, Nid, NodeAddr},
 };
 
 /// A roster in the state file.
@@ -67,6 +67,11 @@ impl Rosters {
         self.rosters.keys()
     }
 
+    /// Iterates over the groups whose rosters have changed or gone after a [version](Self::version), if these are known.
+    pub(crate) fn changed_since(&self, version: u64) -> Option<impl Iterator<Item = &Gid>> {
+        self.journal.since(version)
+    }
+
     /// Returns the [version](Self::version) of the last change of a roster.
     pub(crate) fn version_of(&self, gid: &Gid) -> Option<u64> {
         self.rosters.get(gid).map(|roster| roster.version)
@@ -78,7 +83,7 @@ impl Rosters {
         if let Some(roster) = self.rosters.get(gid) {
             snapshot.shared = roster.shared().clone();
             snapshot.private = roster.private.clone();
-            snapshot.declarers = self.declarers(roster, |_| view.is_some());
+            snapshot.declarers = self.declarers(roster, |_| view.is_some() || roster.is_vacated);
             snapshot.is_restricted = [roster.shared(), &roster.private]
                 .into_iter()
                 .filter_map(Layer::put)
@@ -116,7 +121,17 @@ impl Rosters {
             );
         }
         self.restore_expulsions(&all, is_of_earlier_release, clock, groups);
+        self.set_clock(clock);
         refused
+    }
+
+    /// Takes the stored members out of the views that are not known to be alive.
+    pub fn restore_absences<'a>(&mut self, nodes: impl Iterator<Item = &'a NodeAddr>, groups: &mut Groups) {
+        if self.is_watching {
+            for node in nodes {
+                self.depart(node, groups);
+            }
+        }
     }
 
     fn restore_group(
@@ -145,6 +160,7 @@ impl Rosters {
                 self.depart(&member.node, groups);
             }
         }
+        let is_vacated = !groups.has(gid) && !snapshot.declarers.is_empty();
         for (WrittenNode(node), started) in snapshot.declarers {
             let declaration = Declaration::partial(node, started, gid.clone());
             let declaration = match self.declarations.of(&declaration.nid) {
@@ -156,6 +172,7 @@ impl Rosters {
         self.rosters.remove(gid);
         let roster = self.roster_mut(gid);
         roster.is_stored = true;
+        roster.is_vacated = is_vacated;
         roster.merge(Side::Shared, snapshot.shared);
         roster.merge(Side::Private, snapshot.private);
         if let Some(roster) = self.rosters.get_mut(gid) {

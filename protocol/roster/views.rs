@@ -17,6 +17,9 @@ use crate::{
 /// The most rosters, with those of deleted groups and of other nodes' groups. A guess: as many of these as a node has groups.
 pub(super) const MAX_ROSTERS: usize = 2 * MAX_GROUPS;
 
+/// The most removals in a layer on a node that has heard of no member yet: as many as a cluster can have by default.
+const MAX_UNJUDGED_REMOVALS: usize = 262_144;
+
 impl Rosters {
     /// Returns how many rosters there are, and their bound.
     pub fn fill(&self) -> (usize, usize) {
@@ -55,20 +58,14 @@ impl Rosters {
         roster.merge(side, edits);
         let layer = self.rosters[gid].layer(side);
         let matters = |nid: &Nid| self.declarations.of(nid).is_some() || groups.has_met(nid);
-        if let Some(compaction) = layer.compaction(self.bounds.or(Bounded::Removals, MAX_REMOVALS), matters) {
+        // a roster can reach a newcomer before the members of its seed, and all of them would look forgotten
+        let knows_members = side == Side::Private || self.declarations.len() > 1 || self.pruned_at > 0;
+        let most = self.bounds.or(Bounded::Removals, MAX_REMOVALS);
+        if let Some(compaction) = layer.compaction(if knows_members { most } else { MAX_UNJUDGED_REMOVALS }, matters) {
             touched.extend(layer.marked());
             self.roster_mut(gid).merge(side, compaction);
         }
         touched
-    }
-
-    /// Forgets a group that has no view here: the one that was deleted first, or else the one that was put first.
-    fn forget_oldest_roster(&mut self, groups: &Groups) {
-        let unshown = self.rosters.values().filter(|roster| !groups.has(&roster.gid));
-        let oldest = unshown.min_by_key(|roster| (roster.base().is_none_or(|base| base.put.is_some()), roster.shown));
-        if let Some(gid) = oldest.map(|roster| roster.gid.clone()) {
-            self.rosters.remove(&gid);
-        }
     }
 
     /// Brings a view up to date after its roster has changed for some nodes. A node has a view from when it is in the group, or is
@@ -79,9 +76,12 @@ impl Rosters {
         let has_new_base = std::mem::replace(&mut roster.shown, stamp) != stamp;
         let is_deleted = roster.base().is_some_and(|base| base.put.is_none());
         let is_member = roster.lists(&self.me, &self.declarations);
+        roster.is_vacated &= !(has_new_base && is_deleted);
         match (groups.has(gid), has_new_base) {
             (false, _) if !is_member => {}
-            (true, true) if is_deleted && !is_member => self.hide(gid, groups),
+            (true, true) if is_deleted && !is_member => {
+                self.last_deleted = self.hide(gid, groups).map(|view| (gid.clone(), view));
+            }
             (false, _) | (true, true) => {
                 if let Err(why) = self.show(gid, groups) {
                     self.services.refused.push((gid.clone(), why));
@@ -93,17 +93,18 @@ impl Rosters {
         self.update_era(gid, groups);
     }
 
-    fn hide(&mut self, gid: &Gid, groups: &mut Groups) {
-        if let Ok(view) = groups.del(gid) {
-            self.last_deleted = Some((gid.clone(), view));
-            self.services.replaced.insert(gid.clone());
-            self.note_change(gid);
-        }
+    /// Drops a view, and returns it.
+    pub(super) fn hide(&mut self, gid: &Gid, groups: &mut Groups) -> Option<Arc<Group>> {
+        let view = groups.del(gid).ok()?;
+        self.services.replaced.insert(gid.clone());
+        self.note_change(gid);
+        Some(view)
     }
 
     /// Makes a view anew. It shares the memory of the set that was put for as long as it equals that.
     pub(super) fn show(&mut self, gid: &Gid, groups: &mut Groups) -> Result<(), CallError> {
-        self.roster_mut(gid);
+        self.make_room_for(gid, groups);
+        self.roster_mut(gid).is_vacated = false;
         let roster = &self.rosters[gid];
         let mut entry = match roster.base().and_then(|base| base.put.as_ref()) {
             Some(put) => {
@@ -145,24 +146,9 @@ impl Rosters {
 
     /// Gives a node its seat in a view, or takes it out.
     pub(super) fn update(&mut self, gid: &Gid, nid: &Nid, groups: &mut Groups) {
+        let is_expelled = gid.is_all() && self.update_expulsion(nid, groups);
         let Some(roster) = self.rosters.get(gid) else { return };
         let seat = if gid.is_all() {
-            let is_expelled = *nid != self.me && roster.expels(nid, &self.declarations);
-            let is_new = if is_expelled { self.expelled.insert(*nid) } else { self.expelled.remove(nid) };
-            if is_new && self.is_watching {
-                let seat = groups
-                    .entry(gid)
-                    .ok()
-                    .and_then(|all| all.members.seat_of(nid))
-                    .or_else(|| roster.seat(nid, &self.declarations));
-                self.news.expulsions.insert(*nid, seat.map(|seat| seat.node));
-                if self.awaits_answer(nid) {
-                    self.news.behind.insert(*nid);
-                }
-            }
-            if self.lacks_declaration(nid) {
-                self.news.behind.insert(*nid);
-            }
             match roster.assigned_seat(nid) {
                 Some(seat) if groups.has_met(nid) => Some(seat),
                 _ if is_expelled => None,
@@ -205,7 +191,7 @@ impl Rosters {
     pub(super) fn is_there(&self, gid: &Gid, nid: &Nid, groups: &Groups) -> bool {
         match self.absent.get(nid) {
             Some(absence) => absence.named_in.contains(gid),
-            None => !self.is_watching || groups.has_met(nid) || self.is_expelled(nid),
+            None => !self.is_watching || groups.has_met(nid) || self.hidden.contains_key(nid),
         }
     }
 

@@ -91,6 +91,9 @@ pub struct GossipConfig {
     /// If there are more, those whose last rumor is oldest are forgotten, and rumors of that age from unknown origins
     /// are rejected. It should be several times `retained_count`, so that no peer holds such old rumors.
     pub origins: usize,
+    /// The number of such pairs from which those are forgotten whose rumors have expired, which costs no rumor. Default: no such bound.
+    #[doc(hidden)]
+    pub past_origins: usize,
     /// The most lives remembered of one origin. From 1; default 64. If that many are known, rumors of an earlier
     /// life count as seen.
     ///
@@ -166,6 +169,7 @@ impl Default for GossipConfig {
             calm_age: Duration::from_secs(60),
             transit: Duration::from_secs(5),
             origins: 16_384,
+            past_origins: usize::MAX,
             lives: 64,
             gaps: 1024,
             opaque_ids: 16_384,

@@ -466,8 +466,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 if let Some(sent) = self.finish(token, turn.now, turn.out) {
                     self.failed(turn, token, sent);
                 } else if token.number as u32 == self.comparison {
-                    self.comparison = 0;
-                    self.schedule.failed();
+                    self.comparison_failed(turn);
                 } else {
                     self.entry_answer(turn, token, None);
                 }

@@ -51,6 +51,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             && from != self.me
             && (!self.has_seen(id) || self.lacks_again(id))
             && self.disbelieves(turn.view, id).is_none();
+        if lacking {
+            self.schedule.note_progress();
+        }
         if lacking && !turn.view.is_over_share(id) {
             let limit = self.config.wanted;
             self.traffic_mut().wants.note(id, from, discovery, limit);
@@ -193,6 +196,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     pub(super) fn hold(&mut self, id: &Id<P>, held: Held<P, M>) {
+        self.schedule.note_progress();
         self.store.insert(id.clone(), held);
         self.store.trim(&self.config);
     }
@@ -235,6 +239,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             }
             total = total.saturating_add(supplied.size.wire);
             rumors.push(supplied);
+        }
+        if !rumors.is_empty() {
+            self.schedule.note_progress();
         }
         Answer::Rumors { rumors, more }
     }

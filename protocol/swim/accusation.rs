@@ -261,7 +261,7 @@ impl<P: PeerId> Swim<P> {
     }
 
     /// Declares a peer dead.
-    fn give_verdict(&mut self, now: Duration, peer: P, incarnation: Incarnation, evidence: Evidence<P>) {
+    pub(super) fn give_verdict(&mut self, now: Duration, peer: P, incarnation: Incarnation, evidence: Evidence<P>) {
         let update = Update { peer, incarnation, claim: Claim::Dead, by: self.me };
         let before = self.outbox.len();
         if self.merge(now, update) {

@@ -19,16 +19,16 @@
 //!
 //! A node has at most [`SwimConfig::asks`](super::SwimConfig::asks) requests per period without an answer. A peer that does
 //! not answer is reported as unreachable, and asked again after a pause that grows with the number of members that share
-//! the work.
+//! the work. If it has lived before, it is removed instead.
 
 use std::time::Duration;
 
 use rand::RngExt;
 
 use super::flight::Flight;
-use super::interface::{MemberEvent, Output, Timer};
+use super::interface::{Evidence, MemberEvent, Output, Timer};
 use super::machine::{Swim, second};
-use super::member::{Contact, Introduction, Member};
+use super::member::{Contact, Introduction, Member, Past};
 use super::standing::Status;
 use crate::Chance;
 use crate::peer_id::PeerId;
@@ -223,8 +223,9 @@ impl<P: PeerId> Swim<P> {
         }
     }
 
-    /// Handles the failure to reach a peer that no member has heard from.
-    pub(super) fn not_heard(&mut self, now: Duration, peer: P, chance: &mut Chance) {
+    /// Handles the failure to reach a peer that no member has heard from since it was put.
+    pub(super) fn not_heard(&mut self, now: Duration, flight: &Flight<P>, chance: &mut Chance) {
+        let peer = flight.peer;
         let Ok(at) = self.position(&peer) else {
             return;
         };
@@ -238,10 +239,58 @@ impl<P: PeerId> Swim<P> {
             self.outbox.push(Output::Inquire { via, peer, timeout: self.whole_timeout() });
         }
         let member = &mut self.members[at];
-        if let (Contact::Pending(past), false) = (member.contact, member.expelled) {
+        if let Contact::Pending(past) = member.contact {
             member.contact = Contact::Unreachable(past);
             member.date(second(now));
-            self.outbox.push(Output::Event(MemberEvent::Unreachable { peer }));
+            if past == Past::Unknown {
+                self.outbox.push(Output::Event(MemberEvent::Unreachable { peer }));
+            }
+        }
+        if member.contact == Contact::Unreachable(Past::Member) {
+            self.judge_former_member(now, at, flight, chance);
+        }
+    }
+
+    /// Removes a peer that has lived, and does not answer since it was put. If it had been removed before, one probe restores that.
+    fn judge_former_member(&mut self, now: Duration, at: usize, flight: &Flight<P>, chance: &mut Chance) {
+        if flight.refused {
+            return self.refused(now, flight.peer, chance);
+        }
+        let member = &self.members[at];
+        let time = now - flight.began + Duration::from_secs(member.age(second(now)));
+        if member.has_ended() || time >= self.config.suspicion_time(1 + self.known, 0, usize::MAX) {
+            let probes = if member.has_ended() { 1 } else { 2 };
+            let evidence = Evidence::Silent { time, probes, confirmed_by: Vec::new() };
+            self.give_verdict(now, flight.peer, member.incarnation, evidence);
+        }
+    }
+
+    /// Notes that a node of another cluster runs at an address. Its answers to calls do not show that a member has lived there.
+    #[doc(hidden)]
+    pub fn note_stranger(&mut self, peer: &P) {
+        self.set_past(peer, Past::Unknown);
+    }
+
+    /// Notes what a peer is of which nobody has had news.
+    pub(super) fn set_past(&mut self, peer: &P, known: Past) {
+        if let Ok(at) = self.position(peer)
+            && !self.members[at].has_ended()
+            && let Contact::Pending(past) | Contact::Unreachable(past) = &mut self.members[at].contact
+        {
+            *past = known;
+        }
+    }
+
+    /// Stops asking an address at which no node has ever answered.
+    #[doc(hidden)]
+    pub fn stop_asking(&mut self, peer: &P) {
+        if let Ok(at) = self.position(peer)
+            && matches!(self.members[at].contact, Contact::Pending(Past::Unknown) | Contact::Unreachable(Past::Unknown))
+            && !self.members[at].expelled
+        {
+            self.end_wait(at);
+            self.members.remove(at);
+            self.unheard -= 1;
         }
     }
 }

@@ -106,9 +106,13 @@ pub struct SwimConfig {
     pub news_interval: Duration,
     /// How many removed peers are remembered, unless the node has had more members than that at once. Count, default 1,024 (a guess; about 56 bytes each with a 32-byte id).
     ///
-    /// Past it those are forgotten first that left, then those that a verdict removed, then those that an operator did;
-    /// the longest gone first. One that is forgotten is no longer tried, and old news can bring it back for a while.
+    /// Past it, the oldest records expire early. Those of peers that an operator removed go last.
     pub remembered: u32,
+    /// For how long a peer that has failed or left is remembered. Time, at least 1 s, default 72 h (Consul's).
+    ///
+    /// Only the time in which this node runs counts. Longer lets more of the operator's edits reach a member that returns, and costs
+    /// more where members come and go. The last failed addresses are still probed afterwards.
+    pub forget_after: Duration,
 }
 
 impl Default for SwimConfig {
@@ -131,6 +135,7 @@ impl Default for SwimConfig {
             members: 262_144,
             news_interval: Duration::from_millis(200),
             remembered: 1_024,
+            forget_after: Duration::from_secs(72 * 3_600),
         }
     }
 }
@@ -178,7 +183,7 @@ pub enum SwimConfigError {
 const LEAST_STALL: Duration = Duration::from_millis(100);
 
 impl SwimConfig {
-    /// The defaults with a protocol period of `interval` instead of a second, and every other time in proportion.
+    /// The defaults with a protocol period of `interval` instead of a second, and the other times of detection in proportion.
     ///
     /// ```
     /// # use chinwag_protocol::prelude as chinwag;
@@ -224,6 +229,7 @@ impl SwimConfig {
             ("reconnect_interval", self.reconnect_interval, TICK, DAY),
             ("restart_time", self.restart_time, Duration::ZERO, DAY),
             ("news_interval", self.news_interval, Duration::ZERO, HOUR),
+            ("forget_after", self.forget_after, Duration::from_secs(1), 3_650 * DAY),
         ] {
             if !(least..=most).contains(&value) {
                 return Err(SwimConfigError::Time { knob, value, least, most });

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{
     interface::{MemberEvent, Output},
     machine::{Swim, second},
-    member::{Contact, Introduction, Member},
+    member::{Contact, Introduction, Member, Past},
     rejoin::RETURNING,
     standing::{Claim, Incarnation, Status, Update},
     statement::{Hearing, Relation, Statement},
@@ -131,6 +131,7 @@ impl<P: PeerId> Swim<P> {
         if matches!(claim, Claim::Alive | Claim::Suspect) {
             self.make_room_for(&peer);
         }
+        let was_stored = self.find(&peer).is_some_and(|member| member.contact == Contact::Stored);
         let (standing, before, life, at) = match self.position(&peer) {
             Ok(at) => {
                 let standing = self.standing(at);
@@ -172,7 +173,7 @@ impl<P: PeerId> Swim<P> {
         let after = member.status();
         let incarnation = member.incarnation;
         let claim = member.claim;
-        if before == Some(Status::Failed) && after.is_known() && incarnation.life == life {
+        if before == Some(Status::Failed) && after.is_known() && incarnation.life == life && !was_stored {
             member.believed_from = second(now + self.config.probe_interval * RETURNING).saturating_add(1);
         }
         self.drift.changed = now;
@@ -191,7 +192,7 @@ impl<P: PeerId> Swim<P> {
         if matches!(after, Status::Failed | Status::Left) {
             self.members[at].date(second(now));
             self.note_announced(now, &peer);
-            self.forget_some();
+            self.forget_some(now);
             self.keep_reconnecting(now);
         }
         true
@@ -451,6 +452,7 @@ impl<P: PeerId> Swim<P> {
 
     /// Handles an answer without a statement.
     pub(super) fn answered(&mut self, now: Duration, peer: P, chance: &mut Chance) {
+        self.set_past(&peer, Past::Member);
         match self.status(&peer) {
             // Calls on large groups travel down trees. If each relay introduced those that answer it, every member
             // would get hundreds of rumors.

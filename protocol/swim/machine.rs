@@ -9,7 +9,7 @@ use super::config::{SwimConfig, SwimConfigError};
 use super::flight::Flight;
 use super::interface::{Input, Output, Timer};
 use super::member::Member;
-use super::parts::{Comparing, Introducing, Leaving, Probing, Reachability, Sweeping, Turn, Vouching};
+use super::parts::{Comparing, Forgetting, Introducing, Leaving, Probing, Reachability, Sweeping, Turn, Vouching};
 use super::standing::{Claim, Incarnation, Status, Update, supersedes};
 use super::statement::{Cluster, Hearing, Statement};
 use super::suspicion::Suspicion;
@@ -54,6 +54,9 @@ pub struct Swim<P> {
     pub(super) probing: Probing,
     pub(super) reachability: Reachability<P>,
     pub(super) sweeping: Sweeping,
+    pub(super) forgetting: Forgetting,
+    /// The removed peers that this node has yet to probe at its start, the first one last.
+    pub(super) recalling: Vec<P>,
     pub(super) reconnecting: bool,
     /// The number of peers that were rejected because the view is full.
     pub(super) turned_away: u64,
@@ -92,6 +95,8 @@ impl<P: PeerId> Swim<P> {
             probing: Probing::default(),
             reachability: Reachability { reached: None, unrefuted: None },
             sweeping: Sweeping::default(),
+            forgetting: Forgetting::default(),
+            recalling: Vec::new(),
             reconnecting: false,
             turned_away: 0,
             outbox: Vec::new(),
@@ -156,6 +161,7 @@ impl<P: PeerId> Swim<P> {
         if was_alone && self.present() > 0 {
             self.found_cluster(chance);
         }
+        self.recall_some(now);
         let held = self.introduce_due(now);
         self.arm_ask(now, held);
         std::mem::take(&mut self.outbox)
@@ -203,12 +209,13 @@ impl<P: PeerId> Swim<P> {
     pub fn since(&self, peer: &P) -> Option<Duration> {
         let member = self.find(peer)?;
         let dated = !matches!(member.status(), Status::Alive | Status::Suspect | Status::Pending);
-        dated.then(|| Duration::from_secs(u64::from(member.since)))
+        dated.then(|| Duration::from_secs(u64::try_from(member.since).unwrap_or(0)))
     }
 
-    /// Iterates over all known peers, including removed ones, in the order of their ids.
+    /// Iterates over all known peers, including removed ones that have not expired, in the order of their ids.
     pub fn peers(&self) -> impl Iterator<Item = (P, Status, Incarnation)> {
-        self.members.iter().map(|member| (member.peer, member.status(), member.incarnation))
+        let remembered = self.members.iter().filter(|member| !member.is_remnant);
+        remembered.map(|member| (member.peer, member.status(), member.incarnation))
     }
 
     /// Returns whether there are peers that no member has heard from.
@@ -216,9 +223,9 @@ impl<P: PeerId> Swim<P> {
         self.unheard > 0
     }
 
-    /// Returns the number of known peers, including removed ones.
+    /// Returns the number of known peers, including removed ones that have not expired.
     pub fn size(&self) -> usize {
-        self.members.len()
+        self.members.len() - self.forgetting.remnants
     }
 
     /// Returns the number of peers that have not been removed.
@@ -400,6 +407,7 @@ impl<P: PeerId> Swim<P> {
             return;
         }
         self.introducing.is_introduced = true;
+        self.make_room_for(&peer);
         let last = self.members.last().is_none_or(|last| last.peer < peer);
         let place = if last { Err(self.members.len()) } else { self.position(&peer) };
         if let Err(at) = place
@@ -456,38 +464,7 @@ impl<P: PeerId> Swim<P> {
         self.members[at].date(second(now));
         self.drift.changed = now;
         self.count(before, at);
-        self.forget_some();
-    }
-
-    /// Returns how many removed peers this node remembers: [`SwimConfig::remembered`], or as many as it has had members at once.
-    pub fn most_remembered(&self) -> usize {
-        self.most_known.max(self.config.remembered as usize)
-    }
-
-    /// Forgets removed peers past the bound.
-    pub(super) fn forget_some(&mut self) {
-        while self.members.len() - self.present() > self.most_remembered() && self.forget_one() {}
-    }
-
-    /// Forgets removed peers if they would keep an unknown one out.
-    pub(super) fn make_room_for(&mut self, peer: &P) {
-        while self.members.len() >= self.config.members as usize
-            && !self.is_full()
-            && self.position(peer).is_err()
-            && self.forget_one()
-        {}
-    }
-
-    /// Forgets a removed peer: of those that matter least, the longest removed. Returns whether there was one.
-    fn forget_one(&mut self) -> bool {
-        let rank = |member: &Member<P>| match member.status() {
-            Status::Left => Some((0, member.since)),
-            Status::Failed => Some((1, member.since)),
-            Status::Expelled => Some((2, member.since)),
-            Status::Pending | Status::Unreachable | Status::Alive | Status::Suspect => None,
-        };
-        let least = (0..self.members.len()).filter_map(|at| rank(&self.members[at]).map(|rank| (rank, at))).min();
-        least.map(|(_, at)| self.members.remove(at)).is_some()
+        self.forget_some(now);
     }
 
     /// Inserts a peer. The list grows by an eighth, because doubling would waste a quarter of a large cluster's memory.
@@ -513,6 +490,7 @@ impl<P: PeerId> Swim<P> {
 
     /// Updates the counts and the hash of the view after a member has changed.
     pub(super) fn count(&mut self, before: Option<(Status, Incarnation, bool)>, at: usize) {
+        self.renew(at);
         let peer = self.members[at].peer;
         let unheard = |status: Status| matches!(status, Status::Pending | Status::Unreachable);
         if let Some((status, incarnation, answered)) = before {

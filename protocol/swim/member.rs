@@ -9,6 +9,8 @@ pub(super) enum Contact {
     Pending(Past),
     /// Nobody, and it has not answered this node.
     Unreachable(Past),
+    /// A former process of this node, which has stored no status. The peer counts as failed, but there is no verdict to pass on.
+    Stored,
     /// Another node, which has sent news of it.
     Reported,
     /// This node, so that its accusations count here.
@@ -19,7 +21,7 @@ pub(super) enum Contact {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Past {
     Unknown,
-    /// A node had heard from it, so refused connections remove it again.
+    /// A node had heard from it, so it is removed again if it does not answer.
     Member,
 }
 
@@ -60,8 +62,10 @@ pub(super) struct Member<P> {
     pub(super) indirect: bool,
     /// Whether it has been probed in the present pass over the members.
     pub(super) visited: bool,
-    /// When it was removed, or became unreachable.
-    pub(super) since: u32,
+    /// When it was removed, or became unreachable. It is negative if a former process of this node saw that.
+    pub(super) since: i32,
+    /// Whether its record has expired, so that only a remnant is left. See `forgetting.rs`.
+    pub(super) is_remnant: bool,
     /// When this node last sent it something out of turn, which it does at most once a second.
     pub(super) nudged: u32,
     /// From when its accusations are believed again, after it has been cut off. See `rejoin.rs`.
@@ -84,6 +88,7 @@ impl<P> Member<P> {
             indirect: false,
             visited: false,
             since: 0,
+            is_remnant: false,
             nudged: 0,
             believed_from: 0,
             ahead: 0,
@@ -106,8 +111,18 @@ impl<P> Member<P> {
 
     /// Notes that it is removed or unreachable from this second on.
     pub(super) const fn date(&mut self, second: u32) {
-        self.since = second;
+        self.since = second.cast_signed();
         self.nudged = second;
+    }
+
+    /// Returns for how many whole seconds it has been removed or unreachable at least.
+    pub(super) const fn age(&self, second: u32) -> u64 {
+        (second as u64).saturating_add_signed(-1 - self.since as i64)
+    }
+
+    /// Returns whether it has failed or left, and has not been heard of since. An operator may have put it again.
+    pub(super) const fn has_ended(&self) -> bool {
+        matches!(self.claim, Claim::Dead | Claim::Left) && !self.expelled
     }
 
     /// Returns whether something may be sent to it out of turn in this second, and notes that it is.
@@ -117,7 +132,7 @@ impl<P> Member<P> {
 
     /// Notes that an operator adds the peer again, so that its removal and suspicions are forgotten.
     pub(super) const fn place_again(&mut self) {
-        if let Contact::Reported | Contact::Answered = self.contact {
+        if let Contact::Stored | Contact::Reported | Contact::Answered = self.contact {
             self.contact = Contact::Pending(Past::Member);
         }
         self.expelled = false;
@@ -141,8 +156,9 @@ impl<P> Member<P> {
     ///
     /// Any claim means that some node has heard from the peer, because accusations and verdicts are about members, too.
     pub(super) fn merge(&mut self, incarnation: Incarnation, claim: Claim) -> bool {
-        let wins = supersedes((incarnation, claim), (self.incarnation, self.claim));
-        let is_first = matches!(self.contact, Contact::Pending(_) | Contact::Unreachable(_));
+        let is_first_status = self.contact == Contact::Stored && incarnation.life >= self.incarnation.life;
+        let wins = is_first_status || supersedes((incarnation, claim), (self.incarnation, self.claim));
+        let is_first = is_first_status || matches!(self.contact, Contact::Pending(_) | Contact::Unreachable(_));
         if is_first {
             self.contact = Contact::Reported;
         }

@@ -45,8 +45,9 @@
 //!   [`Status::Unreachable`]: no failure removes it. It is asked soon, and all nodes learn what one node hears, so a
 //!   node that dies soon after it was put is removed like any other.
 //! - A peer that an operator removed stays removed until an operator adds it. A peer that a verdict removed is probed
-//!   for as long as this node lives, and readmitted at its next incarnation. Healed partitions therefore merge, and the
-//!   verdicts of one side remove nobody on the other.
+//!   even after its record has expired (`forgetting.rs`), and readmitted at its next incarnation. Healed partitions therefore merge,
+//!   and the verdicts of one side remove nobody on the other.
+//! - Only a peer's own word revives it. A put lists it until it has been asked, and a disk not at all (`recalling.rs`).
 //! - Two clusters stay apart until one is asked to merge with the other (`cluster.rs`), or a seed of one is in the other
 //!   (`seeds.rs`).
 //! - Two nodes at rest with different views notice within a period, and compare.
@@ -123,6 +124,7 @@ mod cluster;
 mod config;
 mod farewell;
 mod flight;
+mod forgetting;
 mod interface;
 mod introducing;
 mod learning;
@@ -131,6 +133,7 @@ mod member;
 mod parts;
 mod probe;
 mod reachability;
+mod recalling;
 mod rejoin;
 mod seeds;
 mod standing;
@@ -149,6 +152,8 @@ mod tests;
 pub use crate::digest::MAX_PARTS;
 pub use bulletin::{Bulletin, MOST_BYTES, MOST_NEWS};
 pub use config::{SwimConfig, SwimConfigError};
+#[doc(hidden)]
+pub use forgetting::Departure;
 pub use interface::{Evidence, Input, MemberEvent, Outcome, Output, Timer, Token};
 pub use machine::Swim;
 pub use seeds::SeedStanding;

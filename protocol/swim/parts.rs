@@ -112,6 +112,17 @@ pub(super) struct Sweeping {
     pub(super) found: usize,
 }
 
+/// The expiry of removed peers. See `forgetting.rs`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Forgetting {
+    /// The number of peers of which only a remnant is left.
+    pub(super) remnants: usize,
+    /// How many records have expired so far.
+    pub(super) expired: u64,
+    /// Nothing expires before this second.
+    pub(super) due: u32,
+}
+
 /// The work on peers that an operator put. See `asking.rs`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Turn<P> {

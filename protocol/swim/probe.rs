@@ -13,7 +13,7 @@ use rand::seq::SliceRandom;
 use super::flight::Flight;
 use super::interface::{Outcome, Output, Timer, Token};
 use super::machine::Swim;
-use super::member::{Contact, Member, Past};
+use super::member::Member;
 use super::standing::{Claim, Status, Update};
 use super::statement::{Hearing, Relation, Statement};
 use crate::Chance;
@@ -65,6 +65,7 @@ impl<P: PeerId> Swim<P> {
         // The transport reports on every request. A missing report has no effect.
         let tolerance = self.config.stall_tolerance;
         self.flights.retain(|_, flight| now <= flight.due + tolerance);
+        self.forget_old(now);
         self.found_given_cluster();
         self.check_farewells(now);
         if self.awaits_introduction() {
@@ -203,6 +204,7 @@ impl<P: PeerId> Swim<P> {
                 inquire,
                 farewell: self.leaving.farewells.get(&peer).map(|farewell| farewell.incarnation),
                 introduces: false,
+                recalls: false,
                 health: self.probing.health,
                 hasty: false,
                 void: false,
@@ -424,7 +426,6 @@ impl<P: PeerId> Swim<P> {
             return;
         };
         let status = member.status();
-        let was_member = matches!(member.contact, Contact::Pending(Past::Member) | Contact::Unreachable(Past::Member));
         let current = member.incarnation == flight.incarnation;
         // A failure that is reported late means that this node, or its network, stood still meanwhile.
         let late = now > flight.due + self.config.stall_tolerance;
@@ -443,11 +444,7 @@ impl<P: PeerId> Swim<P> {
             return self.arm_retry(now, flight.peer);
         }
         if matches!(status, Status::Pending | Status::Unreachable) {
-            self.not_heard(now, flight.peer, chance);
-            if flight.refused && was_member {
-                self.refused(now, flight.peer, chance);
-            }
-            return;
+            return self.not_heard(now, &flight, chance);
         }
         if !status.is_known() {
             return;

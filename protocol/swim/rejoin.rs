@@ -81,13 +81,13 @@ impl<P: PeerId> Swim<P> {
         self.reconnecting = false;
         let mut failed: Vec<&Member<P>> =
             self.members.iter().filter(|member| member.status() == Status::Failed).collect();
-        let Some(latest) = failed.iter().map(|member| member.since).max() else { return };
+        let Some(youngest) = failed.iter().map(|member| member.age(second(now))).min() else { return };
         let draws =
             if self.known > failed.len() * PROBERS && chance.random_range(0..self.known) >= failed.len() * PROBERS {
                 &[][..]
             } else if failed.len() <= FEW_FAILED_PEERS {
                 &[Draw::Any]
-            } else if now < Duration::from_secs(latest.into()) + self.config.reconnect_interval * EAGER_INTERVALS {
+            } else if Duration::from_secs(youngest + 1) < self.config.reconnect_interval * EAGER_INTERVALS {
                 &DRAWS[..]
             } else {
                 std::slice::from_ref(&DRAWS[chance.random_range(0..DRAWS.len())])

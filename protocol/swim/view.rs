@@ -18,17 +18,15 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use super::forgetting::RECENTLY_GONE_SECONDS;
 use super::interface::Output;
 use super::machine::{Swim, second};
-use super::member::Member;
+use super::member::{Contact, Member};
 use super::standing::{Claim, Incarnation, Status, Update};
 use super::sync::{Comparison, MAX_ENTRIES, PAGE, Page, Sync, SyncError, entry_hash};
 use crate::Chance;
 use crate::digest::{Digest, MAX_PARTS, is_division, part_of, parts_for};
 use crate::peer_id::PeerId;
-
-/// For how many seconds a seed names a member that is gone: twice as long as gossip holds news of members.
-const RECENTLY_GONE_SECONDS: u32 = 120;
 
 impl<P: PeerId> Swim<P> {
     /// Returns the hash of this node's view: its members that are alive, and itself. Equal views have equal hashes on
@@ -109,17 +107,21 @@ impl<P: PeerId> Swim<P> {
     /// were alive.
     pub fn departures(&self, now: Duration) -> Vec<Update<P>> {
         let is_recent = |member: &&Member<P>| {
-            matches!(member.status(), Status::Failed | Status::Left)
-                && second(now).saturating_sub(member.since) <= RECENTLY_GONE_SECONDS
+            matches!(member.status(), Status::Failed | Status::Left) && member.age(second(now)) < RECENTLY_GONE_SECONDS
         };
         let mut gone: Vec<&Member<P>> = self.members.iter().filter(is_recent).collect();
         gone.sort_by_key(|member| Reverse(member.since));
         gone.iter().take(MAX_ENTRIES / 2).filter_map(|member| self.known_of(&member.peer)).collect()
     }
 
+    /// Returns a peer whose status this node can pass on.
+    fn judged(&self, peer: &P) -> Option<&Member<P>> {
+        self.find(peer).filter(|member| member.contact != Contact::Stored)
+    }
+
     /// Returns what this node knows of a peer that supersedes the news.
     fn correction(&self, told: &Update<P>) -> Option<Update<P>> {
-        let member = self.find(&told.peer)?;
+        let member = self.judged(&told.peer)?;
         let gone = matches!(member.status(), Status::Failed | Status::Left);
         let peer = member.peer;
         let incarnation = member.incarnation;
@@ -129,7 +131,7 @@ impl<P: PeerId> Swim<P> {
 
     /// Returns what this node knows of a peer that some node has heard from: the answer to an inquiry.
     pub fn known_of(&self, peer: &P) -> Option<Update<P>> {
-        let member = self.find(peer)?;
+        let member = self.judged(peer)?;
         let incarnation = member.incarnation;
         let claim = member.claim;
         let heard = matches!(member.status(), Status::Alive | Status::Suspect | Status::Failed | Status::Left);
@@ -140,7 +142,7 @@ impl<P: PeerId> Swim<P> {
 
     /// Returns the suspicion or removal of a peer that this node knows, so that the peer can contradict it.
     pub fn held_against(&self, peer: &P) -> Option<Update<P>> {
-        let member = self.find(peer)?;
+        let member = self.judged(peer)?;
         let incarnation = member.incarnation;
         let claim = member.claim;
         let held = matches!(member.status(), Status::Suspect | Status::Failed | Status::Left);
@@ -220,6 +222,9 @@ impl<P: PeerId> Swim<P> {
             let first_hand = known && update.peer == from;
             let news = self.learn(now, *update, chance);
             self.note_announced(now, &update.peer);
+            if self.comparing.takes_over && update.claim == Claim::Alive {
+                self.recall(now, update.peer);
+            }
             if news && update.peer != self.me && (strange && update.claim == Claim::Alive || first_hand) {
                 self.broadcast(*update);
             }

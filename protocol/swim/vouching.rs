@@ -42,12 +42,12 @@ impl<P: PeerId> Swim<P> {
         self.vouching.vouched = self.vouching.vouched.max(2 * members);
     }
 
-    /// Waits for a peer that a roster names, and that this node has not heard of or has expelled. Returns whether it belongs in the
+    /// Waits for a peer that a roster names, and that this node has not heard of. Returns whether it belongs in the
     /// groups now. Unlike a peer that this node's operator names, it is asked for no merge, and needs room unless a seed has named it.
     #[doc(hidden)]
     pub fn expect(&mut self, now: Duration, peer: P, is_vouched: bool) -> bool {
         let (reported, most) = self.reported();
-        let is_taken = self.find(&peer).map_or(is_vouched || reported + self.unheard < most, |member| member.expelled);
+        let is_taken = self.find(&peer).is_none() && (is_vouched || reported + self.unheard < most);
         if is_taken {
             self.add(now, peer);
             if let Ok(at) = self.position(&peer) {

@@ -116,6 +116,13 @@ impl Replica {
         Answer { writer: self.writer, told, eras }
     }
 
+    /// Answers [`Question::everything`] for a peer that waits for one write. The whole answer grows with each writer that there has been.
+    #[doc(hidden)]
+    pub fn confirm(&self, write: Dot) -> Answer {
+        let seen = if self.seen.contains(write) { Seen::of(write) } else { Seen::default() };
+        Answer { writer: self.writer, told: Told::Summary(seen, Vec::new()), eras: Vec::new() }
+    }
+
     fn page(&self, buckets: Vec<(u16, Vec<Dot>)>) -> Told {
         let mut entries = Vec::new();
         let mut dead = Vec::new();

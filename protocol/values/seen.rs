@@ -37,6 +37,14 @@ impl Seen {
         Seen(BTreeMap::from([(writer, Ranges::from([(number, number)]))]))
     }
 
+    /// Returns the dot of a set that has only one.
+    #[doc(hidden)]
+    pub fn single(&self) -> Option<Dot> {
+        let (&writer, ranges) = self.0.first_key_value()?;
+        let dot = Dot { writer, number: *ranges.first_key_value()?.0 };
+        (*self == Seen::of(dot)).then_some(dot)
+    }
+
     /// Returns whether this set contains all dots of another.
     pub(super) fn covers(&self, other: &Seen) -> bool {
         other.0.iter().all(|(writer, ranges)| ranges.iter().all(|(first, last)| self.has_range(*writer, *first, *last)))

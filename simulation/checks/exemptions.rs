@@ -58,6 +58,10 @@ pub(crate) enum Exemption {
     ///
     /// `docs/semantics.md`: "The stay begins when the node's view lists it"
     BeforeEntry,
+    /// The origin was still joining, and has told the sender that it has sent nothing.
+    ///
+    /// `docs/semantics.md`: "A node that is still joining does not answer for a group"
+    RefusedWhileJoining,
     /// The rumor was sent so soon after a newcomer's entry that the drift of the clocks can make it look older.
     ///
     /// `docs/semantics.md`: "Clocks need only run at about the same rate"
@@ -86,6 +90,10 @@ pub(crate) enum Exemption {
     ///
     /// `docs/limits.md`: "nobody reports the loss of these rumors"
     HoldersHaveEnded,
+    /// The group has had more origins than its members remember.
+    ///
+    /// `docs/limits.md`: "forgets those that have been quiet longest"
+    OriginWasForgotten,
     /// The origin itself lacks a rumor that it has sent just before its crash.
     ///
     /// `docs/semantics.md`: "omits the rumors that the node itself sent during its last write"
@@ -154,6 +162,10 @@ pub(crate) enum Exemption {
     ///
     /// `docs/lifecycle.md`: "Such a node answers as an empty cluster"
     NoSeedWasReady,
+    /// The clock of the seed is more than an hour behind.
+    ///
+    /// `docs/semantics.md`: "While its clock is over an hour behind, it refuses the others"
+    SeedClockIsBehind,
     /// A wrong clock has stamped a write to this key.
     ///
     /// `docs/values.md`: "can win over later writes for up to two hours"

@@ -15,6 +15,8 @@ use crate::{
     workloads::lies::has_left_by_a_lie,
 };
 
+const HOUR_MILLIS: i64 = 3_600_000;
+
 /// The status of every member in the lists of some running nodes.
 pub(super) struct Statuses(pub(super) BTreeMap<usize, BTreeMap<Nid, Status>>);
 
@@ -41,12 +43,22 @@ impl Statuses {
             return false;
         }
         let knows = |(other, statuses): (&usize, &BTreeMap<Nid, Status>)| {
+            let may_be_apart =
+                || history.overlay_may_separate(net, *other, node) || self.are_islands(net, *other, node);
             history.same_cluster(net, *other, node)
                 && statuses.contains_key(dead)
                 && !pending(statuses)
-                && !history.exempts(Exemption::OverlayMayBeCut, history.overlay_may_separate(net, *other, node))
+                && !history.exempts(Exemption::OverlayMayBeCut, may_be_apart())
         };
         !history.demands.contains(&Demand::Liveness) || !self.0.iter().any(knows)
+    }
+
+    /// Whether two nodes have never heard of each other, and only dead nodes connect them in the overlay.
+    fn are_islands(&self, net: &Net, one: usize, other: usize) -> bool {
+        let lists = |node, peer| self.0.get(&node).is_some_and(|statuses| statuses.contains_key(&net.addr(peer).nid()));
+        !lists(one, other)
+            && !lists(other, one)
+            && !net.neighbours().reachable(one as u32, |node| net.is_up(node as usize)).contains(&(other as u32))
     }
 }
 
@@ -286,9 +298,12 @@ pub(super) fn apart_from_seeds<'a>(net: &'a Net, history: &'a History) -> CheckF
             }
         }
         for (seed, nodes) in seeded {
+            let is_behind = net.clock_offset(seed) < -HOUR_MILLIS;
             for &node in &nodes {
                 let view = net.node(node).group("all").members().await.unwrap_or_default();
-                if let Some(other) = nodes.iter().find(|other| !view.contains(&net.addr(**other).nid())) {
+                if let Some(other) = nodes.iter().find(|other| !view.contains(&net.addr(**other).nid()))
+                    && !history.exempts(Exemption::SeedClockIsBehind, is_behind)
+                {
                     return Some(format!("node {node} misses node {other}, although both reach the seed {seed}"));
                 }
             }

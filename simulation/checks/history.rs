@@ -12,7 +12,7 @@ use chinwag_protocol::swim::Status;
 use super::exemptions::Exemption;
 use crate::{
     Net,
-    edits::{chronicle::Chronicle, replay::Founders},
+    edits::replay::Founders,
     scenario::Demand,
     workloads::{
         clients::Journal,
@@ -59,6 +59,8 @@ pub(crate) struct History {
     may_have_joined: BTreeSet<usize>,
     /// The nodes that ended within the first five periods, in which they may have told none of their neighbours of the others.
     ended_at_once: BTreeSet<usize>,
+    /// The restarted nodes that may never have heard from the node that is about to join.
+    unaware: BTreeSet<usize>,
     /// The demands of the scenario.
     pub demands: BTreeSet<Demand>,
     /// The groups that the scenario edits or declares. The chronicle has their history.
@@ -220,16 +222,24 @@ impl History {
         Founders { total: net.len(), formed, seeds: net.timeline().seeds.clone() }
     }
 
+    /// Prepares for the start of a new process that joins.
+    pub(crate) async fn will_join(&mut self, net: &Net, node: usize) {
+        self.unaware.clear();
+        let nid = net.addr(node).nid();
+        for other in (0..net.len()).filter(|other| *other != node && net.life(*other) > 0) {
+            let known = if net.is_up(other) { net.node(other).membership().list().await.ok() } else { None };
+            let mut members = known.iter().flat_map(|known| known.values());
+            if !members.any(|member| member.node.nid() == nid && member.incarnation.life > 0) {
+                self.unaware.insert(other);
+            }
+        }
+    }
+
     pub(crate) fn join(&mut self, net: &Net, node: usize, through: &[usize], ungrouped: bool) {
         let before = self.cluster_of_address(node);
         let after = through.first().map(|seed| self.cluster(net, *seed));
         // a restarted node is given its group, which asks for a merge with whoever first answers at the address of a member
-        let has_never_heard = |other: usize| {
-            let is_cut_off = !net.0.network.connected(other, node) || !net.0.network.connected(node, other);
-            net.life(other) > 0
-                && self.cluster(net, other) == before
-                && (is_cut_off || net.state::<Chronicle>().has_started_without(other, node))
-        };
+        let has_never_heard = |other: usize| self.unaware.contains(&other) && self.cluster(net, other) == before;
         if let Some(after) = after
             && before != after
             && self.is_clique(node)

@@ -16,6 +16,7 @@ use crate::{
         timeline::{Fault, Losses, MOMENT, Process, SPREAD},
     },
     gid,
+    net::RefusedTells,
     workloads::{
         clients::Operation,
         handlers::{Handler, Sending},
@@ -57,7 +58,8 @@ pub(super) fn unperformed_own_messages<'a>(net: &'a Net, history: &'a History) -
             let is_member = !history.changes_group || stays.since(told.node).is_some_and(|since| since < told.at);
             let heard = net.heard(told.node);
             let has = heard.iter().any(|heard| heard.life == told.life && *heard.message == *told.message);
-            (is_member && !has)
+            let was_refused = net.state::<RefusedTells>().0.borrow().contains(&*told.message);
+            (is_member && !has && !history.exempts(Exemption::RefusedWhileJoining, was_refused))
                 .then(|| format!("node {} was to start {:?} and has not heard it", told.node, shown(&told.message)))
         })
     })

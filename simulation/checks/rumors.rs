@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use chinwag_protocol::identity::Gid;
+use chinwag_protocol::{bounds::Bounded, identity::Gid};
 
 use super::{future::CheckFuture, reports::Reports, stays::Stays};
 use crate::{
@@ -107,11 +107,11 @@ pub(super) fn slow_sends<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
     let slow: Vec<_> = sends.filter(|entry| entry.end - entry.start > MAX_SEND_TIME + history.trips()).collect();
     Box::pin(ready(slow.iter().find_map(|entry| {
         let is_due = match timeline.faults(entry.start, entry.end).collect::<Vec<_>>()[..] {
-            [] => true,
+            [] => !lists_dead_node(net, history, entry),
             [Span { fault: Fault::Cut(..), from, .. }] => {
                 let since_the_cut = slow.iter().filter(|first| first.process == entry.process && first.end > *from);
                 let stall_time = if retains_few { 2 * net.0.settings.stall_time } else { Duration::ZERO };
-                net.len() > 2
+                Stays::of(net, history, &entry.group).view_size(entry.process.0, entry.start) > 2
                     && since_the_cut.map(|first| first.end).min().is_some_and(|end| end + stall_time < entry.start)
             }
             _ => false,
@@ -120,6 +120,17 @@ pub(super) fn slow_sends<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
             || history.exempts(Exemption::SlowMember, may_wait && meets_backlog(entry));
         (!is_exempt).then(|| format!("{entry} took {:?}", entry.end - entry.start))
     })))
+}
+
+/// Whether the sender's view had a node that did not run. An edit can name one long after its end.
+fn lists_dead_node(net: &Net, history: &History, send: &Entry) -> bool {
+    let stays = Stays::of(net, history, &send.group);
+    let timeline = net.timeline();
+    (0..net.len()).any(|node| {
+        let mut lives = timeline.lives.range((node, 0)..=(node, u32::MAX));
+        !lives.any(|(_, life)| (life.started..life.ended).contains(&send.start))
+            && stays.has_listed(send.process.0, node, &(send.start..=send.start))
+    })
 }
 
 /// A member performs each rumor that was sent during its stay. A clean stop loses none.
@@ -261,6 +272,14 @@ impl RumorAudit<'_> {
             || history.exempts(Exemption::OwnRumorInCrash, is_own_loss)
             || history.exempts(Exemption::HoldersHaveEnded, !is_held && !self.is_number_known(node, entry))
             || history.exempts(Exemption::GapIsAwaited, !is_with_origin && self.may_wait_for_silent_node(first))
+            || history.exempts(Exemption::OriginWasForgotten, !self.is_retained(entry) && self.is_displaced(entry))
+    }
+
+    /// Whether the origins of later rumors fill the members' tables of positions.
+    fn is_displaced(&self, entry: &Entry) -> bool {
+        let later = self.rumors().filter(|other| other.process != entry.process && other.end >= entry.start);
+        let origins = BTreeSet::from_iter(later.map(|other| other.process));
+        origins.len() >= self.net.0.settings.bounds.or(Bounded::Positions, usize::MAX)
     }
 
     /// Whether a member that runs has performed a rumor, or a later one of its origin.

@@ -28,12 +28,14 @@ pub(super) struct Stays<'a> {
     /// `None` if all nodes stay in the group in which they begin.
     periods: Option<Rc<Periods>>,
     views: GroupSightings,
+    /// The time of a few round trips.
+    trips: Duration,
 }
 
 impl<'a> Stays<'a> {
     pub(super) fn of(net: &'a Net, history: &History, gid: &Gid) -> Stays<'a> {
         if !history.changes_group && gid.as_str() == net.group() {
-            return Stays { net, periods: None, views: GroupSightings::new() };
+            return Stays { net, periods: None, views: GroupSightings::new(), trips: history.trips() };
         }
         let chronicle = net.state::<Chronicle>();
         let version = chronicle.version();
@@ -44,7 +46,7 @@ impl<'a> Stays<'a> {
             (version, Rc::new(Periods::of(gid.as_str(), &history.founders(net), &chronicle.0.borrow())))
         });
         let views = net.state::<Sightings>().views.borrow().get(gid).cloned().unwrap_or_default();
-        Stays { net, periods: Some(periods.clone()), views }
+        Stays { net, periods: Some(periods.clone()), views, trips: history.trips() }
     }
 
     /// Returns the stays in each group that clients have used.
@@ -67,6 +69,13 @@ impl<'a> Stays<'a> {
     /// Whether a view has listed a member at some moment of a time.
     pub(super) fn has_listed(&self, viewer: usize, member: usize, time: &RangeInclusive<Duration>) -> bool {
         during(self.views(viewer), time, |view| view.at).iter().any(|view| view.members.contains(&member))
+    }
+
+    /// Returns how many members a node lists at a time.
+    pub(super) fn view_size(&self, viewer: usize, at: Duration) -> usize {
+        (0..self.net.len())
+            .filter(|member| self.periods.is_none() || self.has_listed(viewer, *member, &(at..=at)))
+            .count()
     }
 
     /// Whether the rumors of a node are meant for a member: the node is in the group, or lists that member.
@@ -119,19 +128,24 @@ impl<'a> Stays<'a> {
         let first = self.views(node).iter().rev().take_while(is_listed).last()?;
         // a view from before the edit does not show when the node has heard of it
         let heard = if first.at >= meant { first.at } else { self.known_by(meant) };
+        // the node asks its sponsor before it answers the call that adds it
+        let adding = net.state::<Chronicle>().admissions(node).into_iter().find(|call| call.contains(&heard));
+        let heard = adding.map_or(heard, |call| call.end.min(heard + self.trips));
         let timeline = net.timeline();
         let ready =
             timeline.lives.range((node, first.life)..=(node, net.life(node))).map(|(_, life)| life.ready).min()?;
         net.lives(node).then_some(heard.max(ready))
     }
 
-    /// Whether a node was outside during all of a time, and either knew that or was in no view.
+    /// Whether a node was outside during all of a time, and either knew of its removal or was in no view.
     pub(super) fn was_outside(&self, node: usize, time: &RangeInclusive<Duration>) -> bool {
         let mut viewers = 0..self.net.len();
+        // a node that was never removed cannot tell an outdated view from a private edit
+        let was_member = self.has_listed(node, node, &(Duration::ZERO..=*time.start()));
         let periods = during(self.periods(), time, |period| period.from);
         viewers.clone().all(|viewer| self.holds(viewer, node, Standing::Out, time))
             && !self.has_listed(node, node, time)
-            && (periods.iter().all(|period| period.informed.contains(&node))
+            && (was_member && periods.iter().all(|period| period.informed.contains(&node))
                 || !viewers.any(|viewer| self.has_listed(viewer, node, time)))
     }
 

@@ -102,16 +102,6 @@ impl Chronicle {
         admissions.collect()
     }
 
-    /// Whether a node has started while another one was down before its latest start.
-    pub(crate) fn has_started_without(&self, starter: usize, absent: usize) -> bool {
-        let all = self.0.borrow();
-        let starts = |what: &Occurrence, of: usize| matches!(what, Occurrence::Start { node, .. } if *node == of);
-        let former_life = all.rsplit(|(_, what)| starts(what, absent)).nth(1).unwrap_or_default();
-        let mut down =
-            former_life.iter().skip_while(|(_, what)| !matches!(what, Occurrence::End { node, .. } if *node == absent));
-        down.any(|(_, what)| starts(what, starter))
-    }
-
     /// Whether an operator has removed a node from `all` since some time.
     pub(crate) fn has_expelled(&self, node: usize, since: Duration) -> bool {
         self.edits().iter().any(|(at, call)| {

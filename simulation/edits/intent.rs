@@ -180,6 +180,14 @@ impl Intent {
                 && self.overruling(viewer, member).iter().any(|order| order.extent != Extent::Shared)
     }
 
+    /// Whether a member is in the group only by local puts, which a node outside does not copy.
+    pub(super) fn is_private_to_members(&self, viewer: usize, member: usize) -> bool {
+        let is_private = |order: &&Order| order.extent == Extent::Uniform && !order.holders.contains_key(&viewer);
+        self.last(viewer, member).iter().any(is_private)
+            && !self.is_member(viewer)
+            && self.by_declaration(viewer, member) != Listing::In
+    }
+
     /// Whether a node's view or options may differ from those of other members.
     pub(crate) fn has_local_edits(&self, viewer: usize) -> bool {
         (0..self.declarations.len()).any(|member| self.is_local(viewer, member))

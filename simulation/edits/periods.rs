@@ -76,6 +76,7 @@ fn standing(replay: &Replay, viewer: usize, member: usize) -> Standing {
     match replay.intent.listing(viewer, member) {
         Listing::Open(_) => Standing::Open,
         _ if replay.intent.is_local(viewer, member) => Standing::Open,
+        Listing::In if replay.intent.is_private_to_members(viewer, member) => Standing::Open,
         Listing::In if replay.may_be_stray(viewer) || replay.may_be_stray(member) => Standing::Open,
         Listing::In => Standing::In,
         Listing::Out => Standing::Out,

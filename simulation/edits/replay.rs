@@ -14,6 +14,9 @@ use crate::{
     checks::timeline::{Fault, SAVED_WITHIN},
 };
 
+/// The time in which a member asks a node that an edit has named and not called.
+const ASKED_WITHIN: Duration = Duration::from_secs(2);
+
 /// The nodes of a run at its beginning.
 pub(crate) struct Founders {
     pub total: usize,
@@ -222,7 +225,8 @@ impl<'a> Replay<'a> {
                 self.named_while_down.insert(node);
             } else if self.cluster.is_whole() {
                 if !self.present().contains(&node) {
-                    self.cluster.hosts[node].introduced = during.end;
+                    self.cluster.hosts[node].introduced =
+                        if confirmed.contains(&node) { during.end } else { during.end + ASKED_WITHIN };
                 }
                 self.cluster.sponsor(node, confirmed);
             }
@@ -438,7 +442,8 @@ impl<'a> Replay<'a> {
 
     /// Follows how an added node gets the group. Through a narrowed view, it may get any set.
     fn admit(&mut self, order: &Order, member: usize) {
-        if !self.intent.is_member(member) {
+        // a member that has not answered is given the whole group, too
+        if !self.intent.is_member(member) || !order.holders.contains_key(&member) {
             self.doubt_local_edits(member);
             self.added[member] = Some(order.ended);
         }

@@ -77,14 +77,19 @@ pub(super) fn retention(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
 pub(super) fn bounds(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     for &bounded in Bounded::ALL {
         // a node needs room for the groups that exist at one time: `all`, two lasting ones and three of jobs
-        let least = if matches!(bounded, Bounded::Groups | Bounded::Rosters) { 6 } else { 2 };
+        let least = match bounded {
+            Bounded::Groups => 6,
+            Bounded::Rosters => 7,
+            _ => 2,
+        };
         if rng.random_ratio(1, 3) {
             scenario.bounds.insert(bounded, rng.random_range(least..=8));
         }
     }
     // only the roster of a group without a view can be forgotten
     if let Some(&rosters) = scenario.bounds.get(&Bounded::Rosters) {
-        scenario.bounds.entry(Bounded::Groups).and_modify(|groups| *groups = rosters.min(*groups)).or_insert(rosters);
+        let most = rosters - 1;
+        scenario.bounds.entry(Bounded::Groups).and_modify(|groups| *groups = most.min(*groups)).or_insert(most);
     }
 }
 

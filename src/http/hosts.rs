@@ -7,7 +7,7 @@
 use std::{borrow::Cow, net::IpAddr};
 
 use actix_web::http::{StatusCode, header::HeaderValue};
-use chinwag_protocol::{host, identity::NodeAddr};
+use chinwag_protocol::{call::CallError, host, identity::NodeAddr};
 
 use super::{pages::Origins, request::Head, stated::Stated};
 
@@ -80,7 +80,7 @@ pub(super) fn from_browser(
         if let Some(name) = name.as_ref().filter(|name| !hosts.admits(name)) {
             let shown: String = name.chars().take(64).collect();
             let message =
-                format!("the {place} names {shown:?}, which is not this node ({node}); --allow-host adds a name");
+                format!("the {place} names {shown:?}, {} ({node}); --allow-host adds a name", CallError::NOT_THIS_NODE);
             return Some((StatusCode::FORBIDDEN, message));
         }
     }

@@ -13,7 +13,8 @@ use std::{
 use chinwag_protocol::{
     call::Rights,
     durable::{self, Memory},
-    group::Group,
+    group::{Group, Groups},
+    roster::{MemberTable, Rosters, StoredGroups},
     rumor::SeenChange,
     value::Value,
     wire,
@@ -65,8 +66,7 @@ impl Successor {
         copy(stored, &folder.0);
         let port = free().port();
         let mut command = node_command(&["--port", &port.to_string(), "--advertise", WRITER, option, folder.path()]);
-        // the other member does not run, and must not be removed during the test
-        command.args(["--cluster", "kitchen", "--probe-interval", "600000", "--restart-time", "10m"]);
+        command.args(["--cluster", "kitchen"]);
         let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
         let log = StreamReader::start(child.stderr.take().unwrap());
         Successor { process: Process::listening(child), address: ([127, 0, 0, 1], port).into(), log, folder }
@@ -90,6 +90,33 @@ impl Successor {
 
 fn memory(folder: &Path) -> Memory {
     Memory::read(&durable::read(&fs::read(folder.join("state")).unwrap()).unwrap().entries).unwrap()
+}
+
+/// Reads a file of this release, and puts the members that are away where earlier releases have them.
+fn memory_with_absent_members(folder: &Path) -> Memory {
+    let entries = durable::read(&fs::read(folder.join("state")).unwrap()).unwrap().entries;
+    let mut memory = Memory::read(&entries).unwrap();
+    let me = memory.node.clone().unwrap();
+    let mut views = Groups::new(me.clone());
+    let mut rosters = Rosters::new(me.key(), true, &views, &MemberTable::default());
+    let stored = StoredGroups {
+        views: memory.groups.clone(),
+        rosters: durable::read_rosters(&entries).unwrap(),
+        left: &memory.left,
+        lives: &memory.lives,
+        written_at: None,
+    };
+    rosters.restore(stored, 0, &mut views);
+    let departures = durable::StoredDepartures::read(&entries);
+    rosters.restore_absences(departures.nodes(), &mut views);
+    for (config, members) in &mut memory.groups {
+        for (_, member) in rosters.away(&config.gid, &views).iter() {
+            let has_left = departures.gone[&member.nid].departure.has_left;
+            let set = if has_left { memory.left.entry(config.gid.clone()).or_default() } else { &mut *members };
+            set.add(member.node.clone());
+        }
+    }
+    memory
 }
 
 fn plain(value: &Value) -> Json {
@@ -181,13 +208,14 @@ fn a_node_continues_with_the_data_directory_of_36db9e5() {
     let mut node = Successor::start("--data-dir", &released("data"));
     node.log.shows("ended while it performed 1 messages");
     for gid in ["all", "pair", "town"] {
-        assert_eq!(node.call(&["local", "groups", "get", gid]), json!({"c657d": at(1), "dff38": at(2)}), "{gid}");
+        assert_eq!(node.call(&["local", "groups", "get", gid]), json!({"c657d": at(1)}), "{gid}");
     }
     assert_eq!(node.call(&["local", "groups", "get", "empty"]), json!({}));
     let members = node.call(&["local", "membership", "list"]);
     assert_eq!(members["c657d"]["tags"], json!({"zone": "b", "größe/max": {"cores": 2, "disks": ["a", null]}}));
     assert!(members["c657d"]["life"].as_u64().unwrap() > 1_798_241_719_749, "{members}");
     assert_eq!(members["dff38"]["life"], 1_798_241_719_853_u64);
+    assert_eq!([&members["dff38"]["status"], &members["c73e1"]["status"]], ["failed", "left"]);
     if cfg!(feature = "scripts") {
         assert_eq!(node.call(&["local", "math", "double", "4"]), 8);
         assert_eq!(node.call(&["pair", "sums", "triple", "4"]), 12);
@@ -197,7 +225,7 @@ fn a_node_continues_with_the_data_directory_of_36db9e5() {
     // the state that the node writes in turn has lost nothing
     node.process.signal("-TERM");
     node.process.ended();
-    let memory = memory(&node.folder.0);
+    let memory = memory_with_absent_members(&node.folder.0);
     assert!(memory.life > 1_798_241_719_749, "the node has written the file");
     assert_lasting_state(&memory, OF_36DB9E5);
 }
@@ -323,7 +351,7 @@ fn continue_with_values(stored: PathBuf, ids: (u64, u64)) {
 
     node.process.signal("-TERM");
     node.process.ended();
-    assert_lasting_state(&memory(&node.folder.0), ids);
+    assert_lasting_state(&memory_with_absent_members(&node.folder.0), ids);
     let values =
         |folder: &Path| durable::read_values(&durable::read(&fs::read(folder.join("state")).unwrap()).unwrap().entries);
     assert_eq!(values(&node.folder.0).unwrap(), values(&stored).unwrap());

@@ -4,6 +4,8 @@
 
 mod absences;
 mod accepted;
+#[path = "../support/aging.rs"]
+mod aging;
 mod application;
 mod arcs;
 mod backlogs;
@@ -24,6 +26,7 @@ mod ended;
 mod entering;
 mod facts;
 mod figures;
+mod forgetting;
 mod forming;
 mod frames;
 mod gaps;

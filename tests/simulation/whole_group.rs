@@ -10,33 +10,33 @@ use chinwag_protocol::{
 };
 use chinwag_simulation::{GROUP, Net, Simulation};
 
-const CREW: &str = "crew";
+pub(crate) const CREW: &str = "crew";
 
-fn set(net: &Net, nodes: &[usize]) -> Value {
+pub(crate) fn set(net: &Net, nodes: &[usize]) -> Value {
     Group::from_iter(nodes.iter().map(|node| net.addr(*node))).to_value()
 }
 
-fn sid(net: &Net, node: usize) -> Value {
+pub(crate) fn sid(net: &Net, node: usize) -> Value {
     net.addr(node).sid().as_str().into()
 }
 
-async fn command(net: &Net, through: usize, method: &str, argument: Value) {
+pub(crate) async fn command(net: &Net, through: usize, method: &str, argument: Value) {
     let arguments = vec![method.into(), CREW.into(), argument];
     let answers = net.node(through).call(Gid::all(), "groups", "change", arguments).await.unwrap().into_value();
     assert!(answers.as_object().unwrap().iter().all(|(_, why)| why.is_nullish()), "{answers:?}");
 }
 
-async fn call(net: &Net, node: usize, on: &str, method: &str, argument: Value) {
+pub(crate) async fn call(net: &Net, node: usize, on: &str, method: &str, argument: Value) {
     let arguments = vec![CREW.into(), argument];
     net.node(node).call(on.parse::<Gid>().unwrap(), "groups", method, arguments).await.unwrap();
 }
 
-async fn view(net: &Net, node: usize, gid: &str) -> Option<Vec<usize>> {
+pub(crate) async fn view(net: &Net, node: usize, gid: &str) -> Option<Vec<usize>> {
     let members = net.node(node).group(gid).members().await.ok()?;
     Some((0..net.len()).filter(|member| members.contains(&net.addr(*member).nid())).collect())
 }
 
-async fn until_view(net: &Net, node: usize, gid: &str, expected: &[usize]) {
+pub(crate) async fn until_view(net: &Net, node: usize, gid: &str, expected: &[usize]) {
     for _ in 0..200 {
         if view(net, node, gid).await.as_deref() == Some(expected) {
             return;

@@ -129,6 +129,10 @@ impl flow::Host<Nid, NewRumor, Box<OwnRumor>> for FlowHost<'_> {
         self.state.settings.stall_time
     }
 
+    fn forget_after(&self) -> Duration {
+        self.state.settings.membership.detection.forget_after
+    }
+
     fn has_ended(&self, node: Nid, life: u64) -> bool {
         self.liveness.has_ended(&node, life)
     }

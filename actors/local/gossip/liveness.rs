@@ -52,7 +52,8 @@ impl KnownLives {
 
     /// Returns the life that a member states.
     pub(crate) fn of(&self, peer: &Nid) -> Option<u64> {
-        let incarnation = self.membership.as_ref()?.borrow().swim().incarnation_of(peer)?;
+        let membership = self.membership.as_ref()?.borrow();
+        let incarnation = membership.swim().remembered_incarnation(peer)?;
         (!incarnation.is_passive()).then_some(incarnation.life)
     }
 }
@@ -192,7 +193,7 @@ impl LivenessObserver {
 
     /// Reports the reply of a peer, unless no node answered or a node of another cluster did.
     pub(super) fn reply_received(&self, peer: Nid, reply: &peer::Reply) {
-        let unanswered = |error: &CallError| !error.kind.is_answer() || wire::is_named(error, wire::STRANGER);
+        let unanswered = |error: &CallError| !error.is_sign_of_life() || wire::is_named(error, wire::STRANGER);
         // A peer that was just put is asked by the node whose turn it is, and not by each that enters a group through it.
         let status = self.read().and_then(|membership| membership.swim().status(&peer));
         if status != Some(Status::Pending) && !reply.as_ref().is_err_and(unanswered) {

@@ -62,7 +62,9 @@ impl Options {
         config.retained_count = settings.retained_rumors.max(1);
         config.retained_bytes = settings.retained_bytes;
         config.retained_age = settings.retained_age.max(config.tick);
-        config.origins = settings.bounds.or(Bounded::Origins, config.origins);
+        config.past_origins = settings.bounds.or(Bounded::Origins, config.origins);
+        // a node that forgot the origin of a retained rumor would fetch that rumor again and again
+        config.origins = config.past_origins.saturating_add(config.retained_count);
         config.lives = settings.bounds.or(Bounded::Lives, config.lives);
         Options::over(group, config)
     }

@@ -205,6 +205,7 @@ impl Membership {
         }
         membership.owned.standing.set_unheard(membership.swim.has_unheard());
         membership.notice_lost_seeds(&self.state);
+        membership.notice_recall();
         self.tend_facts(membership);
         self.publish(membership);
         membership.bursts.get_mut().log_due(self.state.now());
@@ -499,6 +500,7 @@ impl Handler<Observed> for Membership {
             Observed::Cluster(stated) => _ = self.membership.borrow_mut().swim.relate(&stated, true),
             Observed::RoundTrip(took) => self.membership.borrow_mut().swim.note_round_trip(took),
             Observed::Event(event) => self.membership.borrow().notify(event),
+            Observed::Stop(stamp) => _ = self.membership.borrow_mut().retirement.get_or_insert(stamp),
         }
     }
 }
@@ -546,8 +548,7 @@ impl Handler<Farewell> for Membership {
             // after a restart, the node joins through the members that it has now
             saving.freeze();
         } else {
-            self.membership.borrow_mut().retirement =
-                Some(self.state.rosters.borrow().retirement(self.state.time_of_day()));
+            self.membership.borrow_mut().retirement.get_or_insert_with(|| self.state.retirement());
         }
         let leaving = self.leave(context);
         let membership = self.membership.clone();

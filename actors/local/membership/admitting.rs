@@ -9,7 +9,7 @@ use chinwag_protocol::{
     call::{CallError, Reply},
     group::GroupConfig,
     member_list::Known,
-    swim::{Incarnation, Input, Statement, Status},
+    swim::{Incarnation, Input, Statement},
     value::{Object, Value},
 };
 use futures_util::FutureExt as _;
@@ -88,10 +88,6 @@ impl Handler<AddNewcomer> for Membership {
             self.read_clock(&mut membership);
         }
         let is_news = membership.note(vec![newcomer]);
-        if membership.swim.status(&peer) == Some(Status::Expelled) {
-            // a new start brings it back
-            self.settle_groups(&mut membership);
-        }
         if is_news {
             self.tell_groups(&mut membership, peer, incarnation.life);
         }

@@ -65,11 +65,6 @@ impl Membership {
             membership.comparisons.note_hash(peer, *stated, self.state.rosters.borrow().hash_for(&peer));
             self.compare_rosters(&mut membership);
         }
-        if self.state.rosters.borrow().awaits_answer(&peer) {
-            let mut membership = self.membership.borrow_mut();
-            membership.comparisons.request(peer);
-            self.compare_rosters(&mut membership);
-        }
         if !hashes.is_empty() {
             // Delivery fails if the node has ended.
             spawn(self.handle.caller.wiring().actors.gossip.deliver(StatedHashes { peer, hashes }).map(drop));

@@ -165,7 +165,8 @@ impl member_list::Membership for Knowledge<'_> {
     }
 
     fn away(&self, gid: &Gid) -> Group {
-        self.rosters.away(gid, self.groups)
+        let away = self.rosters.away(gid, self.groups);
+        away.only(|member| self.swim.remembers(&member.nid) && !self.rosters.has_retired(&member.nid))
     }
 
     fn continues(&self, peer: &Nid, life: u64) -> Option<bool> {

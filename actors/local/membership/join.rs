@@ -61,7 +61,6 @@ impl Membership {
         self.membership.borrow().owned.standing.set_joined(has_joined);
         self.spawn_joining(self.join_driver().run());
         self.begin_settling(has_joined);
-        self.compare_with_expelled();
         self.watch_seeds();
     }
 

@@ -62,7 +62,7 @@ impl Membership {
         for peer in peers {
             let outputs = membership.swim.force_leave(self.state.now(), peer);
             self.carry_out_all(&mut membership, outputs);
-            // a peer that had failed, or was removed from `all` alone, causes no event
+            // a peer that had failed causes no event
             membership.dismiss(&peer);
         }
         self.finish(&mut membership, context);

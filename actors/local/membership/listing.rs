@@ -1,7 +1,7 @@
 //! The list of all known nodes, as `membership.list` returns it.
 
 use chinwag_protocol::{
-    identity::Gid,
+    identity::{Gid, Nid},
     swim,
     value::{Object, Value},
 };
@@ -17,6 +17,11 @@ use crate::cluster::{
 const MAX_TAG_BYTES: usize = 2 << 20;
 
 impl Membership {
+    /// Returns when a former process of this node saw a member fail or leave, in milliseconds since 1970.
+    fn stored_date(&self, nid: &Nid) -> Option<u64> {
+        self.state.returning.as_ref()?.departures.gone.get(nid)?.date
+    }
+
     pub(super) fn list(&self) -> Value {
         let membership = self.membership.borrow();
         let all = self.state.groups.borrow().get(&Gid::all()).unwrap_or_default();
@@ -29,7 +34,7 @@ impl Membership {
         let mut list = Object::new();
         // Nodes in `all` come first, so that no other node takes their SIDs.
         for in_all in [true, false] {
-            for (nid, status, incarnation) in std::iter::once(own).chain(membership.swim.peers()) {
+            for (nid, status, incarnation) in std::iter::once(own).chain(membership.peers()) {
                 if all.contains(&nid) != in_all {
                     continue;
                 }
@@ -58,7 +63,11 @@ impl Membership {
                 }
                 if let Some(since) = membership.swim.since(&nid) {
                     let ago = self.state.now().saturating_sub(since).as_secs_f64() * 1_000.0;
-                    entry.insert("since", (time_of_day(&self.state) as f64 - ago).round());
+                    let date = (time_of_day(&self.state) as f64 - ago).round();
+                    let stored = self.stored_date(&nid).filter(|_| since.is_zero());
+                    entry.insert("since", stored.map_or(date, |stored| stored as f64));
+                } else if let Some(date) = self.state.rosters.borrow().expelled_at(&nid) {
+                    entry.insert("since", date as f64);
                 }
                 let written = node.nid();
                 let mut sid = all.sid_of(&nid).cloned().unwrap_or_else(|| all.sid_for(&written));

@@ -19,7 +19,7 @@
 //! The requests between nodes are methods of `local.gossip`, see [`peer`](chinwag_protocol::peer).
 //!
 //! ```text
-//! groups.put, add, rem, del, a node met  -> GroupChanged -> the state machine asks new nodes, and expels removed ones
+//! groups.put, add, rem, del, a node met  -> GroupChanged -> the state machine asks new nodes
 //! gossip's requests and answers          -> LivenessObserver -> the state machine, if they change anything
 //! a peer's kept connection closes        -> Inputs -> the state machine probes the peer at once
 //! ping, relay, sync, news                -> the state machine -> outputs: requests to peers, timers, events
@@ -38,7 +38,7 @@
 //!   off) are called with the `groups.rem` that they understand, and with `groups.add` when the peer returns.
 //! - *unreachable*: the peer stays in its groups. Group calls give it only a short time.
 //!
-//! A peer that an operator removes from `all` is not watched until an operator names it, or it starts again.
+//! A peer that an operator removes from `all` is still watched, so that its other groups lose it when it fails.
 //!
 //! # Requests bypass the queues of calls
 //!

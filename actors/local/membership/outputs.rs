@@ -43,6 +43,7 @@ impl Membership {
                 });
                 let handle = self.handle.clone();
                 let state = self.state.clone();
+                let shared = self.membership.clone();
                 let asked = state.now();
                 let opening = state.opening_time(peer);
                 self.spawn_reporting(async move {
@@ -53,6 +54,9 @@ impl Membership {
                     note_probe(&state, peer, asked, opening, &reply);
                     if let Ok(peer::Answer::Pong(pong)) = &reply {
                         handle.note_facts(peer, &pong.stated).await;
+                    }
+                    if reply.as_ref().is_err_and(|why| wire::is_named(why, wire::STRANGER)) {
+                        shared.borrow_mut().swim.note_stranger(&peer);
                     }
                     let outcome = Input::Outcome { token, outcome: wire::ping_outcome(&reply) };
                     Some(Inputs::with_entry([outcome], entry_in(reply)))

@@ -38,8 +38,9 @@ impl Part for MembershipPart {
 
 impl MembershipPart {
     async fn settle(&self, membership: &SharedMembership, progress: &Progress) {
-        let is_settled =
-            |membership: &MembershipState| membership.joining.has_attempted() && membership.joining.is_settled();
+        let is_settled = |membership: &MembershipState| {
+            membership.joining.has_attempted() && membership.joining.is_settled() && !membership.swim.is_recalling()
+        };
         let _overridden = SettleIfReady(self);
         let mut said = None::<String>;
         while !is_settled(&membership.borrow()) {

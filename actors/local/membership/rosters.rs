@@ -8,7 +8,7 @@ use actix::{Context, Handler, Message, ResponseFuture};
 use chinwag_protocol::{
     call::{Call, CallError, Rights},
     identity::{Gid, Nid, NodeAddr},
-    peer::{self, Ping, Stated},
+    peer::{self, Stated},
     roster::{Purpose, RosterPage, RosterQuery},
     swim::Status,
     value::{Object, Value},
@@ -37,6 +37,7 @@ impl Membership {
         let stated: Stated = argument(1).clone().deserialize()?;
         let sender = self.identify_sender(peer::sender(call)?.map(Into::into), &stated, None, context)?;
         let peer = sender.ok_or_else(|| CallError::argument("gossip.rosters", 1, "message", NO_FROM))?.member.nid;
+        self.set_clock_of_rosters();
         let rosters = self.state.rosters.borrow();
         if rosters.owes_query(&query) {
             let mut membership = self.membership.borrow_mut();
@@ -46,13 +47,8 @@ impl Membership {
         rosters.answer(&peer, &query, &self.state.groups.borrow()).to_value()
     }
 
-    /// Compares with the peers that were removed from `all`. No rumor tells them that this node is back in their other groups.
-    pub(super) fn compare_with_expelled(&self) {
-        let mut membership = self.membership.borrow_mut();
-        for peer in self.state.rosters.borrow().expelled() {
-            membership.comparisons.request(peer);
-        }
-        self.compare_rosters(&mut membership);
+    fn set_clock_of_rosters(&self) {
+        self.membership.borrow().owned.groups.change(|rosters, _| rosters.set_clock(self.state.time_of_day()));
     }
 
     /// Begins the comparisons that are due, each in a task of its own.
@@ -64,14 +60,9 @@ impl Membership {
                 Some(node) if may_run && !swim.has_left() => node.clone(),
                 _ => {
                     membership.comparisons.end(peer, None);
-                    membership.comparisons.note_silence(peer, false);
                     continue;
                 }
             };
-            if self.state.rosters.borrow().lacks_declaration(&peer) {
-                let ping = Ping { inquire: Some(node.bare()), ..Ping::default() };
-                self.ping_with(membership, peer, ping, self.state.patience(&node).long_timeout());
-            }
             let state = self.state.clone();
             let handle = self.handle.clone();
             let shared = self.membership.clone();
@@ -79,11 +70,9 @@ impl Membership {
                 let outcome = fetch_rosters(&state, &handle, &node, purpose).await;
                 let mut membership = shared.borrow_mut();
                 membership.comparisons.end(peer, outcome.is_ok().then(|| state.rosters.borrow().hash_for(&peer)));
-                let is_silent = outcome.as_ref().is_err_and(|why| !why.is_answer());
-                membership.comparisons.note_silence(peer, is_silent && state.rosters.borrow().misses(&peer));
                 if let Err(why) = outcome {
                     log::debug!(target: "chinwag::groups", peer:% = node, cause:% = why; "cannot compare groups with {node}: {why}");
-                    if is_silent && membership.swim.status(&peer).is_some_and(Status::is_known) {
+                    if !why.is_answer() && membership.swim.status(&peer).is_some_and(Status::is_known) {
                         membership.comparisons.note_behind(peer);
                     }
                 }
@@ -130,7 +119,8 @@ impl Handler<BeginQuery> for Membership {
     fn handle(&mut self, BeginQuery { peer, purpose, after }: BeginQuery, _: &mut Context<Membership>) -> Self::Result {
         let from = Object::from_iter([("from", self.state.me.bare().to_value())]);
         let stated = Value::from_serialize(&self.stated(&self.membership.borrow()))?;
-        let query = self.state.rosters.borrow().query(&peer, purpose, after).to_value();
+        self.set_clock_of_rosters();
+        let query = self.state.rosters.borrow().query(&peer, purpose, after, &self.state.groups.borrow()).to_value();
         Ok(Call::new(Gid::local(), "gossip", ROSTERS, vec![from.into(), stated, query]))
     }
 }
@@ -160,10 +150,8 @@ impl Handler<TakeRosters> for Membership {
         let joined =
             if joins { page.rosters.iter().map(|roster| roster.gid.clone()).collect() } else { BTreeSet::new() };
         let now = self.state.now();
+        self.set_clock_of_rosters();
         let taken = self.membership.borrow_mut().change_groups(|rosters, views, swim| {
-            if rosters.awaits_answer(&from.key()) {
-                rosters.arrive(&from, views);
-            }
             rosters.take_page(page, purpose, &mut |node| swim.expect(now, node.key(), joins), views)
         });
         if let Err(why) = taken {

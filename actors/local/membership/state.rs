@@ -12,6 +12,7 @@ use std::{
 
 use chinwag_protocol::{
     call::{CallError, Client, ErrorKind},
+    durable::Recorder,
     group::{Group, Groups},
     host,
     identity::{Gid, Nid, NodeAddr, Sid},
@@ -19,7 +20,7 @@ use chinwag_protocol::{
     member_list::{AddressBook, Collecting, Handoff, Known},
     peer::Entry,
     roster::{Comparisons, Rosters, Stamp},
-    swim::{self, Bulletin, ClusterId, Evidence, Incarnation, Input, Relation, Statement, Swim, Timer},
+    swim::{self, Bulletin, ClusterId, Evidence, Incarnation, Input, Relation, Statement, Status, Swim, Timer},
 };
 use tokio::{
     sync::{Notify, broadcast, oneshot},
@@ -162,6 +163,7 @@ pub(crate) struct MembershipState {
     pub(super) joining: Joining,
     pub(super) tasks: JoinTasks,
     advanced: Rc<Notify>,
+    is_recalling: bool,
     /// Why this node has just declared a peer dead, until the event follows.
     pub(super) verdict: Cell<Option<(Nid, Evidence<Nid>)>>,
     /// How often each event happened to members, by its name and its cause.
@@ -192,6 +194,10 @@ impl MembershipState {
         // Gossip compares clusters with the sender of each request, even before the membership actor has started.
         swim.expect_to_join(!settings.seeds.is_empty());
         let remembers = state.returning.as_ref().is_some_and(|returning| !returning.members.is_empty());
+        let mut addresses = AddressBook::default();
+        if let Some(returning) = &state.returning {
+            returning.departures.restore(&mut swim, &mut addresses);
+        }
         MembershipState {
             owned,
             swim,
@@ -201,7 +207,7 @@ impl MembershipState {
             facts: FactsState::default(),
             bursts: RefCell::default(),
             me: state.nid,
-            addresses: AddressBook::default(),
+            addresses,
             operator_inputs: Vec::new(),
             comparisons: Comparisons::default(),
             told: BTreeSet::new(),
@@ -215,6 +221,7 @@ impl MembershipState {
             joining: Joining::new(start_of(state), remembers),
             tasks: JoinTasks::default(),
             advanced: Rc::default(),
+            is_recalling: state.returning.is_some(),
             verdict: Cell::default(),
             changes: RefCell::default(),
             due: BTreeMap::new(),
@@ -233,6 +240,27 @@ impl MembershipState {
 
     pub(crate) fn swim(&self) -> &Swim<Nid> {
         &self.swim
+    }
+
+    /// Iterates over the peers as operators see them: one that they have removed from `all` is expelled, whether or not it runs.
+    pub(crate) fn peers(&self) -> impl Iterator<Item = (Nid, Status, Incarnation)> {
+        let rosters = self.owned.groups.rosters();
+        self.swim.peers().map(move |(nid, status, incarnation)| {
+            (nid, if rosters.is_expelled(&nid) { Status::Expelled } else { status }, incarnation)
+        })
+    }
+
+    /// Records the members, and those that have failed or left.
+    pub(crate) fn record(&self, recorder: &mut Recorder, state: &NodeState) {
+        recorder.members(&self.swim);
+        recorder.departures(&self.swim, &self.addresses, state.now(), state.time_of_day());
+    }
+
+    /// Wakes the tasks that wait until this node has heard from the members on its disk.
+    pub(super) fn notice_recall(&mut self) {
+        if std::mem::replace(&mut self.is_recalling, self.swim.is_recalling()) {
+            self.advanced.notify_waiters();
+        }
     }
 
     /// Gives the machine of joining an input, and wakes the tasks that [wait](until) for it.
@@ -339,7 +367,8 @@ impl MembershipState {
                 Some(life) => Input::Know(nid, Incarnation::of_life(*life)),
                 None => Input::Add(nid),
             };
-            let peers: BTreeSet<Nid> = all.iter().map(|(_, member)| member.nid).filter(|nid| nid != me).collect();
+            let mut peers: BTreeSet<Nid> = all.iter().map(|(_, member)| member.nid).filter(|nid| nid != me).collect();
+            peers.extend(self.owned.groups.rosters().hidden().map(NodeAddr::key));
             self.addresses.begin_with(all);
             return peers.into_iter().map(known).collect();
         }
@@ -356,7 +385,8 @@ impl MembershipState {
             self.swim.take_cluster(cluster);
         }
         self.is_all_changed |= !inputs.is_empty();
-        self.operator_inputs.extend(inputs);
+        // a node that was removed from `all` is still watched, for its other groups
+        self.operator_inputs.extend(inputs.into_iter().filter(|input| !matches!(input, Input::Remove(_))));
     }
 
     /// Gives the rosters an input of the membership's own.
@@ -386,13 +416,20 @@ impl MembershipState {
                 for peer in noted {
                     rosters.declare(peer, swim, views);
                 }
-                rosters.prune(swim);
             });
         }
+        if self.owned.groups.rosters().outlasts(&self.swim) {
+            self.change_groups(|rosters, views, swim| rosters.prune(swim, views));
+        }
         let mut news = self.owned.groups.change(|rosters, _| rosters.take_news());
-        let has_expulsions = !news.expulsions.is_empty();
-        for (peer, node) in news.expulsions {
-            self.follow_expulsion(now, peer, node);
+        let has_expulsions = !news.hidden.is_empty() || !news.readmitted.is_empty();
+        for node in news.hidden {
+            self.watch_hidden(now, node);
+        }
+        for node in news.readmitted {
+            if self.swim.expect(now, node.key(), true) {
+                self.change_groups(|rosters, views, _| rosters.arrive(&node, views));
+            }
         }
         for peer in news.behind {
             self.comparisons.note_behind(peer);
@@ -418,20 +455,22 @@ impl MembershipState {
         has_expulsions || !self.operator_inputs.is_empty()
     }
 
-    /// Stops watching a peer that the roster of `all` expels, or watches one again that it takes back.
-    fn follow_expulsion(&mut self, now: Duration, peer: Nid, node: Option<NodeAddr>) {
-        let node = node.or_else(|| self.address(&peer).cloned());
-        if self.owned.groups.rosters().is_expelled(&peer) {
-            self.operator_inputs.push(Input::Remove(peer));
-            if let Some(node) = node {
-                self.addresses.keep(node);
+    /// Watches a peer that `all` does not list, unless it has never answered and is in no group.
+    fn watch_hidden(&mut self, now: Duration, node: NodeAddr) {
+        let peer = node.key();
+        self.addresses.keep(node.clone());
+        self.change_groups(|rosters, views, swim| {
+            if views.listing(&peer).next().is_some() {
+                swim.expect(now, peer, true);
+            } else {
+                swim.stop_asking(&peer);
             }
-        } else if let Some(node) = node
-            && self.swim.status(&peer) == Some(swim::Status::Expelled)
-            && self.swim.expect(now, peer, true)
-        {
-            self.change_groups(|rosters, views, _| rosters.arrive(&node, views));
-        }
+            match swim.status(&peer) {
+                Some(Status::Failed | Status::Left) => drop(rosters.depart(&node, views)),
+                Some(_) => {}
+                None => rosters.drop_hidden(&peer),
+            }
+        });
     }
 
     /// Takes a peer that has failed or left out of all views. Returns those that had it, with its SIDs.
@@ -549,7 +588,7 @@ impl MembershipState {
     }
 
     /// Returns how full each bounded collection is.
-    pub(crate) fn load(&self, config: &swim::SwimConfig) -> [(&'static str, Fill); 6] {
+    pub(crate) fn load(&self, config: &swim::SwimConfig) -> [(&'static str, Fill); 7] {
         let (edits, most_edits) = self.handoff.fill();
         let (addresses, most_addresses) = self.addresses.fill(&self.swim);
         let gone = self.swim.size() - self.swim.present();
@@ -558,6 +597,7 @@ impl MembershipState {
             ("membership.gone", Fill::new(gone, self.swim.most_remembered())),
             ("membership.addresses", Fill::new(addresses, most_addresses)),
             ("membership.missedEdits", Fill::new(edits, most_edits)),
+            ("membership.missedEditBytes", Fill::new(self.handoff.bytes().held(), self.handoff.bytes().most())),
             ("membership.relays", Fill::new(self.relays.held(), defaults::RELAYS)),
             ("membership.subscribers", self.subscribers.fill()),
         ]

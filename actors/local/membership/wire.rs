@@ -86,14 +86,14 @@ pub(crate) fn is_named(error: &CallError, name: &str) -> bool {
     matches!(&error.kind, ErrorKind::Other(kind) if kind == name)
 }
 
-/// The outcome of a ping. Any answer is a sign of life, even an error, unless a node of another cluster returned it, or the
-/// node has ended and the application's server answers for it.
+/// The outcome of a ping. Any answer is a sign of life, even an error, unless a node of another name or cluster returned it,
+/// or the node has ended and the application's server answers for it.
 pub(crate) fn ping_outcome(reply: &peer::Reply) -> Outcome {
     match reply {
         Ok(peer::Answer::Pong(pong)) if says_farewell(pong) => Outcome::Left(pong.stated.statement),
         Ok(peer::Answer::Pong(pong)) => Outcome::Answered(pong.stated.statement),
         Ok(_) => Outcome::Answered(Statement::default()),
-        Err(error) if error.is_refusal() || is_named(error, STRANGER) => Outcome::Refused,
+        Err(error) if error.is_refusal() || error.is_misdirected() || is_named(error, STRANGER) => Outcome::Refused,
         Err(error) if error.kind == ErrorKind::Stopping => Outcome::Refused,
         Err(error) if error.kind.is_answer() => Outcome::Answered(Statement::default()),
         Err(_) => Outcome::Lost,
@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn any_answer_but_that_of_another_cluster_is_a_sign_of_life() {
+    fn any_answer_but_that_of_another_node_or_cluster_is_a_sign_of_life() {
         let failed = |kind| Err(CallError::new(kind, "x"));
         let statement = Statement::of(Incarnation { life: 3, turn: 1 });
         let stated = Stated { statement, ..Stated::default() };
@@ -157,6 +157,8 @@ mod tests {
         assert_eq!(ping_outcome(&failed(ErrorKind::Unreachable)), Outcome::Lost);
         assert_eq!(ping_outcome(&failed(ErrorKind::DeadlineExceeded)), Outcome::Lost);
         assert_eq!(ping_outcome(&failed(ErrorKind::Other(STRANGER.into()))), Outcome::Refused);
+        let of_another_name = r#"the Host header names "old.test:8080", which is not this node (new.test:8080)"#;
+        assert_eq!(ping_outcome(&Err(CallError::new(ErrorKind::BadCall, of_another_name))), Outcome::Refused);
 
         let probed = Stated { statement: Statement::of(Incarnation::of_life(4)), ..Stated::default() };
         let reached = Relayed { stated: stated.clone(), reached: true, peer: Some(probed.clone()) };

@@ -6,6 +6,8 @@
 //! Question::everything       ->     answers with all dots that it has seen, and pulls what it lacks from this node
 //! again, until these cover the writes
 //! ```
+//!
+//! The question for a single write names it, and the answer then has no other dot. Earlier releases ignore that.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,7 +18,7 @@ use chinwag_protocol::{
     identity::{Gid, Nid},
     path::Outcome,
     routing::DRAINING,
-    values::{ComparisonReply, MOST_VALUE_BYTES, Purpose, Question, Seen},
+    values::{ComparisonReply, Dot, MOST_VALUE_BYTES, Purpose, Question, Seen},
     zone::Distance,
 };
 use futures_util::future::join_all;
@@ -45,7 +47,7 @@ pub(super) async fn ask(
     gid: &Gid,
     member: Nid,
     target: &Arc<Target>,
-    question: (&Question, Purpose),
+    question: (&Question, Purpose, Option<Dot>),
     is_first: bool,
     has_substitute: bool,
 ) -> Result<ComparisonReply, CallError> {
@@ -162,7 +164,17 @@ async fn confirm(
     loop {
         let is_first = true;
         let has_substitute = false;
-        match ask(wiring, gid, member, &target, (&question, Purpose::HandOver), is_first, has_substitute).await {
+        match ask(
+            wiring,
+            gid,
+            member,
+            &target,
+            (&question, Purpose::HandOver, writes.single()),
+            is_first,
+            has_substitute,
+        )
+        .await
+        {
             Ok(reply) if reply.stays && reply.answer.covers(writes) => return Ok(()),
             Ok(reply) if reply.stays => wiring.time.clock.sleep(backoff.pause()).await,
             Err(why) if Outcome::of_error(&why).may_pass() => return Err(Failure::Silent),

@@ -342,8 +342,16 @@ struct Pulling<'a> {
 
 impl Pulling<'_> {
     async fn ask(&self, question: &Question, is_first: bool) -> Result<ComparisonReply, CallError> {
-        ask(self.wiring, &self.hub.gid, self.peer, self.target, (question, self.purpose), is_first, self.has_substitute)
-            .await
+        ask(
+            self.wiring,
+            &self.hub.gid,
+            self.peer,
+            self.target,
+            (question, self.purpose, None),
+            is_first,
+            self.has_substitute,
+        )
+        .await
     }
 
     /// Carries a comparison from its first answer to its end. Returns false if it is dropped.

@@ -14,12 +14,12 @@ use super::{
     interface::{Context, Host, Output, Question, Reply},
     machine::Flow,
     ordering::{has_expired, is_believed},
-    positions::Record,
+    positions::{ALL_POSITIONS, Record, digest_of},
     survey,
 };
 use crate::{
     peer_id::PeerId,
-    rumor::{Content, history::stay::Claim},
+    rumor::{Content, history::stay::Claim, micros},
 };
 
 /// The least time between two surveys that have no other cause than the retention age. A guess.
@@ -42,10 +42,11 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
             return None;
         }
         if let Some((to, is_mutual)) = survey.next_peer(now, context.gossip.me, context.host) {
-            return Some(Output::Ask {
-                to,
-                question: Question::Positions { digest: self.positions.digest(), is_mutual },
-            });
+            let undated = if context.gossip.former.is_some() { Duration::MAX } else { now };
+            let is_old = context.gossip.length_of_stay(now).unwrap_or(undated) >= context.host.forget_after();
+            let may_lack_dormant = is_mutual && is_old && survey.follows_return();
+            let digest = if may_lack_dormant { ALL_POSITIONS } else { digest_of(self.current_positions(context)) };
+            return Some(Output::Ask { to, question: Question::Positions { digest, is_mutual } });
         }
         while let Some(claim) = self.survey().next_claim(now) {
             if !self.is_unknown(context, &claim) {
@@ -67,6 +68,22 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         }
         self.survey.take_if(|survey| survey.is_over(now));
         None
+    }
+
+    /// Iterates over the positions that are not dormant.
+    pub(super) fn current_positions<M: Content>(
+        &self,
+        context: &Context<'_, P, M, impl Host<P, T, W>>,
+    ) -> impl Iterator<Item = &Record<P>> {
+        let oldest =
+            micros(context.now).saturating_sub(micros(context.host.forget_after().max(context.gossip.memory_lasts())));
+        self.positions.records().iter().filter(move |record| {
+            record.born >= oldest
+                || record.key() == (context.gossip.me, context.gossip.incarnation)
+                || record.origin != context.gossip.me
+                    && context.host.can_ask(record.origin)
+                    && !context.host.has_ended(record.origin, record.place.life)
+        })
     }
 
     pub(super) fn witness_answered<M: Content>(

@@ -25,6 +25,12 @@ pub trait Host<P, T, W>: View<P> {
     /// Whether the membership takes this life of a node to be over.
     fn has_ended(&self, node: P, life: u64) -> bool;
 
+    /// Returns for how long the node remembers a member that has failed or left.
+    #[doc(hidden)]
+    fn forget_after(&self) -> Duration {
+        crate::swim::SwimConfig::default().forget_after
+    }
+
     /// Whether another node than this origin is out of reach, or has failed since that time.
     fn misses_another(&self, origin: P, since: Duration) -> bool;
 

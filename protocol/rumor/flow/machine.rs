@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, ops::Bound, time::Duration};
 use super::{
     interface::{Context, Host, Input, Output, Question, Reply},
     milestones::MAX_MILESTONES,
-    positions::{MAX_POSITIONS, Position, Positions, Record},
+    positions::{ALL_POSITIONS, MAX_POSITIONS, Position, Positions, Record, digest_of},
     sending::Sending,
     survey::{self, Survey},
 };
@@ -129,7 +129,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
             Input::Answered { from, question: Question::EarlierPositions { .. }, reply, .. } => {
                 self.count_from_entry(context, from, reply);
             }
-            Input::PeerEntered(_) if self.positions.records().is_empty() => {}
+            Input::PeerEntered(_) if self.current_positions(context).next().is_none() => {}
             Input::PeerEntered(peer) => self.survey().request_mutual_question(peer),
             Input::Returned => self.survey().note_return(now),
             Input::Timer => {
@@ -161,10 +161,14 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
                 let positions = sending.milestones.older_than(context.now, age, context.gossip.me);
                 return Reply::Positions { life, positions };
             }
-            Question::Positions { digest, .. } if digest == self.positions.digest() => &[],
-            Question::Positions { is_mutual, .. } => {
+            Question::Positions { digest, .. } if digest == digest_of(self.current_positions(context)) => &[],
+            Question::Positions { digest, is_mutual } => {
                 if is_mutual {
                     self.survey().request_question(from);
+                }
+                if digest != ALL_POSITIONS {
+                    let positions = self.current_positions(context).map(|record| record.position(context.now));
+                    return Reply::Positions { life, positions: positions.collect() };
                 }
                 self.positions.records()
             }

@@ -380,6 +380,11 @@ impl<P: Copy + Ord, T> Order<P, T> {
         }
     }
 
+    /// Returns whether an origin has said that it lacks the rumor for which its later ones wait.
+    pub(crate) fn has_denied(&self, origin: P) -> bool {
+        self.held.get(&origin).is_some_and(|held| held.denials > 0)
+    }
+
     /// Returns the origins whose rumors wait.
     pub fn origins(&self) -> Vec<P> {
         self.held.keys().copied().collect()
@@ -465,12 +470,15 @@ impl<P: Copy + Ord, T> Order<P, T> {
     }
 
     /// Takes the next rumor of a member that has left the group. It misses nothing any more, and begins each stream anew if it returns.
-    pub(crate) fn pop_after_stay(&mut self, now: Duration) -> Option<T> {
-        self.done.clear();
+    /// It only remembers which rumors have overtaken others in this way, so that no replay follows them.
+    pub(crate) fn pop_after_stay(&mut self, now: Duration, config: &GossipConfig) -> Option<T> {
+        self.done.retain(|_, done| done.number.is_none() && done.lost == 0);
         loop {
-            let (_, waiting) = self.pop(now, self.first_origin(Bound::Unbounded)?)?;
-            if waiting.arrival.rumor.is_some() {
-                return waiting.arrival.rumor;
+            let origin = self.first_origin(Bound::Unbounded)?;
+            let (sequence, Waiting { arrival, .. }) = self.pop(now, origin)?;
+            if arrival.rumor.is_some() {
+                self.save(origin, arrival.place.life, Done { sequence, ..Done::default() }, config);
+                return arrival.rumor;
             }
         }
     }
@@ -518,6 +526,8 @@ impl<P: Copy + Ord, T> Order<P, T> {
         let last = self.held.get(&origin).and_then(|held| held.rumors.keys().next_back());
         if last.is_some_and(|(life, _)| *life > incarnation) {
             self.denied(id);
+        } else if let Some(held) = self.held.get_mut(&origin) {
+            held.denials = held.denials.max(1);
         }
     }
 

@@ -19,6 +19,10 @@ use crate::{
 /// For how many ticks an origin is asked once per tick for a missing rumor. It is then asked ten times less often. A guess.
 const EAGER_TICKS: u32 = 50;
 
+/// The ticks between two further requests, and between two to an origin that has ended and is silent. Both are guesses.
+const PAUSE_TICKS: u32 = 10;
+const SILENT_PAUSE_TICKS: u32 = 100;
+
 impl<P: PeerId, T, W> Flow<P, T, W> {
     /// Takes a rumor that has a place. Returns it if nothing is ahead of it.
     pub(super) fn arrived<M: Content>(
@@ -149,7 +153,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         context: &mut Context<'_, P, M, impl Host<P, T, W>>,
     ) -> Option<Output<P, T, W>> {
         if !context.gossip.is_in_group() {
-            return self.order.pop_after_stay(context.now).map(Output::Perform);
+            return self.order.pop_after_stay(context.now, &context.gossip.config).map(Output::Perform);
         }
         self.take_doubtful(context);
         while let Some(origin) = self.order.first_origin(self.cursor) {
@@ -172,7 +176,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
     }
 
     /// Asks origins for the rumors that their later ones have waited for since a tick or longer.
-    pub(super) fn seek_missing<M: Content, H>(&mut self, context: &Context<'_, P, M, H>) {
+    pub(super) fn seek_missing<M: Content>(&mut self, context: &Context<'_, P, M, impl Host<P, T, W>>) {
         let tick = context.gossip.config.tick;
         if context.now < self.last_sought + tick {
             return;
@@ -193,8 +197,12 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
             }
             let waited = context.now.saturating_sub(since);
             let ticks = waited.div_duration_f64(tick) as u32;
+            let is_gone = context.host.has_ended(origin, incarnation)
+                && !context.host.can_ask(origin)
+                && !self.order.has_denied(origin);
+            let pause = if is_gone { SILENT_PAUSE_TICKS } else { PAUSE_TICKS };
             // each rumor takes its own path, so one that is overtaken may still come
-            if waited >= context.gossip.lateness() && (ticks < EAGER_TICKS || ticks.is_multiple_of(10)) {
+            if waited >= context.gossip.lateness() && (ticks < EAGER_TICKS || ticks.is_multiple_of(pause)) {
                 self.to_seek.push(id);
                 self.sought.insert(origin);
             }

@@ -1,6 +1,9 @@
 //! [`Positions`]: how far each life of each origin has come.
 //!
 //! A later rumor shows a member that it lacks an earlier one. Only a position shows that it lacks the last one, once nobody retains that.
+//!
+//! The position of a life that has ended becomes *dormant* when members are forgotten. It is in no digest, so newcomers do not copy it.
+//! Only a member that may have been away for that long asks for it.
 
 use std::time::Duration;
 
@@ -119,13 +122,15 @@ impl<P: PeerId> Positions<P> {
             self.records.remove(at);
         }
     }
+}
 
-    /// Returns a number that is equal on members with the same positions.
-    pub(super) fn digest(&self) -> u64 {
-        let numbers =
-            self.records.iter().flat_map(|record| [record.origin.bits(), record.place.life, record.place.previous]);
-        numbers.fold(0, |digest, number| mix(digest ^ number))
-    }
+/// The digest by which a member asks for the dormant positions, too. To earlier releases, it is one that differs.
+pub(super) const ALL_POSITIONS: u64 = u64::MAX;
+
+/// Returns a number that is equal on members with the same positions.
+pub(super) fn digest_of<'a, P: PeerId + 'a>(records: impl Iterator<Item = &'a Record<P>>) -> u64 {
+    let numbers = records.flat_map(|record| [record.origin.bits(), record.place.life, record.place.previous]);
+    numbers.fold(0, |digest, number| mix(digest ^ number))
 }
 
 #[cfg(test)]
@@ -143,7 +148,7 @@ mod tests {
             for (origin, previous) in records {
                 positions.advance(record(*origin, *previous));
             }
-            positions.digest()
+            digest_of(positions.records().iter())
         };
         assert_eq!(digest_of(&[(1, 5), (2, 1), (1, 3)]), digest_of(&[(2, 1), (1, 5)]));
         assert_ne!(digest_of(&[(1, 5), (2, 1)]), digest_of(&[(1, 1), (2, 5)]));

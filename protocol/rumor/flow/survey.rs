@@ -89,6 +89,10 @@ impl<P: PeerId> Survey<P> {
         self.request_round(now);
     }
 
+    pub(super) const fn follows_return(&self) -> bool {
+        !self.heals_until.is_zero()
+    }
+
     /// Asks a peer soon. One for which there is no room meets a later round.
     pub(super) fn request_question(&mut self, peer: P) {
         if self.waiting.len() < MAX_WAITING {

@@ -467,6 +467,9 @@ impl<P: Copy + Ord> Seen<P> {
         if sequence == 0 || self.superseded(key.0, key.1, config) {
             return Mark::Seen;
         }
+        if self.lives.len() >= config.past_origins {
+            self.forget_origins(expiry_limit(now, config));
+        }
         if self.lives.len() >= config.origins.max(1) && !self.make_room(now, config) {
             return Mark::Full;
         }

@@ -4,8 +4,8 @@
 //! a shared removal or a deletion, and outlasts failures, private removals, and restarts from a disk.
 //!
 //! A stay that a peer begins dates from when the node has put its view. If its view follows the members' instead, the peer knows an edit
-//! that is still on its way, or a private one. The node is then a *guest*: its stay dates from that rumor, and it compares only with the
-//! peers that list it.
+//! that is still on its way, or a private one. The node is then a *guest*: its stay dates from that rumor, and it takes only what it is
+//! pushed or offered.
 //!
 //! [`Stay::claim`] judges every rumor, however it has come, and every rumor that is only known to exist:
 //!
@@ -130,7 +130,9 @@ impl<P: Copy + Ord> Stay<P> {
             }
             Tenure::Listed { since, listed } => {
                 self.belong_to(micros(since));
-                if self.standing == Standing::Unlisted {
+                // the machine of a node outside is only made when it is needed
+                let was_outside = !self.has_tenure && listed > since && !self.was_begun_by_peer();
+                if self.standing == Standing::Unlisted || was_outside {
                     self.standing = Standing::Entering;
                     self.beginning = Some(Beginning::at(micros(listed), micros(since)));
                 }

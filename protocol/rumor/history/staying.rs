@@ -49,7 +49,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             return;
         }
         let age = match request {
-            Request::Push(rumor) if !rumor.replay => rumor.age,
+            // a partition may have held the rumor up since before the sender listed this node
+            Request::Push(rumor) if !rumor.replay => rumor.age.min(self.config.transit),
             // An offer states no age. After a comparison, it can name any rumor that is retained, as a replayed one can be.
             Request::Push(_) | Request::Offer(_) => self.paths().patience(from).hedge(),
             Request::Pull(_) | Request::Compare { .. } | Request::Enter { .. } => return,

@@ -30,6 +30,9 @@ const REFERENCE_TICKS: u32 = 10;
 /// The ticks between two comparisons while rumors are under way on arcs or in rounds. Nodes then differ without any loss. A guess.
 const STREAM_TICKS: u32 = 8;
 
+/// How many peers are drawn to find one that is no reference node.
+const DRAWN_PEERS: usize = 4;
+
 impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(crate) fn tick(&mut self, turn: &mut Turn<'_, P, M>) {
         let members = turn.view.len();
@@ -56,7 +59,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         // Usually one peer is drawn. A reference node cannot compare: it is sent what it may have missed, and another
         // peer is drawn.
         let mut missed = false;
-        for peer in choose(turn.view, self.me, 4, None, turn.chance) {
+        for peer in choose(turn.view, self.me, DRAWN_PEERS, None, turn.chance) {
             if turn.view.is_reference(peer) {
                 missed |= self.push_missed(turn, peer);
             } else {
@@ -78,7 +81,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Notes that a peer holds other rumors. That is no sign of loss outside the group, where a node holds only a few.
     fn note_difference(&mut self, turn: &mut Turn<'_, P, M>) {
-        if self.looks_for_rumors() {
+        self.schedule.note_difference();
+        if self.looks_for_rumors() && !self.schedule.is_fruitless() {
             self.tick_within(turn, 0.9..1.0);
         } else {
             self.schedule.same();
@@ -103,7 +107,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Handles the statement of a peer that it holds something else.
     pub(crate) fn differs(&mut self, turn: &mut Turn<'_, P, M>, peer: P) {
         let since = micros(turn.now).saturating_sub(self.schedule.compared);
-        let usable = peer != self.me && !turn.view.is_reference(peer) && self.has_entered();
+        let usable =
+            peer != self.me && !turn.view.is_reference(peer) && self.has_entered() && !self.schedule.is_fruitless();
         if usable && since >= micros(self.tick_length()) && !self.would_only_find_traffic(turn.now) {
             self.tick_within(turn, 0.9..1.0);
             self.compare_with(turn, peer);
@@ -163,9 +168,27 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 let has_links = turn.view.ring().is_some_and(|ring| ring.linked.is_some());
                 paths.note_round_trip(turn.now, from, sent, paths.patience(Some(from)).opening() * has_links.into());
                 self.resume = None;
-                self.schedule.same();
+                self.schedule.note_agreement();
             }
-            _ => self.schedule.failed(),
+            _ => self.comparison_failed(turn),
+        }
+    }
+
+    /// Members do not tell a removed node what they hold, so it offers its youngest rumors unasked. Their receiver seeks the older ones.
+    pub(crate) fn comparison_failed(&mut self, turn: &mut Turn<'_, P, M>) {
+        self.comparison = 0;
+        self.schedule.failed();
+        if self.looks_for_rumors() {
+            return;
+        }
+        let own = self.store.youngest().filter(|id| id.origin() == Some(self.me));
+        let mut ids = Vec::from_iter(own.take(self.config.batch.max(1)).cloned());
+        ids.sort();
+        let peers = choose(turn.view, self.me, DRAWN_PEERS, None, turn.chance);
+        if let Some(peer) = peers.into_iter().find(|peer| !turn.view.is_reference(*peer))
+            && !ids.is_empty()
+        {
+            self.send(turn, peer, Sending::Offer { ids: ids.into(), replacements: 0 });
         }
     }
 
@@ -179,7 +202,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             }
             Answer::Same => {
                 self.resume = None;
-                self.schedule.same();
+                self.schedule.note_agreement();
             }
             Answer::Seen(history) if self.performed_formerly().is_some() => self.witness_answered(turn, from, &history),
             _ => {}
@@ -212,11 +235,15 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             }
         }
         // A calm rumor is worth one more comparison. One that this node lacks wakes it when it arrives, unless it is calm.
-        if lacking.iter().any(|id| self.store.get(id).is_some_and(|held| !held.urgency.is_calm())) {
+        if !self.schedule.is_fruitless()
+            && lacking.iter().any(|id| self.store.get(id).is_some_and(|held| !held.urgency.is_calm()))
+        {
             self.schedule.quicken();
         }
         let sources = self.sources(turn, from);
-        for stretch in held {
+        // a page does not show whether the peer lists a guest
+        let wanted = if self.stay.is_guest() { Default::default() } else { held };
+        for stretch in wanted {
             match stretch {
                 Stretch::Opaque(text) => self.note_all(turn, &Id::Opaque(text), &sources, Discovery::Compared),
                 Stretch::Numbered { origin, incarnation, first, last } => {
@@ -238,7 +265,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         // Offer one batch per page: the next tick finds the rest.
         lacking.truncate(self.config.batch.max(1));
-        if !lacking.is_empty() {
+        if !lacking.is_empty() && self.schedule.is_worth_an_offer() {
             self.send(turn, from, Sending::Offer { ids: lacking.into(), replacements: 0 });
         }
         // A page that does not advance would make the comparison endless.

@@ -1,6 +1,6 @@
 //! How often a node compares: once per tick after a sign of loss, and less often otherwise.
 
-use std::time::Duration;
+use std::{num::NonZeroU32, time::Duration};
 
 use crate::{
     pause,
@@ -23,6 +23,13 @@ const TICKS_PER_PEER: usize = 4;
 const STRETCH: u8 = 4;
 const LONGEST_STRETCH: u8 = 16;
 
+/// After this many differences that have moved no rumor, a difference is no sign of loss: one node has seen rumors that it does not hold, as
+/// after a deletion of the group. A guess.
+const MAX_FRUITLESS: u8 = 24;
+
+/// One in this many of the further differences leads to an offer.
+const DIFFERENCES_PER_OFFER: u8 = 4;
+
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ComparisonSchedule {
     /// The end of the present tick.
@@ -30,14 +37,15 @@ pub(crate) struct ComparisonSchedule {
     /// The beginning of the last comparison.
     pub(crate) compared: Birth,
     /// The millisecond in which the node has last taken an arc, if it has. It wraps around.
-    last_arc: u32,
-    has_had_arcs: bool,
+    last_arc: Option<NonZeroU32>,
     /// The sum of the weights of the comparisons since the last news.
     quiet: u8,
     /// How often peers have stated during the present tick that they hold the same.
     stated: u8,
     /// The factor by which the present tick is longer, because peers state that they hold the same.
     stretch: u8,
+    /// The differences since a rumor has last come or been fetched.
+    fruitless: u8,
 }
 
 impl Default for ComparisonSchedule {
@@ -45,20 +53,51 @@ impl Default for ComparisonSchedule {
         ComparisonSchedule {
             due: Birth::MIN,
             compared: Birth::MIN,
-            last_arc: 0,
-            has_had_arcs: false,
+            last_arc: None,
             quiet: 0,
             stated: 0,
             stretch: 1,
+            fruitless: 0,
         }
     }
 }
 
 impl ComparisonSchedule {
+    pub(crate) fn note_difference(&mut self) {
+        self.fruitless = if self.fruitless < 2 * MAX_FRUITLESS {
+            self.fruitless + 1
+        } else {
+            self.fruitless + 1 - DIFFERENCES_PER_OFFER
+        };
+    }
+
+    /// Notes that a peer holds the same rumors. After enough of these, the lasting difference is over.
+    pub(crate) fn note_agreement(&mut self) {
+        self.same();
+        if self.is_fruitless() {
+            self.fruitless -= 1;
+        }
+    }
+
+    /// Notes that a rumor has moved, or is about to.
+    pub(crate) fn note_progress(&mut self) {
+        self.fruitless = 0;
+    }
+
+    /// Returns whether differences have stopped moving rumors.
+    pub(crate) fn is_fruitless(&self) -> bool {
+        self.fruitless >= MAX_FRUITLESS
+    }
+
+    pub(crate) fn is_worth_an_offer(&self) -> bool {
+        !self.is_fruitless() || self.fruitless.is_multiple_of(DIFFERENCES_PER_OFFER)
+    }
+
     /// Returns the number of ticks until the next comparison.
     pub(crate) fn ticks(&self, members: usize, config: &GossipConfig) -> u32 {
         let doublings = u32::from(self.quiet / DOUBLING_WEIGHT).min(u32::BITS - 1);
-        (1u32 << doublings).min(most_ticks(members, config))
+        let most = if self.is_fruitless() { config.idle_ticks.max(1) } else { most_ticks(members, config) };
+        (1u32 << doublings).min(most)
     }
 
     /// Notes that a peer has stated that it holds the same.
@@ -69,7 +108,7 @@ impl ComparisonSchedule {
     /// Begins a tick. A node at rest need not compare if peers have stated often enough that they hold the same.
     /// Returns the factor by which it waits longer, or 1 if it has to compare.
     pub(crate) fn stretch(&mut self, members: usize, config: &GossipConfig) -> u32 {
-        let at_rest = self.ticks(members, config) == most_ticks(members, config);
+        let at_rest = self.ticks(members, config) == most_ticks(members, config) && !self.is_fruitless();
         // as often as it would have compared meanwhile
         let enough = std::mem::take(&mut self.stated) >= self.stretch;
         self.stretch = if at_rest && enough { self.stretch.saturating_mul(STRETCH).min(LONGEST_STRETCH) } else { 1 };
@@ -101,13 +140,13 @@ impl ComparisonSchedule {
 
     /// Notes that the node has taken an arc.
     pub(crate) fn note_arc(&mut self, now: Duration) {
-        self.last_arc = now.as_millis() as u32;
-        self.has_had_arcs = true;
+        self.last_arc = Some(NonZeroU32::new(now.as_millis() as u32).unwrap_or(NonZeroU32::MAX));
     }
 
     /// Returns whether the node has taken an arc within this time.
     pub(crate) fn has_had_arc(&self, now: Duration, within: Duration) -> bool {
-        self.has_had_arcs && u128::from((now.as_millis() as u32).wrapping_sub(self.last_arc)) < within.as_millis()
+        self.last_arc
+            .is_some_and(|last| u128::from((now.as_millis() as u32).wrapping_sub(last.get())) < within.as_millis())
     }
 
     /// Notes a sign of loss.

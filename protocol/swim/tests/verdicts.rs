@@ -103,7 +103,7 @@ fn a_verdict_of_others_removes_a_peer_that_this_node_never_heard_from() {
 }
 
 #[test]
-fn a_failed_peer_that_is_put_again_is_removed_when_its_port_refuses() {
+fn a_failed_peer_that_is_put_again_is_removed_when_it_refuses_or_stays_silent() {
     let mut node = Node::among(1..=5);
     node.tell(Input::Update(says(4, 3, 0, Claim::Dead)));
     node.tell(Input::Add(3));
@@ -112,7 +112,7 @@ fn a_failed_peer_that_is_put_again_is_removed_when_its_port_refuses() {
     assert_eq!(node.status(3), Some(Status::Failed));
     node.tell(Input::Add(3));
     node.run(seconds(10), without(&[3]));
-    assert_eq!(node.status(3), Some(Status::Unreachable), "silence is no evidence");
+    assert_eq!(node.status(3), Some(Status::Failed));
 }
 
 #[test]

@@ -1,0 +1,90 @@
+//! Deleted groups. A node keeps thousands of them, and compares only the last few.
+//!
+//! A deletion before the *horizon* is *dormant*: it is in no hash, no query lists it, and a node that has forgotten it does not take it back.
+//! The horizon is the time of a stamp, and merges by maximum. It drops nothing, so a wrong clock can do no harm by it.
+//!
+//! A node that has missed a dormant deletion still holds the group, and so names it in each query. The answer has the deletion.
+//! A newcomer also gets those that have not expired, so that they outlast a rolling restart without disks.
+
+use super::{exchange::Purpose, layers::Roster, machine::Rosters, snapshot::Snapshot};
+use crate::{bounds::Bounded, group::Groups, identity::Nid};
+
+/// The most deletions after the horizon. Half of them stay when it moves. A guess: a query then lists less than one edit sends.
+const MAX_FRESH_DELETIONS: usize = 16;
+
+impl Rosters {
+    /// Returns the time before which deletions are left out of a comparison, given the horizon.
+    pub(super) fn horizon_for(&self, purpose: Purpose, horizon: u64) -> u64 {
+        match purpose {
+            Purpose::Join => horizon.min(self.expiry()),
+            Purpose::Repair | Purpose::Reply => horizon,
+        }
+    }
+
+    /// Returns the time before which deletions have expired.
+    fn expiry(&self) -> u64 {
+        self.clock.saturating_sub(self.forget_after.as_micros() as u64)
+    }
+
+    /// Returns whether a peer offers a dormant deletion that this node has no use for, as one of an earlier release does.
+    pub(super) fn has_forgotten(&self, offered: &Snapshot, purpose: Purpose) -> bool {
+        offered.shared.deleted_at().is_some_and(|time| time < self.horizon_for(purpose, self.horizon))
+            && !self.rosters.contains_key(&offered.gid)
+            && self.declarations.all_naming(&offered.gid).next().is_none()
+    }
+
+    /// Returns a test of whether a roster is left out of the comparisons with a peer. That of a group which either declares never is.
+    pub(super) fn dormancy(&self, peer: &Nid, horizon: u64) -> impl Fn(&Roster) -> bool + use<'_> {
+        let declarations = [self.declarations.of(&self.me), self.declarations.of(peer)];
+        move |roster| {
+            roster.deleted_at().is_some_and(|time| time < horizon)
+                && declarations.iter().flatten().all(|said| said.groups.binary_search(&roster.gid).is_err())
+        }
+    }
+
+    /// Takes a later horizon. One from a clock that is ahead would make every new deletion dormant.
+    pub(super) fn raise_horizon(&mut self, horizon: u64) {
+        self.horizon = self.horizon.max(horizon).min(self.clock);
+    }
+
+    /// Moves the horizon if too many deletions follow it, or some of them have expired.
+    pub(super) fn advance_horizon(&mut self) {
+        let times = self.rosters.values().filter_map(|roster| roster.deleted_at());
+        let mut fresh = Vec::from_iter(times.filter(|time| *time >= self.horizon));
+        fresh.sort_unstable();
+        let most = self.bounds.or(Bounded::FreshDeletions, MAX_FRESH_DELETIONS);
+        let excess = if fresh.len() > most { fresh.len() - most / 2 } else { 0 };
+        let expired = fresh.partition_point(|time| *time < self.expiry());
+        if let Some(last) = fresh[..excess.max(expired)].last() {
+            self.raise_horizon(last.saturating_add(1));
+        }
+    }
+
+    /// Plans a comparison with a peer that has arrived, if it was in a group whose deletion no hash shows.
+    pub(super) fn remind_of_deletions(&mut self, peer: &Nid) {
+        let is_missed = |roster: &Roster| {
+            roster.deleted_at().is_some_and(|time| time < self.horizon) && roster.shared().mentions(peer)
+        };
+        if self.horizon > 0 && self.rosters.values().any(|roster| is_missed(roster)) {
+            self.news.behind.insert(*peer);
+        }
+    }
+
+    /// Forgets a group that has no view here: one without edits, or else the one that was deleted first, or else the one that was put first.
+    pub(super) fn forget_oldest_roster(&mut self, groups: &Groups) {
+        let mut oldest = None;
+        for roster in self.rosters.values() {
+            let is_gone = roster.base().map_or(roster.is_unedited(), |base| base.put.is_none());
+            let rank = (!is_gone, roster.shown);
+            if oldest.is_none_or(|(least, _)| rank < least) && !groups.has(&roster.gid) {
+                oldest = Some((rank, roster));
+            }
+        }
+        let Some((_, roster)) = oldest else { return };
+        let gid = roster.gid.clone();
+        if let Some(time) = roster.deleted_at() {
+            self.raise_horizon(time.saturating_add(1));
+        }
+        self.remove_roster(&gid);
+    }
+}

@@ -1,0 +1,73 @@
+//! A node that stops without a data directory *retires*: it marks itself out of the groups in which an edit has seated it.
+//!
+//! The mark has the time at which the node was told to stop, so every edit after that wins. It goes to the layer that has the seat. Not all
+//! members may hear the farewell, so a private mark also becomes a shared one as soon as members compare the group.
+
+use super::{
+    layer::{Base, Layer, Mark},
+    layers::{Retirement, Roster, Side},
+    machine::Rosters,
+    stamp::Stamp,
+};
+use crate::{group::Groups, identity::Nid};
+
+impl Rosters {
+    /// Returns the stamp with which this node retires.
+    pub fn retirement(&self, clock: u64) -> Stamp {
+        let latest = self.rosters.values().map(|roster| roster.latest(Some(&self.me))).max().unwrap_or_default();
+        Stamp::relayed(clock.max(latest.next().time))
+    }
+
+    /// Returns whether a node has gone, and has kept no state with which it could return.
+    pub fn has_retired(&self, nid: &Nid) -> bool {
+        self.absent.contains_key(nid) && self.retired.get(nid).is_some_and(|stamp| !self.has_started_after(nid, *stamp))
+    }
+
+    fn has_started_after(&self, nid: &Nid, stamp: Stamp) -> bool {
+        self.declarations.of(nid).is_some_and(|declaration| declaration.has_started_after(stamp))
+    }
+
+    /// Takes the marks of a node that retires. A group that it is given or declares at each start needs none.
+    pub fn retire(&mut self, nid: &Nid, stamp: Stamp, clock: u64, groups: &mut Groups) {
+        if *nid == self.me || !stamp.is_possible(clock) {
+            return;
+        }
+        let retirement = Retirement { stamp, is_late: self.has_started_after(nid, stamp) };
+        for side in [Side::Shared, Side::Private] {
+            let seats = |layer: &Layer| layer.seats(nid) && layer.latest(Some(nid)) != Stamp::GIVEN;
+            let seating = self.rosters.values().filter(|roster| seats(roster.layer(side)) && !roster.gid.is_all());
+            for gid in Vec::from_iter(seating.map(|roster| roster.gid.clone())) {
+                if side == Side::Private {
+                    self.roster_mut(&gid).retirements.insert(*nid, retirement);
+                }
+                self.write(&gid, side, Layer::of_mark(*nid, Mark::out(stamp)), groups);
+            }
+        }
+        if !retirement.is_late && self.declarations.of(nid).is_some() {
+            self.retired.insert(*nid, stamp);
+            self.review_vacancies(nid, groups);
+        }
+    }
+}
+
+impl Roster {
+    /// Makes the private marks of retired nodes shared ones, if members compare this roster, or have to from now on.
+    pub(super) fn share_retirements(&mut self) {
+        for (nid, retirement) in std::mem::take(&mut self.retirements) {
+            if self.private.latest(Some(&nid)) != retirement.stamp {
+                continue;
+            }
+            let mut layer = Layer::of_mark(nid, Mark::out(retirement.stamp));
+            if retirement.is_late && self.shared().is_empty() {
+                let put = self.founding_put().filter(|put| put.stamp != Stamp::GIVEN);
+                layer.local_sets.extend(put.and_then(Base::set).map(|set| set.digest()));
+                self.follows |= !layer.local_sets.is_empty();
+            }
+            if self.follows && !(self.shared().is_empty() && layer.local_sets.is_empty()) {
+                self.merge(Side::Shared, layer);
+            } else {
+                self.retirements.insert(nid, retirement);
+            }
+        }
+    }
+}

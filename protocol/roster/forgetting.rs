@@ -1,0 +1,117 @@
+//! What goes with the record of a member: its declaration, and the views that only declarations have made.
+//!
+//! A seed holds the groups of its newcomers, so that they can be called through it. Such a view is *vacant* while it lists nobody. The seed
+//! drops it once no declarer can return with its state, or when it needs the room, and makes it again for the next member. That is no edit.
+
+use std::collections::BTreeSet;
+
+use super::{
+    layer::Layer,
+    layers::{Roster, Side},
+    machine::Rosters,
+};
+use crate::{
+    bounds::Bounded,
+    group::Groups,
+    identity::{Gid, Nid},
+    swim::Swim,
+};
+
+/// How many nodes are remembered that the membership has never heard of, such as the gone members in a peer's roster. A guess.
+const MAX_FORGOTTEN: usize = 1_024;
+
+impl Rosters {
+    /// Returns whether it is time to [`prune`](Self::prune).
+    pub fn outlasts(&self, swim: &Swim<Nid>) -> bool {
+        let most = swim.size() + self.bounds.or(Bounded::Declarations, MAX_FORGOTTEN);
+        self.pruned_at != swim.expired() || self.declarations.len().max(self.absent.len() + swim.present()) > most
+    }
+
+    /// Forgets the nodes of which the membership has no record.
+    pub fn prune(&mut self, swim: &Swim<Nid>, groups: &mut Groups) {
+        self.pruned_at = swim.expired();
+        self.version += 1;
+        let is_kept = |nid: &Nid| swim.remembers(nid) || groups.has_met(nid);
+        let all = Gid::all();
+        let forgotten = self.declarations.all_naming(&all).filter(|declaration| !is_kept(&declaration.nid));
+        let named = BTreeSet::from_iter(forgotten.flat_map(|declaration| &declaration.groups).cloned());
+        self.declarations.retain(is_kept);
+        self.absent.retain(|nid, _| is_kept(nid));
+        self.retired.retain(|nid, _| is_kept(nid));
+        self.undeclared.retain(|nid, _| is_kept(nid));
+        for roster in self.rosters.values_mut().filter(|roster| !roster.barred.is_empty()) {
+            roster.barred.retain(|nid| swim.status(nid).is_some());
+        }
+        for gid in named {
+            if self.rosters.contains_key(&gid) {
+                // the stored roster has the declarers
+                self.roster_mut(&gid);
+                self.review_vacancy(&gid, groups);
+            }
+        }
+    }
+
+    /// Reviews the groups that a node has declared, because it has come or gone.
+    pub(super) fn review_vacancies(&mut self, nid: &Nid, groups: &mut Groups) {
+        for gid in self.declarations.of(nid).map(|declaration| declaration.groups.clone()).unwrap_or_default() {
+            self.review_vacancy(&gid, groups);
+        }
+    }
+
+    /// Drops a vacant view to which nobody can return, or makes it again for a member.
+    pub(super) fn review_vacancy(&mut self, gid: &Gid, groups: &mut Groups) {
+        let Some(roster) = self.rosters.get(gid) else { return };
+        let may_return = |nid: Nid| self.declarations.of(&nid).is_some() && !self.has_retired(&nid);
+        if self.is_vacant(roster, groups) && !roster.members(&self.declarations).any(may_return) {
+            self.vacate(gid, groups);
+        }
+        let Some(roster) = self.rosters.get(gid).filter(|roster| roster.is_vacated) else { return };
+        if roster.members(&self.declarations).any(|nid| self.is_there(gid, &nid, groups)) {
+            if let Err(why) = self.show(gid, groups) {
+                self.services.refused.push((gid.clone(), why));
+            }
+        } else if roster.is_unedited() && self.declarations.all_naming(gid).next().is_none() {
+            self.remove_roster(gid);
+        }
+    }
+
+    /// Drops a vacant view if there would be no room for that of this group.
+    pub(super) fn make_room_for(&mut self, gid: &Gid, groups: &mut Groups) {
+        if !groups.has(gid)
+            && groups.is_full()
+            && let Some(vacant) = self.rosters.values().find(|roster| self.is_vacant(roster, groups))
+        {
+            self.vacate(&vacant.gid.clone(), groups);
+        }
+    }
+
+    fn is_vacant(&self, roster: &Roster, groups: &Groups) -> bool {
+        let has_seats =
+            |layer: &Layer| layer.marks.values().any(|mark| mark.seat.is_some() && !mark.stamp.is_remembered());
+        groups.entry(&roster.gid).is_ok_and(|view| view.members.is_empty())
+            && roster.base().is_none_or(|base| base.put.is_none())
+            && !roster.layers().any(|layer| has_seats(layer) || layer.mentions(&self.me))
+    }
+
+    fn vacate(&mut self, gid: &Gid, groups: &mut Groups) {
+        self.hide(gid, groups);
+        self.roster_mut(gid).is_vacated = true;
+        self.update_tenure(gid, groups);
+    }
+
+    /// Overrules this node's own declaration for an edit that has left it out, because the other members may have forgotten this node by then.
+    ///
+    /// The node was running long before the edit, unless clocks differ by half of the time for which members are remembered.
+    pub(super) fn yield_to_late_edit(&mut self, gid: &Gid, groups: &mut Groups) {
+        let (Some(roster), Some(own)) = (self.rosters.get(gid), self.declarations.naming(gid, &self.me)) else {
+            return;
+        };
+        let Some(stamp) = roster.shared().base_stamp().filter(|_| !gid.is_all()) else { return };
+        let Some(age) = self.clock.checked_sub(stamp.time) else { return };
+        let is_late = self.now.as_micros() >= u128::from(age) + self.forget_after.as_micros() / 2;
+        if is_late && !roster.shared().seats(&self.me) && !roster.overrules(own) {
+            let overruled = [((self.me, own.started), stamp)].into();
+            self.write(gid, Side::Shared, Layer { overruled, is_public: true, ..Layer::default() }, groups);
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! The removed peers of a node that restarts from its disk. They stay removed until they answer.
+//!
+//! The node may have been cut off before it ended. It therefore *recalls* some of them before it is ready, which is to probe them at once:
+//! the last that failed, those that its seed lists as alive, and those that an earlier release has stored without a status.
+
+use std::{cmp::Reverse, time::Duration};
+
+use super::{
+    forgetting::Departure,
+    machine::Swim,
+    member::{Contact, Member},
+    standing::{Claim, Incarnation, Status},
+};
+use crate::peer_id::PeerId;
+
+/// How many of the peers that failed last are recalled. A guess: one that answers names the others.
+const LAST_FAILED: usize = 8;
+
+impl<P: PeerId> Swim<P> {
+    /// Takes the removed peers that a former process has stored, and the lives of those whose status it has not stored.
+    #[doc(hidden)]
+    pub fn restore(
+        &mut self,
+        departed: impl Iterator<Item = (P, Departure)>,
+        unjudged: impl Iterator<Item = (P, u64)>,
+    ) {
+        for (peer, Departure { incarnation, has_left, since }) in departed {
+            let claim = if has_left { Claim::Left } else { Claim::Dead };
+            self.restore_one(Member { since, ..Member::reported(peer, incarnation, claim) });
+        }
+        self.forget_old(Duration::ZERO);
+        self.forget_some(Duration::ZERO);
+        let mut failed = Vec::from_iter(
+            self.members.iter().filter(|member| member.status() == Status::Failed && !member.is_remnant),
+        );
+        failed.sort_by_key(|member| Reverse(member.since));
+        self.recalling.extend(failed.iter().take(LAST_FAILED).map(|member| member.peer));
+        for (peer, life) in unjudged {
+            let member = Member::reported(peer, Incarnation::of_life(life), Claim::Dead);
+            self.restore_one(Member { contact: Contact::Stored, ..member });
+            self.recalling.push(peer);
+        }
+    }
+
+    fn restore_one(&mut self, member: Member<P>) {
+        if let Err(at) = self.position(&member.peer)
+            && member.peer != self.me
+            && self.members.len() < self.config.members as usize
+        {
+            self.insert(at, member);
+        }
+    }
+
+    /// Returns whether this node has yet to hear from peers that it recalls.
+    #[doc(hidden)]
+    pub fn is_recalling(&self) -> bool {
+        !self.recalling.is_empty() || self.flights.values().any(|flight| flight.recalls)
+    }
+
+    /// Recalls a peer that the seed lists as alive, if a former process has seen it fail.
+    pub(super) fn recall(&mut self, now: Duration, peer: P) {
+        let has_failed = self.find(&peer).is_some_and(|member| member.status() == Status::Failed && member.since < 0);
+        if has_failed && !self.recalling.contains(&peer) {
+            self.recalling.push(peer);
+            self.recall_some(now);
+        }
+    }
+
+    /// Probes as many of the peers that wait as may be asked at a time.
+    pub(super) fn recall_some(&mut self, now: Duration) {
+        while self.running
+            && self.flights.len() < self.config.asks as usize
+            && let Some(peer) = self.recalling.pop()
+        {
+            if self.status(&peer) == Some(Status::Failed) {
+                self.probe(now, peer);
+                for flight in self.flights.values_mut().filter(|flight| flight.peer == peer) {
+                    flight.recalls = true;
+                }
+            }
+        }
+    }
+}
