@@ -50,7 +50,7 @@ pub(crate) enum Allowance {
     Recreated,
     /// A node that was removed from `all` has rejoined, or another group has named it, which not all nodes need to hear.
     ///
-    /// `docs/groups.md`: "returns when it starts again, when an edit names it"
+    /// `docs/groups.md`: "returns when it starts again, when an edit of any group names it"
     Readmitted,
     /// The caller may have been removed from `all`, so the others need not compare with it.
     ///

@@ -164,6 +164,8 @@ fn a_dormant_deletion_reaches_a_member_after_all_others_have_restarted_without_d
             net.partition([[2]]);
             until_view(&net, 0, "all", &[0, 1]).await;
             call(&net, 0, "all", "del", Value::Undefined).await;
+            // a node without a view of the group gets the deletion from a comparison
+            net.advance(MINUTE).await;
             run_jobs(&net).await;
             join(&net, 0, 1, &[]).await;
             join(&net, 1, 0, &[]).await;
