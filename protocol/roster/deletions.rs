@@ -7,7 +7,11 @@
 //! A newcomer also gets those that have not expired, so that they outlast a rolling restart without disks.
 
 use super::{exchange::Purpose, layers::Roster, machine::Rosters, snapshot::Snapshot};
-use crate::{bounds::Bounded, group::Groups, identity::Nid};
+use crate::{
+    bounds::Bounded,
+    group::Groups,
+    identity::{Gid, Nid},
+};
 
 /// The most deletions after the horizon. Half of them stay when it moves. A guess: a query then lists less than one edit sends.
 const MAX_FRESH_DELETIONS: usize = 16;
@@ -70,13 +74,21 @@ impl Rosters {
         }
     }
 
+    /// Keeps the number of rosters within its bound, with that of this group.
+    pub(super) fn make_room_for_roster(&mut self, gid: &Gid, groups: &Groups) {
+        let (held, most) = self.fill();
+        for _ in most..held + usize::from(!self.rosters.contains_key(gid)) {
+            self.forget_oldest_roster(gid, groups);
+        }
+    }
+
     /// Forgets a group that has no view here: one without edits, or else the one that was deleted first, or else the one that was put first.
-    pub(super) fn forget_oldest_roster(&mut self, groups: &Groups) {
+    fn forget_oldest_roster(&mut self, spared: &Gid, groups: &Groups) {
         let mut oldest = None;
         for roster in self.rosters.values() {
             let is_gone = roster.base().map_or(roster.is_unedited(), |base| base.put.is_none());
             let rank = (!is_gone, roster.shown);
-            if oldest.is_none_or(|(least, _)| rank < least) && !groups.has(&roster.gid) {
+            if oldest.is_none_or(|(least, _)| rank < least) && !groups.has(&roster.gid) && roster.gid != *spared {
                 oldest = Some((rank, roster));
             }
         }

@@ -34,10 +34,21 @@ impl Rosters {
 
     /// Ends an input that has changed a roster for some nodes: makes the edits that follow from it, and then the view.
     pub(super) fn conclude(&mut self, gid: &Gid, mut touched: Vec<Nid>, groups: &mut Groups) {
+        if self.rosters.contains_key(gid) {
+            // a declaration makes a roster without a merge
+            self.make_room_for_roster(gid, groups);
+        }
         let Some(roster) = self.rosters.get_mut(gid) else { return };
         let followed = roster.follows;
         roster.settle(&self.me, &self.declarations);
         roster.tie_to_shared_layer(&self.me, &self.declarations);
+        if !roster.shared().is_public
+            && !roster.shared().is_empty()
+            && self.declarations.naming(gid, &self.me).is_some()
+        {
+            // the edits are from before this node's start, and its seed holds the group too
+            roster.merge(Side::Shared, Layer { is_public: true, ..Layer::default() });
+        }
         if roster.follows != followed {
             touched.extend(roster.shared().marked());
         }
@@ -46,10 +57,7 @@ impl Rosters {
 
     /// Merges edits into a layer, within the bounds. Returns the nodes whose seats may have changed although the base has not.
     pub(super) fn merge(&mut self, gid: &Gid, side: Side, edits: Layer, groups: &Groups) -> Vec<Nid> {
-        let (held, most) = self.fill();
-        if held >= most && !self.rosters.contains_key(gid) {
-            self.forget_oldest_roster(groups);
-        }
+        self.make_room_for_roster(gid, groups);
         let mut touched: Vec<Nid> = edits.marked().collect();
         let roster = self.roster_mut(gid);
         if edits.horizon > roster.layer(side).horizon {

@@ -49,7 +49,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.note_if_own(turn, id);
         let lacking = self.has_entered()
             && from != self.me
-            && (!self.has_seen(id) || self.lacks_again(id))
+            && (!self.has_seen(id) || self.lacks_again(id) && self.superseding(id).is_none())
             && self.disbelieves(turn.view, id).is_none();
         if lacking {
             self.schedule.note_progress();

@@ -101,6 +101,10 @@ fn may_have_merged(net: &Net, history: &History, node: usize) -> bool {
     history.exempts(Exemption::ClustersMayHaveMerged, history.cluster_may_have_joined(net, node))
 }
 
+fn refuses_others(net: &Net, history: &History, seed: usize) -> bool {
+    history.exempts(Exemption::SeedClockIsBehind, net.clock_offset(seed) < -HOUR_MILLIS)
+}
+
 fn everyone(net: &Net) -> Vec<(usize, Nid)> {
     (0..net.len()).map(|node| (node, net.addr(node).nid())).collect()
 }
@@ -250,7 +254,8 @@ pub(super) fn joins<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
         let seed = |node: usize| {
             let (seed, life) = *history.joined(net, node)?.through.first()?;
             let has_ended = !net.is_up(seed) || net.life(seed) != life;
-            (!history.exempts(Exemption::SeedHasEnded, has_ended)).then_some(seed)
+            (!history.exempts(Exemption::SeedHasEnded, has_ended) && !refuses_others(net, history, seed))
+                .then_some(seed)
         };
         for node in (0..net.len()).filter(|&node| net.is_up(node)) {
             let Some(through) = seed(node) else { continue };
@@ -298,11 +303,10 @@ pub(super) fn apart_from_seeds<'a>(net: &'a Net, history: &'a History) -> CheckF
             }
         }
         for (seed, nodes) in seeded {
-            let is_behind = net.clock_offset(seed) < -HOUR_MILLIS;
             for &node in &nodes {
                 let view = net.node(node).group("all").members().await.unwrap_or_default();
                 if let Some(other) = nodes.iter().find(|other| !view.contains(&net.addr(**other).nid()))
-                    && !history.exempts(Exemption::SeedClockIsBehind, is_behind)
+                    && !refuses_others(net, history, seed)
                 {
                     return Some(format!("node {node} misses node {other}, although both reach the seed {seed}"));
                 }

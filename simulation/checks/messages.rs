@@ -58,8 +58,7 @@ pub(super) fn unperformed_own_messages<'a>(net: &'a Net, history: &'a History) -
             let is_member = !history.changes_group || stays.since(told.node).is_some_and(|since| since < told.at);
             let heard = net.heard(told.node);
             let has = heard.iter().any(|heard| heard.life == told.life && *heard.message == *told.message);
-            let was_refused = net.state::<RefusedTells>().0.borrow().contains(&*told.message);
-            (is_member && !has && !history.exempts(Exemption::RefusedWhileJoining, was_refused))
+            (is_member && !has && !was_refused(net, history, told))
                 .then(|| format!("node {} was to start {:?} and has not heard it", told.node, shown(&told.message)))
         })
     })
@@ -184,6 +183,7 @@ pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckF
                     let is_unavailable = with.is_empty() || may_be_dropped;
                     let misjudged = (history.healed + SPREAD).saturating_sub(told.at).mul_f64(history.drift);
                     !history.exempts(Exemption::HoldersHaveEnded, with.is_empty() && !has_gone_on)
+                        && !(with.is_empty() && was_refused(net, history, told))
                         && !history.exempts(Exemption::GapIsAwaited, may_be_dropped && !has_gone_on)
                         && !history
                             .exempts(Exemption::MemberLies, is_unavailable && was_lied_about(net, told.node, net.now()))
@@ -234,6 +234,10 @@ pub(super) fn overtaken_messages<'a>(net: &'a Net, history: &'a History) -> Chec
     })
 }
 
+fn was_refused(net: &Net, history: &History, told: &Told) -> bool {
+    history.exempts(Exemption::RefusedWhileJoining, net.state::<RefusedTells>().0.borrow().contains(&*told.message))
+}
+
 /// How many messages a node has reported as gaps in its present life.
 fn reported_gaps(net: &Net, node: usize) -> u64 {
     net.node(node).message_failures().iter().filter(|of| of.reason == "gap").map(|of| of.count).sum()
@@ -254,11 +258,14 @@ pub(super) fn false_gaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
             let timeline = net.timeline();
             let began = net.remembers_since(node);
             let mut seeds = timeline.lives.iter().filter(|((seed, _), _)| timeline.seeds.contains(seed));
-            let is_paused = |seed| timeline.faults(began, began).any(|span| span.fault == Fault::Pause(seed));
+            let is_silent = |seed| {
+                let silences = [Fault::Pause(seed), Fault::Cut(seed, node), Fault::Cut(node, seed)];
+                timeline.faults(began, began).any(|span| silences.contains(&span.fault))
+            };
             let first_life = timeline.lives.get(&(node, net.remembers(node)));
             let entered = first_life.map(|life| life.ready).filter(|ready| *ready <= net.now()).unwrap_or(began);
             let is_told = timeline.seeds.is_empty()
-                || seeds.any(|((seed, _), life)| life.ready <= began && entered < life.ended && !is_paused(*seed));
+                || seeds.any(|((seed, _), life)| life.ready <= began && entered < life.ended && !is_silent(*seed));
             drop(timeline);
             let is_due = |started: Duration| started >= began || history.exempts(Exemption::UndatedRumor, !is_told);
             let is_missed = |message: &str| {

@@ -73,9 +73,15 @@ impl<'a> Stays<'a> {
 
     /// Returns how many members a node lists at a time.
     pub(super) fn view_size(&self, viewer: usize, at: Duration) -> usize {
-        (0..self.net.len())
-            .filter(|member| self.periods.is_none() || self.has_listed(viewer, *member, &(at..=at)))
-            .count()
+        let timeline = self.net.timeline();
+        let is_listed = |member: &usize| match self.periods {
+            Some(_) => self.has_listed(viewer, *member, &(at..=at)),
+            None => {
+                let mut lives = timeline.lives.range((*member, 0)..=(*member, u32::MAX));
+                lives.any(|(_, life)| (life.started..life.ended).contains(&at))
+            }
+        };
+        (0..self.net.len()).filter(is_listed).count()
     }
 
     /// Whether the rumors of a node are meant for a member: the node is in the group, or lists that member.
