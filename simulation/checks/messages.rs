@@ -13,7 +13,7 @@ use crate::{
     checks::{
         exemptions::Exemption,
         history::{History, Sent, Told},
-        timeline::{Fault, Losses, MOMENT, Process, SPREAD},
+        timeline::{Fault, Losses, MOMENT, Process, ReportedGap, SPREAD, Timeline},
     },
     gid,
     net::RefusedTells,
@@ -166,7 +166,7 @@ pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckF
                 let (with, mut without): (Vec<usize>, Vec<usize>) =
                     same_cluster.iter().copied().partition(|&node| has[node].contains(told.message.as_str()));
                 without.retain(|&node| {
-                    if has_performed(node, &told.message) {
+                    if has_performed(node, &told.message) || with.is_empty() && was_refused(net, history, told) {
                         return false;
                     }
                     let entered = stays.since(node).unwrap_or(Duration::MAX);
@@ -183,7 +183,6 @@ pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckF
                     let is_unavailable = with.is_empty() || may_be_dropped;
                     let misjudged = (history.healed + SPREAD).saturating_sub(told.at).mul_f64(history.drift);
                     !history.exempts(Exemption::HoldersHaveEnded, with.is_empty() && !has_gone_on)
-                        && !(with.is_empty() && was_refused(net, history, told))
                         && !history.exempts(Exemption::GapIsAwaited, may_be_dropped && !has_gone_on)
                         && !history
                             .exempts(Exemption::MemberLies, is_unavailable && was_lied_about(net, told.node, net.now()))
@@ -234,6 +233,14 @@ pub(super) fn overtaken_messages<'a>(net: &'a Net, history: &'a History) -> Chec
     })
 }
 
+/// Whether a newcomer that `began` at some time could still ask the origin when it reported a gap.
+fn could_ask_origin(net: &Net, timeline: &Timeline, gap: &ReportedGap, began: Duration) -> bool {
+    let mut lives = timeline.lives.iter().filter(|((origin, _), _)| net.addr(*origin).nid() == gap.origin);
+    lives.all(|((origin, _), life)| {
+        !(began..=gap.at).contains(&life.ended) && !timeline.are_apart(gap.process.0, *origin, gap.at, gap.at)
+    })
+}
+
 fn was_refused(net: &Net, history: &History, told: &Told) -> bool {
     history.exempts(Exemption::RefusedWhileJoining, net.state::<RefusedTells>().0.borrow().contains(&*told.message))
 }
@@ -266,6 +273,17 @@ pub(super) fn false_gaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
             let entered = first_life.map(|life| life.ready).filter(|ready| *ready <= net.now()).unwrap_or(began);
             let is_told = timeline.seeds.is_empty()
                 || seeds.any(|((seed, _), life)| life.ready <= began && entered < life.ended && !is_silent(*seed));
+            let mut gaps = timeline.gaps.iter().filter(|gap| gap.process.0 == node && gap.at >= began);
+            let could_ask = if history.watched {
+                gaps.all(|gap| could_ask_origin(net, &timeline, gap, began))
+            } else {
+                // no event names the origin
+                timeline
+                    .lives
+                    .iter()
+                    .all(|((origin, _), life)| *origin == node || !(began..=net.now()).contains(&life.ended))
+            };
+            let is_told = is_told && could_ask;
             drop(timeline);
             let is_due = |started: Duration| started >= began || history.exempts(Exemption::UndatedRumor, !is_told);
             let is_missed = |message: &str| {

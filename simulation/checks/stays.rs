@@ -151,8 +151,16 @@ impl<'a> Stays<'a> {
         let periods = during(self.periods(), time, |period| period.from);
         viewers.clone().all(|viewer| self.holds(viewer, node, Standing::Out, time))
             && !self.has_listed(node, node, time)
-            && (was_member && periods.iter().all(|period| period.informed.contains(&node))
+            && (was_member
+                && !self.is_edited_at(*time.start())
+                && periods.iter().all(|period| period.informed.contains(&node))
                 || !viewers.any(|viewer| self.has_listed(viewer, node, time)))
+    }
+
+    /// Whether the edit with which the period of this time begins is still under way.
+    fn is_edited_at(&self, time: Duration) -> bool {
+        let began = self.periods().iter().rfind(|period| period.from <= time).map(|period| period.from);
+        self.net.state::<Chronicle>().is_editing(began.unwrap_or_default(), time)
     }
 
     /// Whether the whole group was deleted after a time.

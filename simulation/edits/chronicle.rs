@@ -102,6 +102,11 @@ impl Chronicle {
         admissions.collect()
     }
 
+    /// Whether an edit that began at one time has not answered by another.
+    pub(crate) fn is_editing(&self, began: Duration, time: Duration) -> bool {
+        self.edits().iter().any(|(at, call)| *at == began && call.ended >= Some(time))
+    }
+
     /// Whether an operator has removed a node from `all` since some time.
     pub(crate) fn has_expelled(&self, node: usize, since: Duration) -> bool {
         self.edits().iter().any(|(at, call)| {
