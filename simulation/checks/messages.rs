@@ -15,6 +15,7 @@ use crate::{
         history::{History, Sent, Told},
         timeline::{Fault, Losses, MOMENT, Process, ReportedGap, SPREAD, Timeline},
     },
+    edits::chronicle::Chronicle,
     gid,
     net::RefusedTells,
     workloads::{
@@ -274,14 +275,11 @@ pub(super) fn false_gaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
             let is_told = timeline.seeds.is_empty()
                 || seeds.any(|((seed, _), life)| life.ready <= began && entered < life.ended && !is_silent(*seed));
             let mut gaps = timeline.gaps.iter().filter(|gap| gap.process.0 == node && gap.at >= began);
-            let could_ask = if history.watched {
+            let could_ask = if first_life.is_some() {
                 gaps.all(|gap| could_ask_origin(net, &timeline, gap, began))
             } else {
-                // no event names the origin
-                timeline
-                    .lives
-                    .iter()
-                    .all(|((origin, _), life)| *origin == node || !(began..=net.now()).contains(&life.ended))
+                // the timeline does not follow this node, so the origin can be any other
+                !net.state::<Chronicle>().has_another_ended(node, began)
             };
             let is_told = is_told && could_ask;
             drop(timeline);

@@ -102,6 +102,12 @@ impl Chronicle {
         admissions.collect()
     }
 
+    /// Whether a life of any other node has ended since some time.
+    pub(crate) fn has_another_ended(&self, except: usize, since: Duration) -> bool {
+        let is_meant = |what: &Occurrence| matches!(what, Occurrence::End { node, .. } if *node != except);
+        self.0.borrow().iter().any(|(at, what)| *at >= since && is_meant(what))
+    }
+
     /// Whether an edit that began at one time has not answered by another.
     pub(crate) fn is_editing(&self, began: Duration, time: Duration) -> bool {
         self.edits().iter().any(|(at, call)| *at == began && call.ended >= Some(time))

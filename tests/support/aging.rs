@@ -1,7 +1,7 @@
 //! Ages three simulated servers, and counts what everyday work costs before and afterwards.
 //!
-//! Workers come on ever new addresses. Each declares a group of its own, sends a rumor and adds to a counter, and every third one crashes.
-//! Between the workers, *jobs* put and delete groups on `all`.
+//! Workers come on ever new addresses. Each declares a group of its own and sends a rumor. Every fifth one adds to a counter, and every
+//! third one crashes. Between the workers, *jobs* put and delete groups on `all`.
 
 use std::{ops::Range, time::Duration};
 
@@ -109,6 +109,7 @@ async fn measure(net: &Net, workers: usize, jobs: usize) -> Aging {
     }
     net.advance(MINUTE).await;
     let new = survey(net, SERVERS.len()).await;
+    let new_lasting = survey_lasting(net, SERVERS.len() + 1).await;
     let first_job = Cost::of(net, job(net, "job-first")).await;
     let mut dearest = first_job;
     let first_worker = SERVERS.len() + NEWCOMERS;
@@ -121,19 +122,26 @@ async fn measure(net: &Net, workers: usize, jobs: usize) -> Aging {
         }
     }
     net.advance(FORGET_AFTER + 5 * MINUTE).await;
-    let aged = survey(net, first_worker + workers).await;
-    let mut everyday =
-        Vec::from_iter(new.into_iter().zip(aged).map(|((work, new), (_, aged))| Comparison { work, new, aged }));
-    let lasting = everyday.split_off(everyday.len() - 2);
+    let aged_lasting = survey_lasting(net, first_worker + workers).await;
+    // every newcomer copies the removals of a declared group, for as long as that exists
+    net.node(0).call(Gid::all(), "groups", "del", vec![POOL.into()]).await.unwrap();
+    net.advance(FORGET_AFTER + 5 * MINUTE).await;
+    let aged = survey(net, first_worker + workers + NEWCOMERS - 1).await;
     Aging {
-        everyday,
+        everyday: compared(new, aged),
         dearest_job: Comparison { work: "the dearest job on the way", new: first_job, aged: dearest },
-        lasting,
+        lasting: compared(new_lasting, aged_lasting),
     }
 }
 
+type Survey = Vec<(&'static str, Cost)>;
+
+fn compared(new: Survey, aged: Survey) -> Vec<Comparison> {
+    new.into_iter().zip(aged).map(|((work, new), (_, aged))| Comparison { work, new, aged }).collect()
+}
+
 /// Counts the cost of each kind of work. Single rumors and writes cost too little to tell them from a probe.
-async fn survey(net: &Net, newcomer: usize) -> Vec<(&'static str, Cost)> {
+async fn survey(net: &Net, newcomer: usize) -> Survey {
     let rumors = async {
         for number in 0..10 {
             spread(net, 0, &format!("survey {newcomer}.{number}")).await;
@@ -145,37 +153,49 @@ async fn survey(net: &Net, newcomer: usize) -> Vec<(&'static str, Cost)> {
             map.set("nuts", number).await.unwrap();
         }
     };
-    let mut costs = vec![
+    vec![
         ("an idle minute", Cost::of(net, net.advance(MINUTE)).await),
         ("a job", Cost::of(net, job(net, &format!("survey-{newcomer}"))).await),
         ("10 rumors", Cost::of(net, rumors).await),
         ("10 replicated writes", Cost::of(net, writes).await),
-    ];
-    let joins =
-        [("a join", GROUP), ("a join to the counter's group", LEDGER), ("a join to the group with removals", POOL)];
-    for (node, (name, gid)) in (newcomer..).zip(joins) {
-        let joining = async {
-            net.join(node, &SERVERS, &[gid.parse().unwrap()]);
-            assert!(net.until_ready(node, MINUTE).await);
-            net.advance(Duration::from_secs(5)).await;
-        };
-        costs.push((name, Cost::of(net, joining).await));
-        net.stop(node);
+        ("a join", cost_of_join(net, newcomer, GROUP).await),
+    ]
+}
+
+async fn survey_lasting(net: &Net, newcomer: usize) -> Survey {
+    vec![
+        ("a join that copies the removals", cost_of_join(net, newcomer, POOL).await),
+        ("a join that also copies the counter", cost_of_join(net, newcomer + 1, LEDGER).await),
+    ]
+}
+
+async fn cost_of_join(net: &Net, node: usize, gid: &str) -> Cost {
+    let joining = async {
+        net.join(node, &SERVERS, &[gid.parse().unwrap()]);
+        assert!(net.until_ready(node, MINUTE).await);
         net.advance(Duration::from_secs(5)).await;
-    }
-    costs
+    };
+    let cost = Cost::of(net, joining).await;
+    net.stop(node);
+    net.advance(Duration::from_secs(5)).await;
+    cost
 }
 
 /// Lets a shift of workers come and go.
 async fn work(net: &Net, workers: Range<usize>) {
+    let counts = |worker: usize| worker.is_multiple_of(5);
     for worker in workers.clone() {
-        let groups = [GROUP, LEDGER, &format!("batch-{worker}")].map(|gid| gid.parse().unwrap());
+        let batch = format!("batch-{worker}");
+        let groups = [GROUP, &batch].into_iter().chain(counts(worker).then_some(LEDGER));
+        let groups = Vec::from_iter(groups.map(|gid| gid.parse().unwrap()));
         net.join(worker, &[SERVERS[worker % SERVERS.len()]], &groups);
     }
     for worker in workers.clone() {
         assert!(net.until_ready(worker, MINUTE).await, "worker {worker} is not ready");
         spread(net, worker, &format!("from {worker}")).await;
-        net.node(worker).group(LEDGER).counter("done").add(1).await.unwrap();
+        if counts(worker) {
+            net.node(worker).group(LEDGER).counter("done").add(1).await.unwrap();
+        }
     }
     let removed = net.addr(workers.start);
     for (method, argument) in [("add", removed.to_value()), ("rem", removed.sid().as_str().into())] {
