@@ -128,8 +128,12 @@ pub(super) async fn run(args: GroupsArgs) -> Result<(), Failure> {
         GroupsVerb::Rem { gid, sid, connect } => {
             let json = connect.json;
             let client = Client::new(connect)?;
-            let sid = key_of(&client, &gid, sid).await?;
-            note_if_unknown(&client, &gid, &sid).await;
+            // the connected node need not hold the group
+            let targets = cluster::targets(&client, &gid).await.ok();
+            let sid = key_of(targets.as_deref().unwrap_or_default(), sid);
+            if let Some(targets) = &targets {
+                note_if_unknown(&client, &gid, targets, &sid).await;
+            }
             change(
                 &client,
                 &gid,
@@ -287,23 +291,20 @@ async fn add(gid: &Gid, node: &str, connect: ConnectArgs) -> Result<(), Failure>
 }
 
 /// Returns the key of the member that a SID or an address names.
-async fn key_of(client: &Client, gid: &Gid, member: String) -> Result<String, Failure> {
+fn key_of(targets: &[Target], member: String) -> String {
     let Some(node) = member.contains(':').then(|| cluster::find(&[], &member).ok()).flatten() else {
-        return Ok(member);
+        return member;
     };
-    // the connected node need not hold the group
-    let targets = cluster::targets(client, gid).await.unwrap_or_default();
     if targets.iter().any(|target| target.sids.contains(&member)) {
-        return Ok(member);
+        return member;
     }
-    let listed = targets.into_iter().find(|target| target.node.is_same_node(&node));
+    let listed = targets.iter().find(|target| target.node.is_same_node(&node));
     // a member that is away is not listed
-    Ok(listed.and_then(|target| target.sids.into_iter().next()).unwrap_or_else(|| node.sid().to_string()))
+    listed.and_then(|target| target.sids.first().cloned()).unwrap_or_else(|| node.sid().to_string())
 }
 
 /// Warns of a removal that may change nothing. It is no error, so that it can be repeated.
-async fn note_if_unknown(client: &Client, gid: &Gid, key: &str) {
-    let Ok(targets) = cluster::targets(client, gid).await else { return };
+async fn note_if_unknown(client: &Client, gid: &Gid, targets: &[Target], key: &str) {
     if !targets.iter().flat_map(|target| &target.sids).any(|sid| sid == key)
         && cluster::members(client).await.is_ok_and(|members| members.iter().all(|member| member.sid != key))
     {

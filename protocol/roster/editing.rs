@@ -216,7 +216,7 @@ impl Rosters {
                     NodeSet::Nodes(set) => groups.share_set(&set),
                     NodeSet::Text(set) => groups.read_set(text.insert(set))?,
                 };
-                self.make_room_for(&gid, groups);
+                self.make_room_for_view(&gid, groups);
                 groups.check_put(&config, &set)?;
                 Layer::of_base(Base::of(stamp, Arc::new(config), set))
             }

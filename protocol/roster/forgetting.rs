@@ -76,7 +76,7 @@ impl Rosters {
     }
 
     /// Drops a vacant view if there would be no room for that of this group.
-    pub(super) fn make_room_for(&mut self, gid: &Gid, groups: &mut Groups) {
+    pub(super) fn make_room_for_view(&mut self, gid: &Gid, groups: &mut Groups) {
         if !groups.has(gid)
             && groups.is_full()
             && let Some(vacant) = self.rosters.values().find(|roster| self.is_vacant(roster, groups))
@@ -103,9 +103,8 @@ impl Rosters {
     ///
     /// The node was running long before the edit, unless clocks differ by half of the time for which members are remembered.
     pub(super) fn yield_to_late_edit(&mut self, gid: &Gid, groups: &mut Groups) {
-        let (Some(roster), Some(own)) = (self.rosters.get(gid), self.declarations.naming(gid, &self.me)) else {
-            return;
-        };
+        let Some(roster) = self.rosters.get(gid) else { return };
+        let Some(own) = self.declarations.naming(gid, &self.me) else { return };
         let Some(stamp) = roster.shared().base_stamp().filter(|_| !gid.is_all()) else { return };
         let Some(age) = self.clock.checked_sub(stamp.time) else { return };
         let is_late = self.now.as_micros() >= u128::from(age) + self.forget_after.as_micros() / 2;

@@ -111,7 +111,7 @@ impl Rosters {
 
     /// Makes a view anew. It shares the memory of the set that was put for as long as it equals that.
     pub(super) fn show(&mut self, gid: &Gid, groups: &mut Groups) -> Result<(), CallError> {
-        self.make_room_for(gid, groups);
+        self.make_room_for_view(gid, groups);
         self.roster_mut(gid).is_vacated = false;
         let roster = &self.rosters[gid];
         let mut entry = match roster.base().and_then(|base| base.put.as_ref()) {

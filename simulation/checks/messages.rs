@@ -266,14 +266,11 @@ pub(super) fn false_gaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
             let timeline = net.timeline();
             let began = net.remembers_since(node);
             let mut seeds = timeline.lives.iter().filter(|((seed, _), _)| timeline.seeds.contains(seed));
-            let is_silent = |seed| {
-                let silences = [Fault::Pause(seed), Fault::Cut(seed, node), Fault::Cut(node, seed)];
-                timeline.faults(began, began).any(|span| silences.contains(&span.fault))
-            };
+            let is_paused = |seed| timeline.faults(began, began).any(|span| span.fault == Fault::Pause(seed));
             let first_life = timeline.lives.get(&(node, net.remembers(node)));
             let entered = first_life.map(|life| life.ready).filter(|ready| *ready <= net.now()).unwrap_or(began);
             let is_told = timeline.seeds.is_empty()
-                || seeds.any(|((seed, _), life)| life.ready <= began && entered < life.ended && !is_silent(*seed));
+                || seeds.any(|((seed, _), life)| life.ready <= began && entered < life.ended && !is_paused(*seed));
             let mut gaps = timeline.gaps.iter().filter(|gap| gap.process.0 == node && gap.at >= began);
             let could_ask = if first_life.is_some() {
                 gaps.all(|gap| could_ask_origin(net, &timeline, gap, began))

@@ -127,9 +127,7 @@ fn lists_dead_node(net: &Net, history: &History, send: &Entry) -> bool {
     let stays = Stays::of(net, history, &send.group);
     let timeline = net.timeline();
     (0..net.len()).any(|node| {
-        let mut lives = timeline.lives.range((node, 0)..=(node, u32::MAX));
-        !lives.any(|(_, life)| (life.started..life.ended).contains(&send.start))
-            && stays.has_listed(send.process.0, node, &(send.start..=send.start))
+        !timeline.runs_at(node, send.start) && stays.has_listed(send.process.0, node, &(send.start..=send.start))
     })
 }
 

@@ -76,10 +76,7 @@ impl<'a> Stays<'a> {
         let timeline = self.net.timeline();
         let is_listed = |member: &usize| match self.periods {
             Some(_) => self.has_listed(viewer, *member, &(at..=at)),
-            None => {
-                let mut lives = timeline.lives.range((*member, 0)..=(*member, u32::MAX));
-                lives.any(|(_, life)| (life.started..life.ended).contains(&at))
-            }
+            None => timeline.runs_at(*member, at),
         };
         (0..self.net.len()).filter(is_listed).count()
     }
@@ -149,12 +146,14 @@ impl<'a> Stays<'a> {
         // a node that was never removed cannot tell an outdated view from a private edit
         let was_member = self.has_listed(node, node, &(Duration::ZERO..=*time.start()));
         let periods = during(self.periods(), time, |period| period.from);
-        viewers.clone().all(|viewer| self.holds(viewer, node, Standing::Out, time))
-            && !self.has_listed(node, node, time)
-            && (was_member
+        let knows_of_removal = || {
+            was_member
                 && !self.is_edited_at(*time.start())
                 && periods.iter().all(|period| period.informed.contains(&node))
-                || !viewers.any(|viewer| self.has_listed(viewer, node, time)))
+        };
+        viewers.clone().all(|viewer| self.holds(viewer, node, Standing::Out, time))
+            && !self.has_listed(node, node, time)
+            && (knows_of_removal() || !viewers.any(|viewer| self.has_listed(viewer, node, time)))
     }
 
     /// Whether the edit with which the period of this time begins is still under way.

@@ -302,6 +302,11 @@ impl Timeline {
         self.spans.iter().filter(move |span| span.from <= to && from <= span.over())
     }
 
+    /// Whether any process of a node runs at a time.
+    pub(crate) fn runs_at(&self, node: usize, at: Duration) -> bool {
+        self.lives.range((node, 0)..=(node, u32::MAX)).any(|(_, life)| (life.started..life.ended).contains(&at))
+    }
+
     /// Whether a partition has two nodes on different sides during a time, or they still recover from that.
     pub(crate) fn are_apart(&self, one: usize, other: usize, from: Duration, to: Duration) -> bool {
         let ends = self.sides.iter().skip(1).map(|(at, _)| *at).chain([Duration::MAX]);
