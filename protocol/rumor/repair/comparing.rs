@@ -265,7 +265,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         // Offer one batch per page: the next tick finds the rest.
         lacking.truncate(self.config.batch.max(1));
-        if !lacking.is_empty() && self.schedule.is_worth_an_offer() {
+        // An offer would begin the stay of a sender outside.
+        let is_listed = || match turn.view.ring() {
+            Some(ring) => ring.members.contains(from),
+            None => (0..turn.view.len()).any(|place| turn.view.peer(place) == from),
+        };
+        if !lacking.is_empty() && is_listed() && self.schedule.is_worth_an_offer() {
             self.send(turn, from, Sending::Offer { ids: lacking.into(), replacements: 0 });
         }
         // A page that does not advance would make the comparison endless.
