@@ -69,6 +69,8 @@ struct Record {
     /// The calls that it has failed in a row.
     failures: u32,
     ejections: u32,
+    /// Its ejections and its failed trials.
+    setbacks: u32,
     good_answers: u32,
 }
 
@@ -119,7 +121,7 @@ impl Mean {
 
 impl Record {
     fn pause(&self, members: usize) -> u64 {
-        MIN_EJECTION_CALLS.max(2 * members as u64) << self.ejections.saturating_sub(1).min(MAX_DOUBLINGS)
+        MIN_EJECTION_CALLS.max(2 * members as u64) << self.setbacks.saturating_sub(1).min(MAX_DOUBLINGS)
     }
 }
 
@@ -185,6 +187,7 @@ impl Outliers {
         record.good_answers = record.good_answers.saturating_add(1);
         if record.good_answers >= ANSWERS_TO_FORGIVE {
             record.ejections = 0;
+            record.setbacks = 0;
         }
     }
 
@@ -222,11 +225,16 @@ impl Outliers {
 
     fn eject(&mut self, now: Duration, call: NumberedCall) {
         let since = self.call;
+        // a failed trial belongs to the same ejection, or a busy caller would keep a member out for longer than a quiet one
+        let ends = self.ejected.get(&call.member).map(|ejection| ejection.ends).filter(|ends| now < *ends);
         let Some(record) = self.record(call) else { return };
-        record.ejections = MAX_EJECTIONS.min(record.ejections + 1);
+        if ends.is_none() {
+            record.ejections = MAX_EJECTIONS.min(record.ejections + 1);
+        }
+        record.setbacks = record.setbacks.saturating_add(1);
         record.good_answers = 0;
-        let ejection =
-            Ejection { since, trial: since + record.pause(call.members), ends: now + EJECTION_TIME * record.ejections };
+        let ends = ends.unwrap_or(now + EJECTION_TIME * record.ejections);
+        let ejection = Ejection { since, trial: since + record.pause(call.members), ends };
         self.ejected.insert(call.member, ejection);
     }
 
@@ -310,6 +318,16 @@ mod tests {
             let count = |numbers: std::ops::Range<u64>| near.iter().filter(|number| numbers.contains(number)).count();
             assert!(count(100..1_000) <= 10 && count(1_300..2_000) == 700, "{bad:?}: {near:?}");
         }
+    }
+
+    #[test]
+    fn failed_trials_do_not_prolong_an_ejection() {
+        let mut outliers = Outliers::default();
+        for second in 0..20 {
+            let call = outliers.begin(Nid::from_bytes([1; 32]), 2);
+            outliers.note_failure(Duration::from_secs(second), call);
+        }
+        assert_eq!([31, 32].map(|second| outliers.ejected(Duration::from_secs(second)).count()), [1, 0]);
     }
 
     #[test]
