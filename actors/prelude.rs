@@ -8,8 +8,9 @@ pub use crate::{
     lifecycle::{Part, PartReport, Phase, Progress},
     local::membership::{self, Event, Events},
     offer::{
-        AllMembers, AnyOffer, GroupActor, Idempotent, Incoming, Named, Offer, OfferChanges, OneMember, Provider,
-        Reducible, RemoteAddr, RemoteMessage, RemoteRecipient, Scoped, Singleton, Term, TextError, WithTextError,
+        AllMembers, AllMembersAddr, AnyOffer, GroupActor, GroupAddr, Idempotent, Incoming, Named, Offer, OfferChanges,
+        OneMember, OneMemberAddr, Provider, Reducible, RemoteAddr, RemoteMessage, RemoteRecipient, Scoped, Singleton,
+        Term, TextError, WithTextError,
     },
     script::Script,
     service::{Scope, Service},

@@ -168,6 +168,12 @@ impl Pool {
         }
     }
 
+    /// Returns the client that holds a place.
+    #[doc(hidden)]
+    pub fn holder(&self, place: &Place) -> Client {
+        self.places.get(place.0).map_or(Client::NODE, |(client, _)| *client)
+    }
+
     /// Returns how much is in use.
     pub const fn held(&self) -> usize {
         self.held

@@ -2,11 +2,14 @@
 //!
 //! ```text
 //! a candidate   every member that could run the actor says so to all: the highest term that it has heard of
-//! claim         the candidate with the lowest id, among those that a node sees alive, claims a term above every term that
-//!               it has heard of, and says so to all
-//! start         a STEADY later, if there is still no lower id and no higher term
-//! stop          as soon as the node sees a lower id or a higher term
+//! choice        the *incumbent*, which has started the last instance; of several, that with the highest term; without one, the
+//!               candidate with the lowest id
+//! claim         the chosen one claims a term above every term that it has heard of, and says so to all
+//! start         a STEADY later, if it is still chosen, and there is no higher term
+//! stop          as soon as another node is chosen, or an instance has started in a higher term
 //! ```
+//!
+//! Earlier releases know no incumbents. While one of them is a candidate, all choose by id, and every higher claim stops an instance.
 //!
 //! Members hear of each other's terms by their facts ([`facts`](crate::facts)). Each repeats the highest term, so that a term
 //! outlives the node that ran in it. A term begins at the life of the node, which is the time of its start, so terms also rise
@@ -16,8 +19,8 @@
 //!
 //! There is no agreement here. Two nodes with the same view never both run the actor, but each side of a partition runs one.
 //! A resource that the actors write to can refuse the older one: it remembers the highest [`Term`] that it has seen, and
-//! refuses lower ones (a *fencing token*). When the partition heals, the instance that remains is started again if the other
-//! side had a higher term.
+//! refuses lower ones (a *fencing token*). The node of a higher term can end before any other has heard of it. Only the
+//! resource knows that term then, so the refused instance reports it, and the next one starts above it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -29,6 +32,13 @@ use crate::peer_id::PeerId;
 /// How long a node waits between its claim and the start. Meanwhile the node that ran the actor hears of the claim and stops,
 /// and all others hear of the term, so that the term outlives this node. A guess: facts take less than a second.
 pub const STEADY: Duration = Duration::from_secs(1);
+
+/// The longest pause after an instance was refused. The sides of a partition that share a resource would otherwise depose each other
+/// every second. A guess.
+const MAX_PAUSE: Duration = Duration::from_secs(16);
+
+/// After how long without a refusal the pauses start over. A guess: several of the longest.
+const CALM_TIME: Duration = Duration::from_secs(120);
 
 /// The term of one instance. Terms are ordered by number, and terms with equal numbers by the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -52,6 +62,32 @@ pub enum Step<P> {
     Stop,
 }
 
+/// What a candidate states of the instances that have started.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Incumbency<P> {
+    /// The number of the term of its last instance, for as long as it has been chosen since.
+    pub seat: Option<u64>,
+    /// The highest term in which any instance has started, as far as it knows.
+    pub started: Option<Term<P>>,
+}
+
+/// What another candidate states.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct Rival<P> {
+    pub highest: Option<Term<P>>,
+    /// `None` if it runs an earlier release.
+    pub incumbency: Option<Incumbency<P>>,
+}
+
+/// The last time that a resource has refused an instance of this node, and the pause after it.
+#[derive(Clone, Copy, Debug)]
+struct Refusal {
+    at: Duration,
+    pause: Duration,
+}
+
 /// The view of one candidate.
 #[derive(Clone, Debug)]
 pub struct Singleton<P> {
@@ -60,12 +96,15 @@ pub struct Singleton<P> {
     claim: Option<(Term<P>, Duration)>,
     is_running: bool,
     highest: Option<Term<P>>,
+    incumbency: Incumbency<P>,
+    refusal: Option<Refusal>,
 }
 
 impl<P: PeerId> Singleton<P> {
     /// Creates a candidate that has heard of no term.
     pub fn new(me: P) -> Self {
-        Self { me, claim: None, is_running: false, highest: None }
+        let incumbency = Incumbency { seat: None, started: None };
+        Self { me, claim: None, is_running: false, highest: None, incumbency, refusal: None }
     }
 
     /// Returns the term of the instance that runs here.
@@ -84,16 +123,70 @@ impl<P: PeerId> Singleton<P> {
         self.is_running = false;
     }
 
+    /// Returns what the node has to state beside the highest term.
+    #[doc(hidden)]
+    pub fn incumbency(&self) -> Incumbency<P> {
+        self.incumbency
+    }
+
+    /// Notes that the node cannot run the actor for now, and so is no incumbent when it returns.
+    #[doc(hidden)]
+    pub fn stand_down(&mut self) {
+        self.stopped();
+        self.incumbency.seat = None;
+    }
+
+    /// Notes that a resource has seen this term. The next step stops an instance of a lower one.
+    #[doc(hidden)]
+    pub fn note_higher(&mut self, now: Duration, term: Term<P>) {
+        if Some(term) <= self.incumbency.started {
+            return;
+        }
+        self.incumbency.started = Some(term);
+        self.highest = self.highest.max(Some(term));
+        let last = self.refusal.filter(|last| now < last.at + CALM_TIME);
+        let pause = last.map_or(Duration::ZERO, |last| (2 * last.pause).clamp(STEADY, MAX_PAUSE));
+        self.refusal = Some(Refusal { at: now, pause });
+    }
+
+    /// Returns whether this node is to run the actor.
+    #[doc(hidden)]
+    pub fn is_chosen(&self, rivals: &BTreeMap<P, Rival<P>>) -> bool {
+        let seats = rivals.iter().filter_map(|(id, rival)| Some((rival.incumbency?.seat?, *id)));
+        match seats.chain(self.incumbency.seat.map(|seat| (seat, self.me))).max() {
+            Some((_, incumbent)) if rivals.values().all(|rival| rival.incumbency.is_some()) => incumbent == self.me,
+            _ => rivals.keys().all(|rival| *rival > self.me),
+        }
+    }
+
     /// Decides at `now` what to do. `others` are the other candidates that are alive, with the terms that they state, and
-    /// `life` is the present life of this node. State [`highest`](Self::highest) afterwards.
+    /// `life` is the present life of this node. State [`highest`](Self::highest) afterwards. It chooses by id.
     pub fn step(&mut self, now: Duration, life: u64, others: &BTreeMap<P, Option<Term<P>>>) -> Step<P> {
-        self.highest = others.values().copied().flatten().chain(self.highest).max();
-        let is_chosen = others.keys().all(|other| *other > self.me);
-        let claim = self.claim.filter(|(term, _)| is_chosen && self.highest == Some(*term));
+        let rivals = others.iter().map(|(id, highest)| (*id, Rival { highest: *highest, incumbency: None }));
+        self.step_among(now, life, &rivals.collect())
+    }
+
+    /// Decides as [`step`](Self::step) does, and keeps an incumbent.
+    #[doc(hidden)]
+    pub fn step_among(&mut self, now: Duration, life: u64, rivals: &BTreeMap<P, Rival<P>>) -> Step<P> {
+        for rival in rivals.values() {
+            let started = rival.incumbency.map_or(rival.highest, |incumbency| incumbency.started);
+            self.incumbency.started = self.incumbency.started.max(started);
+            self.highest = self.highest.max(rival.highest).max(started);
+        }
+        let is_chosen = self.is_chosen(rivals);
+        if !is_chosen {
+            self.incumbency.seat = None;
+        }
+        // a newcomer can claim a term before it hears of the incumbent
+        let highest = if self.is_running { self.incumbency.started } else { self.highest };
+        let claim = self.claim.filter(|(term, _)| is_chosen && highest == Some(*term));
+        let end_of_pause = self.refusal.map_or(Duration::ZERO, |refusal| refusal.at + refusal.pause);
         match claim {
             Some(_) if self.is_running => Step::Stay,
             Some((term, since)) if now >= since + STEADY => {
                 self.is_running = true;
+                self.incumbency = Incumbency { seat: Some(term.number), started: Some(term) };
                 Step::Start(term)
             }
             Some((_, since)) => Step::Wait(since + STEADY),
@@ -101,6 +194,7 @@ impl<P: PeerId> Singleton<P> {
                 self.stopped();
                 Step::Stop
             }
+            None if is_chosen && now < end_of_pause => Step::Wait(end_of_pause),
             None if is_chosen => {
                 let number = self.highest.map_or(1, |highest| highest.number.saturating_add(1)).max(life);
                 let term = Term { number, by: self.me };
@@ -282,6 +376,43 @@ mod tests {
                 }
             }
         }
+    }
+
+    fn incumbent() -> Singleton<u32> {
+        let mut node = Singleton::new(5);
+        node.step_among(Duration::ZERO, 1, &BTreeMap::new());
+        assert_eq!(node.step_among(STEADY, 1, &BTreeMap::new()), Step::Start(Term { number: 1, by: 5 }));
+        node
+    }
+
+    #[test]
+    fn an_incumbent_yields_to_an_earlier_release_or_a_higher_instance_and_not_to_a_claim() {
+        let highest = Some(Term { number: 9, by: 3 });
+        for (incumbency, step) in [
+            (Some(Incumbency { seat: None, started: None }), Step::Stay),
+            (Some(Incumbency { seat: Some(9), started: highest }), Step::Stop),
+            (None, Step::Stop),
+        ] {
+            assert_eq!(incumbent().step_among(STEADY, 1, &[(3, Rival { highest, incumbency })].into()), step);
+        }
+    }
+
+    #[test]
+    fn a_refused_instance_stops_and_the_next_starts_above_that_term_after_a_pause_that_grows() {
+        let mut node = incumbent();
+        let mut now = STEADY;
+        let mut waits = Vec::new();
+        for number in (10..80).step_by(10) {
+            let refused = now;
+            node.note_higher(now, Term { number, by: 7 });
+            assert_eq!(node.step_among(now, 1, &BTreeMap::new()), Step::Stop);
+            while let Step::Wait(until) = node.step_among(now, 1, &BTreeMap::new()) {
+                now = until;
+            }
+            assert_eq!(node.running(), Some(Term { number: number + 1, by: 5 }));
+            waits.push((now - refused).as_secs());
+        }
+        assert_eq!(waits, [1, 2, 3, 5, 9, 17, 17]);
     }
 
     #[test]

@@ -7,7 +7,13 @@ mod start;
 use std::{fmt, path::PathBuf};
 
 use chinwag_actors::{
-    environment::NewPart, handle::NodeHandle, lifecycle::Part, local::membership, offer::AnyOffer, service::AnyService,
+    environment::NewPart,
+    handle::NodeHandle,
+    lifecycle::Part,
+    local::membership,
+    node::blueprint::StartSingleton,
+    offer::{AnyOffer, Singleton},
+    service::AnyService,
     settings::Settings,
 };
 use chinwag_protocol::{identity::NodeAddr, value::Value, wire::Limits};
@@ -67,6 +73,7 @@ pub struct Builder {
     services: Vec<AnyService>,
     distributed: Vec<AnyService>,
     offers: Vec<AnyOffer>,
+    singletons: Vec<StartSingleton>,
     parts: Vec<NewPart>,
     children: Children,
     seed: Option<u64>,
@@ -271,6 +278,26 @@ impl Builder {
     /// ```
     pub fn offer(mut self, offer: impl Into<AnyOffer>) -> Builder {
         self.offers.push(offer.into());
+        self
+    }
+
+    /// Makes the node a candidate for a singleton from its start. The node has to start in the singleton's [group](Builder::group).
+    ///
+    /// ```
+    /// # struct Matchmaker(chinwag::Term);
+    /// # impl actix::Actor for Matchmaker { type Context = actix::Context<Matchmaker>; }
+    /// # tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+    /// let builder = chinwag::Node::builder().port(0).group("game");
+    /// let node = builder.singleton(|node| node.group("game").singleton("matchmaker", Matchmaker)).start().await?;
+    /// node.group("game").addr::<Matchmaker>("matchmaker").offered().await?;
+    /// # node.stop().await;
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    pub fn singleton<A: actix::Actor<Context = actix::Context<A>>>(
+        mut self,
+        describe: impl FnOnce(NodeHandle) -> Singleton<A> + Send + Sync + 'static,
+    ) -> Builder {
+        self.singletons.push(Box::new(|node| Box::pin(describe(node.clone()).start())));
         self
     }
 

@@ -12,6 +12,7 @@
 //! | `zone` | where the node [is](chinwag_protocol::zone) |
 //! | `draining` | the node is about to stop |
 //! | `singleton/GID/NAME` | the fencing term of an actor that runs once in a group |
+//! | `incumbency/GID/NAME` | whether the node keeps that actor; earlier releases do not state this |
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -138,6 +139,11 @@ impl Facts {
     /// The facts as they are now.
     pub(crate) fn known(&self) -> Arc<KnownFacts> {
         self.known.borrow().clone()
+    }
+
+    /// Returns whether a member states a fact.
+    pub(crate) fn is_stated(&self, member: &Nid, key: &str) -> bool {
+        self.known.borrow().members.get(member).is_some_and(|facts| facts.entries.contains_key(key))
     }
 
     /// Reports each change from now on. Changes that follow each other quickly can be reported as one.

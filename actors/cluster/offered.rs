@@ -17,6 +17,7 @@ use chinwag_protocol::{
     packed::Packed,
     value::{Object, Text, Value},
 };
+use futures_util::future::BoxFuture;
 
 use super::calls::locked;
 use crate::{
@@ -26,7 +27,7 @@ use crate::{
         letters::{Letters, LoneOutcome, Outcomes},
         span::Span,
     },
-    runtime::{errors::unknown_method, owner::Owner, watch},
+    runtime::{errors::unknown_method, ferry::Ferry, home::MIN_CROSSING, owner::Owner, watch},
 };
 
 /// The most messages in a row that an actor can leave unanswered until their callers give up. Then it gets one message at a time,
@@ -111,6 +112,8 @@ pub(crate) struct Offered {
     pub identity: Option<u64>,
     /// Keeps such an actor alive, once the node was given an address that is not weak.
     pub strong_address: OnceLock<Box<dyn Any + Send + Sync>>,
+    /// Lets an actor that the node has created answer the messages that it has, and then stops it.
+    pub finish: Box<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>,
     is_connected: Box<dyn Fn() -> bool + Send + Sync>,
     is_withdrawn: AtomicBool,
     withdrawn: watch::Sender<bool>,
@@ -122,6 +125,8 @@ pub(crate) struct Offered {
     under_way: AtomicUsize,
     /// How many callers have given up since the actor last answered.
     abandoned: AtomicUsize,
+    /// Made when the actor first has many calls at a time.
+    ferry: OnceLock<Arc<Ferry>>,
 }
 
 /// Methods, to which the node's thread can add while others read them.
@@ -169,6 +174,7 @@ impl Invoke for Arc<Offered> {
     }
 
     fn invoke_letters(&self, letters: Letters<'_>) -> Outcomes {
+        self.flush_calls();
         let method = self.method(&letters.call.method);
         // a span needs the context of each letter
         if let Some(perform) = method.and_then(|method| method.perform_letters.as_ref())
@@ -188,6 +194,7 @@ impl Offered {
             methods: MethodList { first: methods, rest: OnceLock::new() },
             identity: None,
             strong_address: OnceLock::new(),
+            finish: Box::new(|| Box::pin(std::future::ready(()))),
             is_connected,
             is_withdrawn: AtomicBool::new(false),
             withdrawn: watch::Sender::new(false),
@@ -196,6 +203,7 @@ impl Offered {
             restarts: AtomicUsize::new(0),
             under_way: AtomicUsize::new(0),
             abandoned: AtomicUsize::new(0),
+            ferry: OnceLock::new(),
         }
     }
 
@@ -278,8 +286,16 @@ impl Offered {
 
     /// Tells those who use the actor that the node no longer offers it.
     pub(crate) fn withdraw(&self) {
+        self.flush_calls();
         self.is_withdrawn.store(true, Ordering::Relaxed);
         self.withdrawn.send_replace(true);
+    }
+
+    /// Puts the calls that are on their way to the actor's thread into its mailbox.
+    fn flush_calls(&self) {
+        if let Some(ferry) = self.ferry.get() {
+            ferry.flush();
+        }
     }
 
     /// Takes a seat among the messages that the actor has yet to answer. Nobody abandons a one-way message.
@@ -309,6 +325,18 @@ pub(crate) struct MailboxSeat {
 }
 
 impl MailboxSeat {
+    /// Returns the ferry that a message has to take, unless it may go straight into the mailbox.
+    pub(crate) fn ferry(&self, request: &Request) -> Option<&Arc<Ferry>> {
+        let Offered { ferry, under_way, .. } = &*self.offered;
+        if request.is_one_way {
+            self.offered.flush_calls();
+            return None;
+        }
+        let is_busy = under_way.load(Ordering::Relaxed) > MIN_CROSSING;
+        let ferry = if is_busy { ferry.get_or_init(Arc::default) } else { ferry.get()? };
+        (!ferry.is_useless() && (is_busy || ferry.is_in_use())).then_some(ferry)
+    }
+
     /// Gives the seat back, because the actor has answered. It had then taken all earlier messages out of its mailbox.
     pub(crate) fn answered(mut self) {
         self.is_unanswered = false;

@@ -44,6 +44,19 @@ pub(crate) fn program_key(service: &str) -> Text {
     Text::from("program/") + service
 }
 
+/// The key of the fact by which a node says that it can run a singleton.
+pub(crate) fn candidate_key(gid: &Gid, name: &str) -> String {
+    format!("singleton/{gid}/{name}")
+}
+
+/// Returns whether a member that is not about to stop can run a singleton.
+pub(crate) fn has_candidate(known: &KnownFacts, members: &Group, gid: &Gid, name: &str) -> bool {
+    let key = candidate_key(gid, name);
+    known.members.iter().any(|(nid, member)| {
+        member.entries.contains_key(key.as_str()) && !member.entries.contains_key(DRAINING) && members.contains(nid)
+    })
+}
+
 /// Refuses a message for many members if their offer is keyed. Each of them would bring it to its key, so only an id makes it run once.
 pub(crate) fn check_for_many(
     known: &KnownFacts,
@@ -179,9 +192,9 @@ pub(crate) fn offered_in(known: &KnownFacts, members: &Group, gid: &Gid) -> BTre
     offered
 }
 
-/// Whether any node says that it offers an actor of this name, everywhere or in this group.
+/// Whether any node says that it offers an actor of this name, everywhere or in this group, or that it can run it as a singleton.
 pub(crate) fn is_offered(known: &KnownFacts, gid: &Gid, name: &str) -> bool {
-    let keys = [offer_key(name), offer_key(&name_in(gid, name))];
+    let keys = [offer_key(name), offer_key(&name_in(gid, name)), candidate_key(gid, name).into()];
     known.members.values().any(|member| keys.iter().any(|key| member.entries.contains_key(key)))
 }
 

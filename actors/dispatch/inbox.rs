@@ -4,7 +4,7 @@
 //! accepted   -> waits behind the earlier ones of its sender to its actor
 //!            -> waits until the node has its method      a rumor only, for 30 s
 //!            -> waits until its origin has room          a one-way message only; a rumor is not accepted without
-//!            -> waits for its turn
+//!            -> waits for its turn                       unless it is a one-way message for an unnamed actor
 //!            -> is stored as seen                        a rumor only, on a node with a folder for its state
 //!            -> waits until its service has room         the same; see `persistence/backlog.rs`
 //!            -> goes through the pipeline                again for 60 s if its service is full, and for 30 s if its actor is gone
@@ -50,9 +50,12 @@ use super::{
 };
 use crate::{
     cluster::providers::{is_offered, is_unlisted, name_in},
-    limits::limiter::{Permit, client_of},
+    limits::{
+        budgets::Budgets,
+        limiter::{Permit, client_of},
+    },
     persistence::backlog::Receipt,
-    runtime::{errors::has_stopped, pace::Pace, task::spawn},
+    runtime::{errors::has_stopped, pace::Pace, task::spawn, work::WorkToken},
     settings::defaults::TASK_BYTES,
     telemetry::{
         metrics::WaitingLine,
@@ -71,6 +74,12 @@ const MAX_SLEEP: Duration = Duration::from_secs(1);
 /// that have not run. The number is multiplied by four after any other batch. Both are guesses.
 const FIRST_BATCH: usize = 8;
 const BRISK: Duration = Duration::from_millis(100);
+
+/// How many one-way messages of one sender an unnamed actor gets until it has answered some. A guess: about as many as a named one.
+const MAX_WITH_UNNAMED: usize = 4_096;
+
+/// What each of them is charged for its place in the mailbox, because no common count bounds them.
+const ENVELOPE_BYTES: usize = 256;
 
 /// The messages that a node has accepted.
 pub(crate) struct Inbox {
@@ -127,6 +136,8 @@ pub(crate) struct Accepted {
     /// Its part of the inbox, or of the memory for rumors that wait for their service once it `is_set_aside`.
     room: RefCell<Vec<Permit>>,
     is_set_aside: Cell<bool>,
+    /// Held beside its part of the inbox, if it has come before a drain.
+    work: Cell<Option<WorkToken>>,
 }
 
 impl Accepted {
@@ -154,13 +165,19 @@ impl Accepted {
             added: Duration::ZERO,
             room: Default::default(),
             is_set_aside: Default::default(),
+            work: Default::default(),
         }
     }
 
     /// Returns the one-way messages of a stream. Many posts of one letter can wait, so each is also charged its own size.
     pub(crate) fn of_post(call: Call, letters: Vec<Letter>, causes: Causes, origin: Client, stream: u32) -> Accepted {
         let accepted = Accepted::new(call, Some(letters), origin, stream.into(), None);
-        Accepted { bytes: accepted.bytes + causes.memory_bytes() + size_of::<Accepted>(), causes, ..accepted }
+        let envelopes = if is_unlisted(&accepted.call.service) { accepted.count() * ENVELOPE_BYTES } else { 0 };
+        Accepted {
+            bytes: accepted.bytes + envelopes + causes.memory_bytes() + size_of::<Accepted>(),
+            causes,
+            ..accepted
+        }
     }
 
     fn line(&self) -> Line {
@@ -170,6 +187,7 @@ impl Accepted {
     fn set_aside(&self, room: Permit) {
         self.room.replace(vec![room]);
         self.is_set_aside.set(true);
+        self.work.take();
     }
 
     /// The number of its messages.
@@ -214,6 +232,7 @@ impl Queued {
     fn release(&mut self) {
         self.permits.clear();
         self.message.room.take();
+        self.message.work.take();
     }
 
     fn tell(&mut self, reply: Reply) {
@@ -292,6 +311,7 @@ impl Inbox {
         outcome: impl FnOnce(Reply) + 'static,
     ) {
         message.added = self.pipeline.state.now();
+        message.work.set(self.pipeline.caller.wiring().stage.begin_in_inbox());
         let counted = if message.rumor_of.is_some() { message.count() } else { 0 };
         message.room.replace(self.pipeline.state.budgets.add_to_inbox(message.origin, counted, message.bytes));
         let line = message.line();
@@ -371,12 +391,8 @@ impl Inbox {
             }
             self.note_begun(&first);
             let origin = first.message.origin;
-            if first.message.rumor_of.is_none() {
-                state.budgets.messages.until(|messages| messages.has_room(origin)).await;
-                first.permits.push(state.budgets.messages.charge(origin, first.message.count()));
-            }
             let client = client_of(origin, &first.message.call.service);
-            first.permits.push(turns.turn(client).await);
+            self.take_turn(&mut first, client).await;
             if first.receipt.is_none() {
                 self.hand_over(first, &mut pace, &absence).await;
                 continue;
@@ -407,6 +423,22 @@ impl Inbox {
         if self.unfinished.borrow().is_empty() {
             self.begun.take();
         }
+    }
+
+    /// Waits until a message may go to its service.
+    async fn take_turn(&self, Queued { message, permits, .. }: &mut Queued, client: Client) {
+        let Budgets { messages, performing, with_unnamed, .. } = &*self.pipeline.state.budgets;
+        let origin = message.origin;
+        if message.rumor_of.is_none() && is_unlisted(&message.call.service) {
+            with_unnamed.until_room(origin, usize::MAX, |held| held.held_by(origin) < MAX_WITH_UNNAMED).await;
+            permits.push(with_unnamed.charge(origin, message.count()));
+            return;
+        }
+        if message.rumor_of.is_none() {
+            messages.until_room(origin, 1, |messages| messages.has_room(origin)).await;
+            permits.push(messages.charge(origin, message.count()));
+        }
+        permits.push(performing.turn(client).await);
     }
 
     fn note_begun(&self, queued: &Queued) {

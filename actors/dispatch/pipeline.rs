@@ -119,7 +119,7 @@ impl Pipeline {
     fn admit(&self, source: Source, call: &Call) -> Result<Option<Permit>, CallError> {
         match source {
             Source::Server => {
-                self.caller.wiring().stage.check_admits(source, call)?;
+                self.caller.wiring().check_admits(source, call)?;
                 self.state.admission.admit_served(call)
             }
             // a call that a handle has made before the node was told to stop is still performed
@@ -221,7 +221,7 @@ impl Pipeline {
         // the members' own requests take an unknown group for what it is
         let is_early = context.outside && self.caller.wiring().stage.is_being_built() && request.call.service != "comm";
         let is_of_program = matches!(&routed, Ok(Routed::Here(route, _)) if !matches!(route.kind, Kind::BuiltIn));
-        let work = (is_of_program && !request.is_one_way).then(|| self.caller.wiring().stage.work.begin());
+        let work = (is_of_program && !request.is_one_way).then(|| self.caller.wiring().stage.residents.work.begin());
         // the code that reads a message or answers it is the application's, and may panic
         let response = catch_unwind(AssertUnwindSafe(|| match routed {
             Ok(Routed::Here(route, _)) => form.invoke(&*route.service, request),

@@ -174,7 +174,7 @@ impl NodeHandle {
     /// ```
     #[doc(hidden)]
     pub fn check_admits(&self, call: &Call) -> Result<(), CallError> {
-        self.wiring().stage.check_admits(Source::Server, call)
+        self.wiring().check_admits(Source::Server, call)
     }
 
     /// Tells the node that a peer's kept connection to it has closed. The node probes the peer at once, because a process that

@@ -22,6 +22,9 @@ pub(crate) struct Budgets {
     pub message_bytes: Limiter,
     /// The messages of the inbox that are with their handlers, by origin and service.
     pub performing: Limiter,
+    /// The one-way messages that are with unnamed actors, by origin. Thousands of such actors can hang, so only their memory has a common
+    /// bound, and they take nothing of `messages` and `performing`.
+    pub with_unnamed: Limiter,
     /// The memory of the rumors that wait for their service, by service.
     pub unrouted: Limiter,
     /// The memory of the messages that `do_send` has accepted, by destination.
@@ -41,6 +44,7 @@ impl Budgets {
             performing: Limiter::new(settings.messages_in_flight.max(1)),
             unrouted: Limiter::new(settings.fitted(defaults::UNROUTED_BYTES)),
             posted: Limiter::new(settings.fitted(defaults::POSTED_BYTES)),
+            with_unnamed: Limiter::new(usize::MAX),
             held_back: Limiter::new(usize::MAX),
         }
     }
@@ -53,6 +57,12 @@ impl Budgets {
     /// Whether an origin holds less of the inbox than is still free.
     pub(crate) fn has_room_in_inbox(&self, origin: Client) -> bool {
         self.messages.has_room(origin) && self.message_bytes.has_room(origin)
+    }
+
+    /// Whether the inbox takes a further batch of one-way messages. Its last quarter is kept for actors that have none there.
+    pub(crate) fn has_room_for_post(&self, origin: Client) -> bool {
+        let bytes = &self.message_bytes;
+        bytes.has_room(origin) && (bytes.fill().share() < 0.75 || bytes.held_by(origin) == 0)
     }
 
     /// Counts messages that the inbox has accepted.

@@ -4,10 +4,9 @@
 
 use std::{
     fmt,
-    sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicBool, Ordering},
-    },
+    future::poll_fn,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    task::{Poll, Waker},
 };
 
 use chinwag_protocol::{
@@ -16,19 +15,21 @@ use chinwag_protocol::{
     routing::mix,
     turns::Turns,
 };
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::oneshot;
 
-use super::load::Fill;
+use super::{
+    load::Fill,
+    waiters::{Wait, Waiters},
+};
 
 /// A bounded number of places or bytes. Clones share them, on any thread.
 #[derive(Clone)]
-pub(crate) struct Limiter(Arc<Places>);
+pub(crate) struct Limiter(Arc<Mutex<Places>>);
 
 struct Places {
-    turns: Mutex<Turns<oneshot::Sender<Permit>>>,
-    freed: Notify,
-    /// Whether somebody waits for `freed`. Most permits are dropped while nobody does.
-    is_awaited: AtomicBool,
+    turns: Turns<oneshot::Sender<Permit>>,
+    /// `None` while nobody waits for room, as for most limiters.
+    waiters: Option<Box<Waiters>>,
 }
 
 /// What a client holds of a limiter. Dropping it gives that back, or passes it to the next client that waits.
@@ -41,15 +42,11 @@ pub(crate) struct Permit {
 
 impl Limiter {
     pub(crate) fn new(most: usize) -> Limiter {
-        Limiter(Arc::new(Places {
-            turns: Mutex::new(Turns::new(most)),
-            freed: Notify::new(),
-            is_awaited: false.into(),
-        }))
+        Limiter(Arc::new(Mutex::new(Places { turns: Turns::new(most), waiters: None })))
     }
 
-    fn lock(&self) -> MutexGuard<'_, Turns<oneshot::Sender<Permit>>> {
-        self.0.turns.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Places> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn permit(&self, place: Place) -> Permit {
@@ -58,19 +55,19 @@ impl Limiter {
 
     /// Takes an amount, unless the limiter is full or the client has its share.
     pub(crate) fn take(&self, client: Client, amount: usize) -> Result<Permit, Refused> {
-        let place = self.lock().pool().take(client, amount)?;
+        let place = self.lock().turns.pool().take(client, amount)?;
         Ok(self.permit(place))
     }
 
     /// Takes an amount for something that has been accepted already. The caller asks [`has_room`](Self::has_room) before it accepts.
     pub(crate) fn charge(&self, client: Client, amount: usize) -> Permit {
-        let place = self.lock().pool().charge(client, amount);
+        let place = self.lock().turns.pool().charge(client, amount);
         self.permit(place)
     }
 
     /// Takes one place if it is the client's turn now.
     pub(crate) fn try_turn(&self, client: Client) -> Option<Permit> {
-        let place = self.lock().take(client)?;
+        let place = self.lock().turns.take(client)?;
         Some(self.permit(place))
     }
 
@@ -78,7 +75,7 @@ impl Limiter {
     pub(crate) async fn turn(&self, client: Client) -> Permit {
         loop {
             let (sender, turn) = oneshot::channel();
-            let asked = self.lock().ask(client, sender);
+            let asked = self.lock().turns.ask(client, sender);
             if let Ok(place) = asked {
                 return self.permit(place);
             }
@@ -89,17 +86,24 @@ impl Limiter {
         }
     }
 
-    /// Waits until something holds of this limiter. It is looked at whenever a permit has been given back.
-    pub(crate) async fn until(&self, mut holds: impl FnMut(&Limiter) -> bool) {
-        loop {
-            let freed = self.0.freed.notified();
-            // `holds` takes the lock, which orders this with a permit that is being dropped
-            self.0.is_awaited.store(true, Ordering::Relaxed);
-            if holds(self) {
-                return;
-            }
-            freed.await;
+    /// Waits until a client has room for an amount, by the caller's rule. A client that holds and wants less must have room no later. If the
+    /// rule concerns only the client's own permits, the amount is `usize::MAX`.
+    pub(crate) async fn until_room(&self, client: Client, amount: usize, mut has_room: impl FnMut(&Limiter) -> bool) {
+        if has_room(self) {
+            return;
         }
+        let mut waiting = RoomWait { limiter: self, wait: None };
+        poll_fn(|task| {
+            // first, so that no permit is dropped unnoticed
+            waiting.renew(client, amount, task.waker());
+            if has_room(self) { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
+    }
+
+    /// Waits until nothing is in use.
+    pub(crate) async fn until_empty(&self) {
+        self.until_room(Client::NODE, usize::MAX - 1, |limiter| limiter.held() == 0).await;
     }
 
     /// Returns whether a client holds less than is still free.
@@ -109,24 +113,24 @@ impl Limiter {
 
     /// Returns how much more a client can take until that is no longer so.
     pub(crate) fn room(&self, client: Client) -> usize {
-        let mut turns = self.lock();
+        let turns = &mut self.lock().turns;
         let pool = turns.pool();
         pool.most().saturating_sub(pool.held() + pool.held_by(client)).div_ceil(2)
     }
 
     /// Returns how much one client has in use.
     pub(crate) fn held_by(&self, client: Client) -> usize {
-        self.lock().pool().held_by(client)
+        self.lock().turns.pool().held_by(client)
     }
 
     /// Returns how much is in use.
     pub(crate) fn held(&self) -> usize {
-        self.lock().running()
+        self.lock().turns.running()
     }
 
     /// Returns how much is in use, and how much may be.
     pub(crate) fn fill(&self) -> Fill {
-        let mut turns = self.lock();
+        let turns = &mut self.lock().turns;
         Fill::new(turns.running(), turns.pool().most())
     }
 }
@@ -140,13 +144,13 @@ impl fmt::Debug for Limiter {
 impl Permit {
     /// Adds an amount to the permit, if its client could take it. Returns whether it has.
     pub(crate) fn take_more(&self, amount: usize) -> bool {
-        self.place.as_ref().is_some_and(|place| self.limiter.lock().pool().take_more(place, amount))
+        self.place.as_ref().is_some_and(|place| self.limiter.lock().turns.pool().take_more(place, amount))
     }
 
     /// Adds an amount to the permit, or as much of it as is free.
     pub(crate) fn enlarge(&self, amount: usize) {
         if let Some(place) = &self.place {
-            self.limiter.lock().pool().enlarge(place, amount);
+            self.limiter.lock().turns.pool().enlarge(place, amount);
         }
     }
 }
@@ -154,10 +158,13 @@ impl Permit {
 impl Drop for Permit {
     fn drop(&mut self) {
         let Some(place) = self.place.take() else { return };
-        let next = self.limiter.lock().end(place);
-        let Places { freed, is_awaited, .. } = &*self.limiter.0;
-        if is_awaited.load(Ordering::Relaxed) && is_awaited.swap(false, Ordering::Relaxed) {
-            freed.notify_waiters();
+        let mut places = self.limiter.lock();
+        let Places { turns, waiters } = &mut *places;
+        let woken = waiters.as_mut().map(|waiters| waiters.freed_by(turns.pool().holder(&place)));
+        let next = turns.end(place);
+        drop(places);
+        for waiter in woken.into_iter().flatten() {
+            waiter.wake();
         }
         for (place, waiting) in next {
             // a client that has just given up drops the permit, which passes the turn on
@@ -169,6 +176,41 @@ impl Drop for Permit {
 /// Returns a client that stands for what a client does with one name, so that each name has a share of its own.
 pub(crate) fn client_of(client: Client, name: &str) -> Client {
     Client::origin(name.bytes().fold(client.number(), |hash, byte| mix(hash ^ u64::from(byte))))
+}
+
+/// A client that waits for room. It wakes the next one when it leaves its place in the order.
+struct RoomWait<'a> {
+    limiter: &'a Limiter,
+    wait: Option<Wait>,
+}
+
+impl RoomWait<'_> {
+    fn renew(&mut self, client: Client, amount: usize, waker: &Waker) {
+        let mut places = self.limiter.lock();
+        let need = places.turns.pool().held_by(client).saturating_add(amount);
+        let waiters = places.waiters.get_or_insert_default();
+        let Some(former) = self.wait.replace(waiters.add(client, need, waker)) else { return };
+        waiters.remove(former);
+        let next = if need > former.need { waiters.first() } else { None };
+        drop(places);
+        if let Some(next) = next {
+            next.wake();
+        }
+    }
+}
+
+impl Drop for RoomWait<'_> {
+    fn drop(&mut self) {
+        let mut places = self.limiter.lock();
+        let Some((waiters, wait)) = places.waiters.as_mut().zip(self.wait) else { return };
+        waiters.remove(wait);
+        let next = waiters.first();
+        places.waiters.take_if(|waiters| waiters.is_empty());
+        drop(places);
+        if let Some(next) = next {
+            next.wake();
+        }
+    }
 }
 
 /// A client that waits for its turn. It leaves the queue when it gives up.
@@ -191,7 +233,7 @@ impl Drop for Waiting<'_> {
     fn drop(&mut self) {
         if let Some(turn) = &mut self.turn {
             turn.close();
-            self.limiter.lock().retain(self.client, |waiting| !waiting.is_closed());
+            self.limiter.lock().turns.retain(self.client, |waiting| !waiting.is_closed());
         }
     }
 }
@@ -216,6 +258,25 @@ mod tests {
         assert_eq!(places.held(), 1);
         drop(waiting.remove(0).now_or_never().unwrap());
         assert_eq!(places.held(), 0);
+    }
+
+    #[tokio::test]
+    async fn each_client_that_waits_for_room_looks_a_few_times_however_many_wait() {
+        for clients in [100, 1_000] {
+            let places = Limiter::new(4);
+            let looks = std::cell::Cell::new(0);
+            let work = async |client| {
+                let has_room = |places: &Limiter| {
+                    looks.set(looks.get() + 1);
+                    places.has_room(client)
+                };
+                places.until_room(client, 1, has_room).await;
+                let _place = places.charge(client, 1);
+                tokio::task::yield_now().await;
+            };
+            futures_util::future::join_all((0..clients).map(Client::origin).map(work)).await;
+            assert!(looks.get() <= 5 * clients, "{} looks of {clients} clients", looks.get());
+        }
     }
 
     #[test]

@@ -8,3 +8,4 @@ pub(crate) mod budgets;
 pub(crate) mod limiter;
 pub mod load;
 pub(crate) mod shedding;
+mod waiters;

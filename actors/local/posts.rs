@@ -5,6 +5,7 @@ use std::{
     cell::{Cell, RefCell},
     collections::BTreeMap,
     rc::Rc,
+    time::Duration,
 };
 
 use bytes::Bytes;
@@ -24,11 +25,18 @@ use tokio::{
 };
 
 use crate::{
+    cluster::providers::is_unlisted,
     dispatch::inbox::{Accepted, Inbox},
     limits::limiter::client_of,
     request::{Request, Response},
     wiring::state::NodeState,
 };
+
+/// The time within which letters for an unnamed actor are answered. Their sender starts only so many streams until then. A guess.
+const PROMPT_ANSWER: Duration = Duration::from_millis(100);
+
+/// The most streams whose senders are told at once when their actor goes on. Further ones ask again, and leave half of their link to others.
+const MAX_HELD: usize = 4_096;
 
 /// Receives one-way messages.
 pub(super) struct Posts {
@@ -95,8 +103,11 @@ impl Posts {
             let stream = self.streams.borrow_mut().open(draw);
             return self.answer(stream, origin, post.first >= WINDOWED);
         };
-        let arrived = Arrived { stream, origin, due: self.state.clock.after(context.time_left / 2) };
         let is_windowed = causes.is_some();
+        let is_question = post.letters.is_empty();
+        let may_hold_others = is_windowed && !is_question && is_unlisted(&post.actor);
+        let patience = (context.time_left / 2).min(if may_hold_others { PROMPT_ANSWER } else { Duration::MAX });
+        let arrived = Arrived { stream, origin, due: self.state.clock.after(patience) };
         let end = post.first.saturating_add(post.letters.len() as u64);
         match self.window(stream)?.taken() {
             taken if post.first > taken => return Err(busy("earlier messages of this sender have not arrived")),
@@ -105,6 +116,9 @@ impl Posts {
         }
         let window = self.window(stream)?;
         let awaited = if is_windowed { window.taken().min(window.passed() + 1) } else { end };
+        if is_question && self.held.borrow().len() >= MAX_HELD && window.passed() < window.taken() {
+            return Err(busy("the messages of too many streams wait for their actors"));
+        }
         if !self.until_passed(&arrived, awaited).await? && !is_windowed {
             return Err(busy("earlier messages wait for the actor"));
         }
@@ -179,10 +193,12 @@ impl Posts {
             causes.deepen();
         }
         context.time_left = DEFAULT_DEADLINE;
-        let bytes = &self.state.budgets.message_bytes;
-        if !bytes.has_room(origin) {
+        let budgets = &self.state.budgets;
+        if !budgets.has_room_for_post(origin) {
             let due = if self.state.admission.may_post_wait() { due } else { Instant::now() };
-            let room = timeout_at(due, bytes.until(|bytes| bytes.has_room(origin))).await;
+            let room =
+                timeout_at(due, budgets.message_bytes.until_room(origin, 1, |_| budgets.has_room_for_post(origin)))
+                    .await;
             room.map_err(|_| busy("earlier messages wait for the actor"))?;
         }
         let method = post.letters.first().map(|letter| letter.method.clone()).unwrap_or_default();

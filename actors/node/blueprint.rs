@@ -3,6 +3,7 @@
 use std::{fmt::Display, time::Duration};
 
 use chinwag_protocol::{call::CallError, identity::Gid, wire::Limits};
+use futures_util::future::BoxFuture;
 
 use super::environment::NewPart;
 use crate::{
@@ -59,9 +60,14 @@ pub async fn enter_groups(node: &NodeHandle, groups: &[Gid]) {
     }
 }
 
+/// Makes a node a candidate for a singleton.
+#[doc(hidden)]
+pub type StartSingleton = Box<dyn FnOnce(&NodeHandle) -> BoxFuture<'static, Result<(), CallError>> + Send + Sync>;
+
 /// The actors that a node starts with. It is not ready until it offers them.
 pub struct FirstOffers {
     actors: Vec<AnyOffer>,
+    singletons: Vec<StartSingleton>,
     /// Dropping this ends the wait of [`Offering`].
     pending: watch::Sender<()>,
 }
@@ -71,10 +77,17 @@ struct Offering(watch::Receiver<()>);
 impl FirstOffers {
     /// Returns the actors, and the part that waits for them if there are any.
     pub fn new(actors: Vec<AnyOffer>) -> (FirstOffers, Option<NewPart>) {
+        FirstOffers::with_singletons(actors, Vec::new())
+    }
+
+    /// Does the same for a node that can also run these singletons.
+    #[doc(hidden)]
+    pub fn with_singletons(actors: Vec<AnyOffer>, singletons: Vec<StartSingleton>) -> (FirstOffers, Option<NewPart>) {
         let pending = watch::Sender::new(());
         let offering = pending.subscribe();
-        let part = (!actors.is_empty()).then(|| NewPart::new("offers", |_| Offering(offering)));
-        (FirstOffers { actors, pending }, part)
+        let part =
+            (!actors.is_empty() || !singletons.is_empty()).then(|| NewPart::new("offers", |_| Offering(offering)));
+        (FirstOffers { actors, singletons, pending }, part)
     }
 
     /// Makes a node offer the actors.
@@ -84,6 +97,9 @@ impl FirstOffers {
     pub async fn offer(self, node: &NodeHandle) -> Result<(), Box<CallError>> {
         for offer in self.actors {
             node.offer(offer).await?;
+        }
+        for start in self.singletons {
+            start(node).await?;
         }
         drop(self.pending);
         Ok(())

@@ -12,6 +12,9 @@
 //!
 //! A handler may pass its work on, and nothing tells its sends from others of the program. So the node takes all of them while handlers
 //! have work. A message to an actor of this node is such work, too, and one that leaves the node is not.
+//!
+//! A handler may also wait for a reply or a callback. So the node takes what is addressed to its actors while *earlier* work runs: work
+//! that it had when it began to refuse calls. What it takes meanwhile is later work, which keeps nothing open.
 
 use std::{cell::RefCell, collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -88,21 +91,29 @@ pub(super) async fn finish_calls(state: &NodeState, stage: &Stage, acknowledged:
     progress.waits_for("calls under way, and one-way messages to other nodes");
     let limiters = || state.admission.limiters().into_iter().chain([&state.budgets.posted]);
     while let Some(busy) = limiters().find(|limiter| limiter.held() > 0) {
-        busy.until(|limiter| limiter.held() == 0).await;
+        busy.until_empty().await;
     }
 }
 
 /// Waits for the handlers while there is time, and then refuses the program's sends.
 async fn finish_work(state: &NodeState, stage: &Stage, progress: &Progress) {
-    let has_work = || stage.work.unfinished() > 0 || state.budgets.has_messages_in_inbox();
+    let has_work = || stage.residents.work.unfinished() > 0 || state.budgets.has_messages_in_inbox();
     if has_work() {
         progress.waits_for("handlers to finish their work");
         let time = stage.borrow().time_left(state.now()).saturating_sub(DELIVERY_TIME);
-        let finished = async {
+        let conversations = async {
+            stage.residents.work.split().until_idle().await;
+            stage.earlier_in_inbox.until_idle().await;
+            stage.refuse_conversations();
+        };
+        let backlog = async {
             if let Some(saving) = &state.saving {
                 let _ = timeout_at(state.clock.after(WORKING_OFF), until_idle(state, stage)).await;
                 saving.begin_no_more();
             }
+        };
+        let finished = async {
+            join(conversations, backlog).await;
             until_idle(state, stage).await;
             state.clock.sleep(LINGERING).await;
             until_idle(state, stage).await;
@@ -118,7 +129,7 @@ async fn finish_work(state: &NodeState, stage: &Stage, progress: &Progress) {
 async fn until_idle(state: &NodeState, stage: &Stage) {
     loop {
         if !state.budgets.has_messages_in_inbox() {
-            stage.work.until_idle().await;
+            stage.residents.work.until_idle().await;
             if !state.budgets.has_messages_in_inbox() {
                 return;
             }

@@ -59,7 +59,7 @@ use crate::{
         phases::{EndGuard, Phases},
         remembering::{Restored, keep_saving, put_again, restore},
     },
-    offer::SingletonsPart,
+    offer::{ResidentsPart, SingletonsPart},
     outbound::{
         attempts::call_one_member,
         hubs::{
@@ -293,6 +293,7 @@ pub fn start(environment: Environment) -> NodeHandle {
             SingletonsPart::NAME.into(),
             Rc::new(SingletonsPart { offers: wiring.offers.clone(), reports: wiring.reports.clone() }),
         ),
+        (ResidentsPart::NAME.into(), Rc::new(ResidentsPart::new(wiring.clone()))),
         ("topics".into(), Rc::new(TopicsPart { hubs: wiring.hubs.clone(), stage: wiring.stage.clone() })),
         ("values".into(), Rc::new(ValuesPart { state: state.clone(), wiring: wiring.clone() })),
     ];

@@ -7,6 +7,7 @@
 //! ```
 
 use std::{
+    cmp::Ordering,
     fmt,
     hash::{Hash, Hasher},
     marker::PhantomData,
@@ -72,6 +73,19 @@ impl<M: RemoteMessage> PartialEq for RemoteRecipient<M> {
 }
 
 impl<M: RemoteMessage> Eq for RemoteRecipient<M> {}
+
+/// The order is the same on every node and in every run.
+impl<M: RemoteMessage> Ord for RemoteRecipient<M> {
+    fn cmp(&self, other: &RemoteRecipient<M>) -> Ordering {
+        self.0.to.target.key.cmp(&other.0.to.target.key).then_with(|| self.0.to.method.cmp(&other.0.to.method))
+    }
+}
+
+impl<M: RemoteMessage> PartialOrd for RemoteRecipient<M> {
+    fn partial_cmp(&self, other: &RemoteRecipient<M>) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
 
 impl<M: RemoteMessage> Hash for RemoteRecipient<M> {
     fn hash<H: Hasher>(&self, state: &mut H) {

@@ -72,7 +72,7 @@ pub(super) struct PackedCall {
 impl Endpoint {
     /// Sends a message now.
     pub(super) fn call<M: RemoteMessage>(&self, payload: &mut Payload<M>) -> Calling<M> {
-        self.try_call(payload).unwrap_or_else(|why| Calling::Refused(Some(Box::new(why))))
+        self.resolved().try_call(payload).unwrap_or_else(|why| Calling::Refused(Some(Box::new(why))))
     }
 
     /// Sends a message that is packed already, through the pipeline even if the actor is one of this node.
@@ -173,7 +173,7 @@ impl LocalWait {
             timer: LazyTimer::default(),
             borrowed_timer: None,
             began: wiring.shortcuts.is_own_thread().then(Instant::now),
-            _work: wiring.stage.work.begin(),
+            _work: wiring.stage.residents.work.begin(),
         }
     }
 

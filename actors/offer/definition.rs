@@ -418,7 +418,10 @@ impl<I: Instance> From<Offer<I>> for AnyOffer {
         let start = move |scope: &Scope, service: &Text| {
             let (instance, close) = start(scope, service, supervision);
             let made = methods.iter().map(|(name, make)| make(&instance, scope, service, name)).collect();
-            (Arc::new(Offered::new(service.clone(), made, Box::new(move || instance.is_connected()))), close)
+            let watched = instance.clone();
+            let mut offered = Offered::new(service.clone(), made, Box::new(move || watched.is_connected()));
+            offered.finish = Box::new(move || instance.finish());
+            (Arc::new(offered), close)
         };
         AnyOffer { name, gid, each_group, trait_key: None, methods: names, start: Arc::new(start) }
     }

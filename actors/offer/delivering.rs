@@ -13,13 +13,11 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{Arc, Mutex, Weak},
     task::{Context, Poll, Waker},
-    time::Duration,
 };
 
 use actix::ArbiterHandle;
 use chinwag_protocol::{call::CallError, link::posts::Letter, packed::Packed};
 use futures_util::FutureExt as _;
-use tokio::{sync::oneshot, time::timeout};
 
 use super::receiver::{Name, RemoteMessage};
 use crate::{
@@ -27,19 +25,12 @@ use crate::{
     request::letters::{Ended, Letters, LoneOutcome, Outcomes},
     runtime::{
         errors::{crashed, has_stopped},
-        home::Home,
+        home::{Home, MIN_CROSSING, cross},
         mailbox::Unanswered,
         pace::MAX_AT_ONCE,
-        task::let_woken_tasks_run,
     },
     wiring::{caller::Caller, node_wiring::NodeWiring, reading::reading_as},
 };
-
-/// The fewest letters that cross together. A guess: fewer gain less than the crossing costs.
-const MIN_CROSSING: usize = 4;
-
-/// How long the actor's thread has for its letters. A guess: longer than a busy machine keeps a thread waiting.
-const CROSSING_TIME: Duration = Duration::from_millis(20);
 
 /// The part of a delivery that knows the type of its messages. All else is compiled once.
 pub(super) trait LetterSink: Send {
@@ -140,7 +131,6 @@ impl Delivering {
     fn cross(self, home: &ArbiterHandle) -> Outcomes {
         let shared = Arc::new(Mutex::new((self, true)));
         let there = Arc::downgrade(&shared);
-        let (crossed, crossing) = oneshot::channel::<()>();
         let step = move || {
             let Some(shared) = there.upgrade() else { return false };
             let (delivering, is_crossing) = &mut *locked(&shared);
@@ -152,15 +142,8 @@ impl Delivering {
             delivering.send(if goes_on { MAX_AT_ONCE } else { 0 });
             goes_on
         };
-        // a thread that has ended drops the task, which ends the crossing, too
-        home.spawn(async move {
-            let _crossed = crossed;
-            while step() {
-                let_woken_tasks_run().await;
-            }
-        });
         let here = shared.clone();
-        let crossing = timeout(CROSSING_TIME, crossing).map(move |_| {
+        let crossing = cross(home, step).map(move |()| {
             let (delivering, is_crossing) = &mut *locked(&here);
             *is_crossing = false;
             delivering.unsent.start

@@ -14,7 +14,7 @@ use std::{
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind, Performed},
-    identity::{Gid, NodeAddr},
+    identity::{Gid, Nid, NodeAddr},
     value::{ConversionError, Text},
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
@@ -22,7 +22,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use crate::{
     cluster::{
         offered::Offered,
-        providers::{OwnNames, is_unlisted},
+        providers::{is_unlisted, name_in, offer_key},
     },
     runtime::{errors::has_stopped, forwarding::wait_for_earlier},
     wiring::{
@@ -48,6 +48,31 @@ pub(super) struct Destination {
     local: OnceLock<Local>,
     /// Whether a monitor has found that the actor's node is gone. It may only be cut off.
     pub has_lost_node: AtomicBool,
+    /// Set if the address was made in a group, before its member was known to offer the actor.
+    early: Option<Arc<EarlyName>>,
+}
+
+/// The name of an actor that its member may come to offer everywhere, or in the address's group alone, as a singleton.
+struct EarlyName {
+    gid: Gid,
+    member: Nid,
+    /// Set once the member has said which. It has the actor if that is offered in the group.
+    in_group: OnceLock<Option<Arc<Target>>>,
+}
+
+impl EarlyName {
+    fn in_group(&self, wiring: &NodeWiring, everywhere: &Target) -> Option<&Arc<Target>> {
+        if let Some(known) = self.in_group.get() {
+            return known.as_ref();
+        }
+        let is_offered = |service: &str| wiring.cluster.facts.is_stated(&self.member, &offer_key(service));
+        let own_name = name_in(&self.gid, &everywhere.key.actor);
+        let target = is_offered(&own_name).then(|| Arc::new(Target::new(everywhere.node.clone(), own_name)));
+        if target.is_none() && !is_offered(&everywhere.key.actor) {
+            return None;
+        }
+        self.in_group.get_or_init(|| target).as_ref()
+    }
 }
 
 /// A method of an actor of this node.
@@ -61,7 +86,33 @@ pub(super) struct Local {
 impl Endpoint {
     pub(super) fn new(caller: Option<Caller>, node: &NodeAddr, service: Text, method: Text) -> Endpoint {
         // the other keys of a node's configuration are of no use to a call
-        Endpoint { caller, to: Destination::new(Arc::new(Target::new(node.bare(), service)), method) }
+        Endpoint::of_target(caller, Target::new(node.bare(), service), method, None)
+    }
+
+    /// Returns the address of a target. With a group, an actor of its name in that group comes first.
+    fn of_target(caller: Option<Caller>, target: Target, method: Text, gid: Option<Gid>) -> Endpoint {
+        let early = gid.map(|gid| Arc::new(EarlyName { gid, member: target.node.key(), in_group: OnceLock::new() }));
+        let to = Destination::new(Arc::new(target), method, early);
+        // The node has to know an address to close it when the actor's node stops.
+        if let Some(wiring) = caller.as_ref().map(Caller::wiring)
+            && is_unlisted(to.service())
+            && !to.target.is_of(&wiring.me)
+        {
+            to.closing(&wiring.traffic);
+        }
+        Endpoint { caller, to }.resolved().into_owned()
+    }
+
+    /// Returns the address by the name that the actor's member has stated.
+    pub(super) fn resolved(&self) -> Cow<'_, Endpoint> {
+        let early = self.to.early.as_ref().zip(self.caller.as_ref());
+        match early.and_then(|(early, caller)| early.in_group(caller.wiring(), &self.to.target)) {
+            Some(target) => {
+                let to = Destination::new(target.clone(), self.to.method.clone(), None);
+                Cow::Owned(Endpoint { caller: self.caller.clone(), to })
+            }
+            None => Cow::Borrowed(self),
+        }
     }
 
     /// Returns the address of the actor that a member offers under a name, in a group or else everywhere.
@@ -72,16 +123,13 @@ impl Endpoint {
         name: &Text,
         method: Text,
     ) -> Endpoint {
-        let service = match gid {
-            Some(gid) => OwnNames::new(&caller.wiring().cluster.facts.known(), gid, name).on(&member.key()).clone(),
-            None => name.clone(),
-        };
-        Endpoint::new(Some(caller.clone()), member, service, method)
+        Endpoint::of_target(Some(caller.clone()), Target::new(member.bare(), name.clone()), method, gid.cloned())
     }
 
     /// Returns the address for another node, which has to find out by itself whether the actor is gone.
     pub(super) fn through(&self, caller: &Caller) -> Endpoint {
-        Endpoint::new(Some(caller.clone()), self.to.node(), self.to.service().clone(), self.to.method.clone())
+        let to = &self.resolved().to;
+        Endpoint::of_member(caller, to.open_group(), to.node(), to.service(), to.method.clone())
     }
 
     pub(super) fn with_deadline(&self, deadline: Duration) -> Endpoint {
@@ -89,7 +137,10 @@ impl Endpoint {
     }
 
     pub(super) fn with_method(&self, method: &str) -> Endpoint {
-        Endpoint { caller: self.caller.clone(), to: Destination::new(self.to.target.clone(), method.into()) }
+        Endpoint {
+            caller: self.caller.clone(),
+            to: Destination::new(self.to.target.clone(), method.into(), self.to.early.clone()),
+        }
     }
 
     pub(super) fn caller(&self) -> Result<&Caller, CallError> {
@@ -104,7 +155,7 @@ impl Endpoint {
     pub(super) fn open(&self) -> Result<(&Caller, Option<Cow<'_, Local>>), CallError> {
         let caller = self.caller()?;
         wait_for_earlier();
-        caller.refuse_new_work()?;
+        caller.refuse_new_message()?;
         let local = self.to.local(caller.wiring())?;
         if local.is_none() && self.to.closing(&caller.wiring().traffic).is_some_and(Closing::is_closed) {
             return Err(has_stopped(&self.to));
@@ -114,8 +165,13 @@ impl Endpoint {
 }
 
 impl Destination {
-    fn new(target: Arc<Target>, method: Text) -> Arc<Destination> {
-        Arc::new(Destination { target, method, local: OnceLock::new(), has_lost_node: false.into() })
+    fn new(target: Arc<Target>, method: Text, early: Option<Arc<EarlyName>>) -> Arc<Destination> {
+        Arc::new(Destination { target, method, local: OnceLock::new(), has_lost_node: false.into(), early })
+    }
+
+    /// Returns the group in which the actor may yet be offered.
+    fn open_group(&self) -> Option<&Gid> {
+        self.early.as_ref().filter(|early| early.in_group.get().is_none()).map(|early| &early.gid)
     }
 
     pub(super) fn node(&self) -> &NodeAddr {
@@ -220,6 +276,9 @@ struct WrittenAddress<'a> {
     service: Cow<'a, str>,
     #[serde(borrow, default, skip_serializing_if = "str::is_empty")]
     method: Cow<'a, str>,
+    /// The group of an address whose actor was not offered yet.
+    #[serde(default, rename = "madeIn", skip_serializing_if = "Option::is_none")]
+    made_in: Option<Gid>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -241,18 +300,20 @@ fn read_port<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u16, D::Error
 
 impl Serialize for Endpoint {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let node = self.to.node();
+        let to = &self.resolved().to;
+        let node = to.node();
         let node = WrittenHost { ip: node.ip().into(), port: node.port(), prefix: node.prefix().into() };
-        let service = self.to.service().as_str().into();
-        WrittenAddress { node, service, method: self.to.method.as_str().into() }.serialize(serializer)
+        let service = to.service().as_str().into();
+        WrittenAddress { node, service, method: to.method.as_str().into(), made_in: to.open_group().cloned() }
+            .serialize(serializer)
     }
 }
 
 impl<'de> Deserialize<'de> for Endpoint {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Endpoint, D::Error> {
-        let WrittenAddress { node, service, method } = WrittenAddress::deserialize(deserializer)?;
+        let WrittenAddress { node, service, method, made_in } = WrittenAddress::deserialize(deserializer)?;
         let node = NodeAddr::new(&*node.ip, node.port).with_prefix(&node.prefix);
         let target = Target::checked(node, Text::from(&*service)).map_err(D::Error::custom)?;
-        Ok(Endpoint { caller: reader(), to: Destination::new(Arc::new(target), Text::from(&*method)) })
+        Ok(Endpoint::of_target(reader(), target, Text::from(&*method), made_in))
     }
 }

@@ -29,6 +29,7 @@ use crate::{
     outbound::{
         bundling::{self, check_first_peers},
         choice::Offering,
+        vacancy::InstanceSearch,
     },
     request::options,
     runtime::watch,
@@ -83,7 +84,7 @@ enum RumorForm {
 /// total.gossip(Total).await?;
 /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
 /// ```
-pub struct GroupActor<M: RemoteMessage>(pub(super) Arc<ActorInGroup>, PhantomData<fn(M) -> M>);
+pub struct GroupActor<M: RemoteMessage>(pub(super) Arc<ActorInGroup>, pub(super) PhantomData<fn(M) -> M>);
 
 pub(super) struct ActorInGroup {
     pub(super) caller: Caller,
@@ -140,6 +141,17 @@ impl ActorInGroup {
     /// The members that offer the actor. They are read anew only if something has changed.
     pub(super) fn offering(&self) -> Result<Arc<Offering<Endpoint>>, CallError> {
         self.known_offering().map_or_else(|| self.find_offering(), Ok)
+    }
+
+    /// The members for a call. If the actor is a singleton, this waits for an instance.
+    pub(super) async fn offering_for(
+        &self,
+        search: &mut InstanceSearch<'_>,
+    ) -> Result<Arc<Offering<Endpoint>>, CallError> {
+        let offering = self.offering()?;
+        let Some(pause) = search.pause(&offering) else { return Ok(offering) };
+        pause.await?;
+        self.offering()
     }
 
     /// Waits until earlier rumors are in their outbox.

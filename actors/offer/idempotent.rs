@@ -7,8 +7,13 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use super::{calling::Payload, one_member::OneMember, receiver::RemoteMessage};
-use crate::outbound::attempts::Retry;
+use super::{
+    calling::Payload,
+    endpoint::Endpoint,
+    one_member::{Chooser, OneMember},
+    receiver::RemoteMessage,
+};
+use crate::outbound::attempts::{Attempts, Retry};
 
 /// One member for each message, or another one if that fails. Returned by [`OneMember::idempotent`].
 ///
@@ -62,25 +67,40 @@ impl<M: RemoteMessage + Clone> Idempotent<M> {
     pub fn send(&self, message: M) -> impl Future<Output = Result<M::Result, CallError>> + Send + use<M> {
         let OneMember { actor, chooser } = self.0.clone();
         async move {
-            let offering = actor.0.offering()?;
-            let mut attempts = chooser.attempts(&actor.0, &offering, Retry::Idempotent)?;
-            let mut under_way = FuturesUnordered::new();
+            let mut search = chooser.search(&actor.0);
             loop {
-                let ended = match attempts.next() {
-                    Ok(attempt) => {
-                        let calling = chooser.call(&attempt, &mut Payload::once(message.clone()));
-                        under_way.push(calling.map(move |result| (attempt, result)));
-                        until(attempts.next_hedge(), under_way.next()).await.flatten()
-                    }
-                    // the members that have the message can still answer
-                    Err(why) => Some(under_way.next().await.ok_or(why)?),
-                };
-                if let Some((attempt, result)) = ended
-                    && !attempts.end(attempt, result.as_ref().err())
-                {
+                let offering = actor.0.offering_for(&mut search).await?;
+                let attempts = chooser.attempts(&actor.0, &offering, Retry::Idempotent, &search)?;
+                let result = hedge(&chooser, attempts, message.clone()).await;
+                if !search.goes_on(&offering, result.as_ref().err()) {
                     return result;
                 }
             }
+        }
+    }
+}
+
+/// Gives a message to one member after the other, and returns the first result.
+async fn hedge<M: RemoteMessage + Clone>(
+    chooser: &Chooser,
+    mut attempts: Attempts<'_, Endpoint>,
+    message: M,
+) -> Result<M::Result, CallError> {
+    let mut under_way = FuturesUnordered::new();
+    loop {
+        let ended = match attempts.next() {
+            Ok(attempt) => {
+                let calling = chooser.call(&attempt, &mut Payload::once(message.clone()));
+                under_way.push(calling.map(move |result| (attempt, result)));
+                until(attempts.next_hedge(), under_way.next()).await.flatten()
+            }
+            // the members that have the message can still answer
+            Err(why) => Some(under_way.next().await.ok_or(why)?),
+        };
+        if let Some((attempt, result)) = ended
+            && !attempts.end(attempt, result.as_ref().err())
+        {
+            return result;
         }
     }
 }

@@ -15,7 +15,10 @@ use tokio::sync::mpsc;
 
 use crate::{
     cluster::providers::{is_unlisted, keyed_key, offer_key, program_key},
-    runtime::supervise::Observer,
+    runtime::{
+        residents::{Dismissal, Residence},
+        supervise::Observer,
+    },
     wiring::{
         messages::{Posted, RemoveOffer},
         node_wiring::NodeWiring,
@@ -51,17 +54,22 @@ pub(super) async fn withdraw(wiring: &Arc<NodeWiring>, service: Text) -> Result<
         }
         return Ok(());
     }
+    let stated = retract(wiring, &service, why).await;
+    wiring.actors.routes.deliver(RemoveOffer(service)).await?;
+    stated
+}
+
+/// Tells the members that this node no longer offers an actor. The actor still gets the messages that arrive.
+pub(super) async fn retract(wiring: &NodeWiring, service: &str, why: Down) -> Result<(), CallError> {
     // these facts leave together
-    if offered.is_some() {
-        wiring.cluster.facts.change_endings(wiring.me.key(), |endings| endings.add(&service, why));
+    if wiring.cluster.facts.is_stated(&wiring.me.key(), &offer_key(service)) {
+        wiring.cluster.facts.change_endings(wiring.me.key(), |endings| endings.add(service, why));
     }
-    for key in [keyed_key(&service), program_key(&service)] {
+    for key in [keyed_key(service), program_key(service)] {
         // an error means that the name is too long for such a fact
         let _ = wiring.cluster.facts.set(wiring.me.key(), &key, None);
     }
-    let stated = wiring.set_fact(&offer_key(&service), None).await;
-    wiring.actors.routes.deliver(RemoveOffer(service)).await?;
-    stated
+    wiring.set_fact(&offer_key(service), None).await
 }
 
 /// Withdraws an actor if it has stopped.
@@ -75,21 +83,28 @@ async fn withdraw_stopped(wiring: &Arc<NodeWiring>, service: Text) {
 }
 
 /// Returns what takes the reports of the supervisor of an offered actor.
-pub(super) fn observer(wiring: &Arc<NodeWiring>, service: Text) -> Observer {
-    let work = wiring.stage.work.downgrade();
+pub(super) fn observer(wiring: &Arc<NodeWiring>, service: Text, residence: Residence) -> Observer {
+    let residents = wiring.stage.residents.clone();
     let wiring = Arc::downgrade(wiring);
-    let report = Box::new(move |why| {
+    let report = Box::new(move |why, identity: Option<u64>| {
         let Some(wiring) = wiring.upgrade() else { return };
-        if why == Down::Restarted {
-            wiring.offers.find(&service).inspect(|offered| offered.note_restart());
-            return wiring.tell_monitors(|endings| endings.add(&service, why));
+        note_down(&wiring, service.clone(), why);
+        if let Some(unnamed) = identity.and_then(|identity| wiring.offers.find_unnamed(identity)) {
+            note_down(&wiring, unnamed.name.clone(), why);
         }
-        let node = wiring.clone();
-        let service = service.clone();
-        // an error means that the node has ended
-        let _ = wiring.post(Box::pin(async move { withdraw_stopped(&node, service).await }));
     });
-    Observer { report, work }
+    Observer { report, residents, dismissal: Dismissal::new(residence) }
+}
+
+/// Tells the monitors of one name that its actor has stopped or was replaced.
+fn note_down(wiring: &Arc<NodeWiring>, service: Text, why: Down) {
+    if why == Down::Restarted {
+        wiring.offers.find(&service).inspect(|offered| offered.note_restart());
+        return wiring.tell_monitors(|endings| endings.add(&service, why));
+    }
+    let node = wiring.clone();
+    // an error means that the node has ended
+    let _ = wiring.post(Box::pin(async move { withdraw_stopped(&node, service).await }));
 }
 
 /// Runs until the node ends.

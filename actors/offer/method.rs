@@ -34,6 +34,7 @@ use crate::{
     },
     runtime::{
         errors::{crashed, has_stopped, stopping},
+        ferry::NotSent,
         mailbox::{Receiver, Unanswered},
     },
     service::Scope,
@@ -168,20 +169,40 @@ trait TypedMethod: Performs<Values> + Performs<Packed> + Any {
 impl<M: RemoteMessage, F: Form> Performs<F> for LocalAddress<M> {
     fn perform(&self, form: F, call: &mut Invocation<'_>) -> Result<Response<F::Answer>, CallError> {
         let message = form.read(&call.request.call).map_err(|why| call.name.malformed(why))?;
-        let sent = match self {
-            LocalAddress::Plain(receiver) => receiver.send(message),
-            LocalAddress::Scoped(send) => send(message, call.handle()),
+        let name = call.name.clone();
+        let ferry = call.seat.as_ref().and_then(|seat| seat.ferry(call.request));
+        let sent = match (self, ferry) {
+            (LocalAddress::Plain(receiver), Some(ferry)) => {
+                let receiver = receiver.clone();
+                let carried = ferry.carry(move || receiver.send(message));
+                let seat = call.seat.take();
+                return Ok(Response::Later(Box::pin(
+                    carried
+                        .map(move |result| answer::<M, F>(result.map_err(|NotSent| has_stopped(&name))?, seat, &name)),
+                )));
+            }
+            (LocalAddress::Plain(receiver), None) => receiver.send(message),
+            (LocalAddress::Scoped(send), ferry) => {
+                ferry.inspect(|ferry| ferry.flush());
+                send(message, call.handle())
+            }
         };
         let sent = sent.ok_or_else(|| has_stopped(call.name))?;
-        let name = call.name.clone();
         let seat = call.seat.take();
-        Ok(Response::Later(Box::pin(sent.map(move |result| {
-            if let Some(seat) = seat {
-                seat.answered();
-            }
-            F::answer(&result.ok_or_else(|| crashed(&name))?)
-        }))))
+        Ok(Response::Later(Box::pin(sent.map(move |result| answer::<M, F>(result, seat, &name)))))
     }
+}
+
+/// Turns the result of a handler into a reply. It is `None` if the actor has ended first.
+fn answer<M: RemoteMessage, F: Form>(
+    result: Option<M::Result>,
+    seat: Option<MailboxSeat>,
+    name: &Name,
+) -> Result<F::Answer, CallError> {
+    if let Some(seat) = seat {
+        seat.answered();
+    }
+    F::answer(&result.ok_or_else(|| crashed(name))?)
 }
 
 impl<M: RemoteMessage> TypedMethod for LocalAddress<M> {

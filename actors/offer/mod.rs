@@ -25,12 +25,15 @@ mod address;
 mod all_members;
 mod bridge;
 mod calling;
+mod candidate;
 mod changes;
 mod definition;
 mod delivering;
+mod dismissing;
 mod each_group;
 mod endpoint;
 mod group;
+mod group_addr;
 mod idempotent;
 mod keeper;
 mod method;
@@ -40,6 +43,7 @@ mod one_way;
 mod receiver;
 mod reduce;
 mod singleton;
+mod starting;
 mod supervision;
 mod text_error;
 mod unnamed;
@@ -59,6 +63,7 @@ pub use self::{
     changes::OfferChanges,
     definition::{AnyOffer, Offer},
     group::GroupActor,
+    group_addr::{AllMembersAddr, GroupAddr, OneMemberAddr},
     idempotent::Idempotent,
     method::Incoming,
     one_member::OneMember,
@@ -68,11 +73,11 @@ pub use self::{
     text_error::{FallibleMessage, TextError, WithTextError},
     whole_actor::{ActorAddress, RemoteActor, RemoteAddr, Takes},
 };
+pub(crate) use self::{candidate::SingletonsPart, dismissing::ResidentsPart, keeper::keep};
 use self::{
     endpoint::Endpoint,
     unnamed::{Naming, TELL, UnnamedActor},
 };
-pub(crate) use self::{keeper::keep, singleton::SingletonsPart};
 pub use crate::cluster::{
     numbers::{Attempt, Numbers, OpenCall},
     providers::Provider,

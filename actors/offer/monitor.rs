@@ -98,18 +98,19 @@ impl Endpoint {
     pub(super) fn is_connected(&self) -> bool {
         let Ok(caller) = self.caller() else { return false };
         let wiring = caller.wiring();
-        match self.to.local(wiring) {
+        let to = &self.resolved().to;
+        match to.local(wiring) {
             Err(_) => false,
             Ok(Some(_)) => true,
-            Ok(None) => match self.to.closing(&wiring.traffic) {
-                Some(closing) => !closing.is_closed() && !self.to.lacks_node(wiring),
-                None => self.to.stated(caller, |_| ()).0,
+            Ok(None) => match to.closing(&wiring.traffic) {
+                Some(closing) => !closing.is_closed() && !to.lacks_node(wiring),
+                None => to.stated(caller, |_| ()).0,
             },
         }
     }
 
     pub(super) fn monitor(&self) -> impl Future<Output = Down> + Send + use<> {
-        let watch = self.caller().ok().map(|caller| Watch::new(caller.clone(), self.to.clone()));
+        let watch = self.caller().ok().map(|caller| Watch::new(caller.clone(), self.resolved().to.clone()));
         async move {
             match watch {
                 Some(watch) => Box::pin(watch.until_down()).await,

@@ -5,6 +5,7 @@ use std::{fmt, sync::Arc, time::Duration};
 use actix::Recipient;
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
+    link::posts::Letter,
     routing::hash_key,
 };
 use serde::Serialize;
@@ -15,8 +16,8 @@ use super::{
     bridge::{FarEnd, bridge},
     calling::{Calling, Payload},
     endpoint::Endpoint,
-    group::{ActorInGroup, GroupActor},
-    one_way::Pause,
+    group::{ActorInGroup, GroupActor, pack},
+    one_way::{Pause, hold},
     receiver::RemoteMessage,
 };
 use crate::{
@@ -25,6 +26,7 @@ use crate::{
         attempts::{Attempts, Retry, Try},
         choice::{Choice, Offering},
         gauges::Gauges,
+        vacancy::InstanceSearch,
     },
     runtime::supervise::Delivery,
     wiring::outboxes::Pacing,
@@ -68,18 +70,47 @@ impl Chooser {
         self.choice.clone().map_err(Arc::unwrap_or_clone)
     }
 
+    pub(super) const ANY: Chooser = Chooser { choice: Ok(Choice::Any), deadline: None };
+
+    pub(super) fn by_key<K: Serialize + ?Sized>(key: &K) -> Chooser {
+        let refused = |why| CallError::new(ErrorKind::BadArgument, format!("the key of a message: {why}"));
+        Chooser { choice: hash_key(key).map(Choice::Owner).map_err(refused).map_err(Arc::new), deadline: None }
+    }
+
+    pub(super) fn with_deadline(&self, deadline: Duration) -> Chooser {
+        Chooser { deadline: Some(deadline), ..self.clone() }
+    }
+
+    /// Begins the time of one message.
+    pub(super) fn search<'a>(&self, actor: &'a ActorInGroup) -> InstanceSearch<'a> {
+        let limit = match self.deadline {
+            Some(deadline) => actor.caller.with_deadline(deadline).time_limit(),
+            None => actor.caller.time_limit(),
+        };
+        InstanceSearch::new(&actor.caller, limit)
+    }
+
     /// Begins the attempts of one message.
     pub(super) fn attempts<'a>(
         &self,
         actor: &'a ActorInGroup,
         offering: &'a Offering<Endpoint>,
         retry: Retry,
+        search: &InstanceSearch<'_>,
     ) -> Result<Attempts<'a, Endpoint>, CallError> {
-        let limit = match self.deadline {
-            Some(deadline) => actor.caller.with_deadline(deadline).time_limit(),
-            None => actor.caller.time_limit(),
-        };
-        Attempts::new(Gauges::of(actor.caller.wiring()), offering, self.choice()?, retry, limit)
+        Attempts::new(Gauges::of(actor.caller.wiring()), offering, self.choice()?, retry, search)
+    }
+
+    /// Sends a one-way message to the member that is chosen for it, or to the next instance of a singleton.
+    fn tell<M: RemoteMessage>(&self, actor: &ActorInGroup, message: M, pacing: Pacing) -> Result<Pause, CallError> {
+        let offering = actor.offering()?;
+        if let Some(vacancy) = offering.vacancy(actor.caller.wiring()) {
+            let letter = Letter { method: actor.method.clone(), message: pack(&message)? };
+            return hold(&actor.caller, *vacancy, letter, pacing);
+        }
+        let has_others = self.choice == Ok(Choice::Any) && offering.members.len() > 1;
+        let pacing = if has_others && pacing == Pacing::UntilRoom { Pacing::UntilStuck } else { pacing };
+        self.choose_once(actor, &offering)?.tell(message, pacing)
     }
 
     /// Sends a message to the member of an attempt.
@@ -116,7 +147,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// ```
     #[must_use]
     pub fn any(&self) -> OneMember<M> {
-        OneMember { actor: self.clone(), chooser: Chooser { choice: Ok(Choice::Any), deadline: None } }
+        OneMember { actor: self.clone(), chooser: Chooser::ANY }
     }
 
     /// The member that this key belongs to. While the members stay the same, it is always the same one. When a member comes or goes,
@@ -133,12 +164,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// ```
     #[must_use]
     pub fn by_key<K: Serialize + ?Sized>(&self, key: &K) -> OneMember<M> {
-        let hash = hash_key(key);
-        let refused = |why| CallError::new(ErrorKind::BadArgument, format!("the key of a message: {why}"));
-        OneMember {
-            actor: self.clone(),
-            chooser: Chooser { choice: hash.map(Choice::Owner).map_err(refused).map_err(Arc::new), deadline: None },
-        }
+        OneMember { actor: self.clone(), chooser: Chooser::by_key(key) }
     }
 
     /// Returns the member that [`by_key`](GroupActor::by_key) chooses for a key now. While members come and go, two nodes can differ on it.
@@ -160,12 +186,12 @@ impl<M: RemoteMessage> OneMember<M> {
     /// Returns the same address, whose messages have this much time. Default: 5 s, or what the handle has that made the address.
     #[must_use]
     pub fn with_deadline(&self, deadline: Duration) -> OneMember<M> {
-        OneMember { actor: self.actor.clone(), chooser: Chooser { deadline: Some(deadline), ..self.chooser.clone() } }
+        OneMember { actor: self.actor.clone(), chooser: self.chooser.with_deadline(deadline) }
     }
 
     /// Sends a message, and waits for the result. A message that fails is only sent to another member if it was certainly not performed,
     /// because its member is stopping, or for [`any`](GroupActor::any) also if the member cannot be reached. See
-    /// [`idempotent`](OneMember::idempotent) for other failures.
+    /// [`idempotent`](OneMember::idempotent) for other failures. A message for a singleton waits for its next instance, within its deadline.
     ///
     /// # Errors
     /// [`ErrorKind::NoOffer`] if nobody offers the actor, [`ErrorKind::UnknownGroup`], and the errors of
@@ -188,12 +214,21 @@ impl<M: RemoteMessage> OneMember<M> {
         let OneMember { actor, chooser } = self.clone();
         let mut payload = Payload::kept(message);
         async move {
-            let offering = actor.0.offering()?;
-            let mut attempts = chooser.attempts(&actor.0, &offering, Retry::IfRefused)?;
+            let mut search = chooser.search(&actor.0);
             loop {
-                let attempt = attempts.next()?;
-                let result = chooser.call(&attempt, &mut payload).await;
-                if !attempts.end(attempt, result.as_ref().err()) || payload.is_spent() {
+                let offering = actor.0.offering_for(&mut search).await?;
+                let mut attempts = chooser.attempts(&actor.0, &offering, Retry::IfRefused, &search)?;
+                let result = loop {
+                    let attempt = match attempts.next() {
+                        Ok(attempt) => attempt,
+                        Err(why) => break Err(why),
+                    };
+                    let result = chooser.call(&attempt, &mut payload).await;
+                    if !attempts.end(attempt, result.as_ref().err()) || payload.is_spent() {
+                        break result;
+                    }
+                };
+                if payload.is_spent() || !search.goes_on(&offering, result.as_ref().err()) {
                     return result;
                 }
             }
@@ -205,8 +240,7 @@ impl<M: RemoteMessage> OneMember<M> {
     /// # Errors
     /// As [`RemoteRecipient::do_send`], and [`ErrorKind::NoOffer`] if nobody offers the actor.
     pub fn do_send(&self, message: M) -> Result<(), CallError> {
-        let offering = self.actor.0.offering()?;
-        self.chooser.choose_once(&self.actor.0, &offering)?.tell(message, Pacing::None).map(drop)
+        self.chooser.tell(&self.actor.0, message, Pacing::None).map(drop)
     }
 
     /// Sends a one-way message, and waits while the actor is too far behind, as [`RemoteRecipient::tell`] does.
@@ -215,14 +249,7 @@ impl<M: RemoteMessage> OneMember<M> {
     /// As [`do_send`](Self::do_send).
     pub fn tell(&self, message: M) -> impl Future<Output = Result<(), CallError>> + Send + use<M> {
         let OneMember { actor, chooser } = self.clone();
-        async move {
-            let offering = actor.0.offering()?;
-            let has_others = chooser.choice == Ok(Choice::Any) && offering.members.len() > 1;
-            let pacing = if has_others { Pacing::UntilStuck } else { Pacing::UntilRoom };
-            let told = chooser.choose_once(&actor.0, &offering)?.tell(message, pacing);
-            drop(offering);
-            Pause::wait(told).await
-        }
+        async move { Pause::wait(chooser.tell(&actor.0, message, Pacing::UntilRoom)).await }
     }
 
     /// Returns the address as one of actix, as [`RemoteRecipient::recipient`] does.

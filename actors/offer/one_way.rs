@@ -1,11 +1,12 @@
 //! The messages of a [`RemoteRecipient`] whose results nobody waits for.
 
-use std::{future::poll_fn, task::Poll};
+use std::{future::poll_fn, sync::Arc, task::Poll};
 
 #[cfg(doc)]
 use chinwag_protocol::call::ErrorKind;
 use chinwag_protocol::{
     call::{CallError, Client},
+    link::posts::Letter,
     packed::Packed,
 };
 use futures_util::FutureExt as _;
@@ -24,15 +25,18 @@ use crate::{
     outbound::{
         posting::{LOCAL_BYTES, destination, reserve, wait_for_room},
         typed::post,
+        vacancy::Vacancy,
     },
     request::Origin,
     runtime::{
         errors::{crashed, has_stopped},
+        forwarding::wait_for_earlier,
         supervise::Delivery,
     },
     telemetry::reports::MessageKind,
     wiring::{
         caller::Caller,
+        node_wiring::NodeWiring,
         outboxes::{Draft, LETTER_BYTES, Outgoing, Pacing},
     },
 };
@@ -102,7 +106,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
 impl Endpoint {
     /// Sends a one-way message. A sender that is paced is not refused for lack of room, and has to wait for the result.
     pub(super) fn tell<M: RemoteMessage>(&self, message: M, pacing: Pacing) -> Result<Pause, CallError> {
-        self.tell_within(message, pacing, None)
+        self.resolved().tell_within(message, pacing, None)
     }
 
     fn tell_within<M: RemoteMessage>(
@@ -123,7 +127,9 @@ impl Endpoint {
             Ok(permit) => permit,
             Err(why) if pacing == Pacing::None => return Err(why),
             Err(_) => {
-                return Ok(self.with_room(bytes, Box::new(move |to, room| to.tell_within(message, pacing, Some(room)))));
+                let to = self.clone();
+                let send = move |room| to.tell_within(message, pacing, Some(room));
+                return Ok(with_room(wiring, self.destination(), bytes, Box::new(send)));
             }
         };
         let mut wait = LocalWait::new(wiring, &self.to, None);
@@ -161,7 +167,7 @@ impl Endpoint {
         Pause::Other(Box::pin(async move {
             tokio::select! {
                 biased;
-                () = wiring.budgets.posted.until(|posted| posted.held_by(destination) <= MAX_LOCAL_BACKLOG) => {}
+                () = wiring.budgets.posted.until_room(destination, usize::MAX, |posted| posted.held_by(destination) <= MAX_LOCAL_BACKLOG) => {}
                 () = wiring.stage.until(|lifecycle| lifecycle.phase() == Phase::Ended) => {}
             }
             Ok(())
@@ -184,19 +190,39 @@ impl Endpoint {
         match reserve(&wiring.budgets, self.destination(), bytes) {
             Ok(permit) => accept(self, permit),
             Err(why) if pacing == Pacing::None => Err(why),
-            Err(_) => Ok(self.with_room(bytes, Box::new(accept))),
+            Err(_) => {
+                let to = self.clone();
+                Ok(with_room(wiring, self.destination(), bytes, Box::new(move |room| accept(&to, room))))
+            }
         }
-    }
-
-    /// Returns a pause in which a message gets room, and is then sent.
-    fn with_room(&self, bytes: usize, send: Box<SendWithRoom>) -> Pause {
-        let to = self.clone();
-        Pause::Other(Box::pin(async move {
-            let wiring = to.caller()?.wiring();
-            let permit = wait_for_room(&wiring.budgets, &wiring.stage, to.destination(), bytes).await?;
-            Pause::wait(send(&to, permit)).await
-        }))
     }
 }
 
-type SendWithRoom = dyn FnOnce(&Endpoint, Permit) -> Result<Pause, CallError> + Send;
+/// Lets a message wait for the next instance of a singleton.
+pub(super) fn hold(caller: &Caller, vacancy: Vacancy, letter: Letter, pacing: Pacing) -> Result<Pause, CallError> {
+    wait_for_earlier();
+    caller.refuse_new_message()?;
+    let context = caller.one_way_context()?;
+    let bytes = letter.message.bytes().len();
+    let destination = vacancy.destination();
+    let accept = move |permit| {
+        let outgoing = Outgoing { letters: letter.into(), context, options: None, outcome: None, permit };
+        Ok(vacancy.hold(outgoing, pacing)?.map_or(Pause::None, Pause::Room))
+    };
+    match reserve(&caller.wiring().budgets, destination, bytes) {
+        Ok(permit) => accept(permit),
+        Err(why) if pacing == Pacing::None => Err(why),
+        Err(_) => Ok(with_room(caller.wiring(), destination, bytes, Box::new(accept))),
+    }
+}
+
+/// Returns a pause in which a message gets room, and is then sent.
+fn with_room(wiring: &Arc<NodeWiring>, destination: Client, bytes: usize, send: Box<SendWithRoom>) -> Pause {
+    let wiring = wiring.clone();
+    Pause::Other(Box::pin(async move {
+        let permit = wait_for_room(&wiring.budgets, &wiring.stage, destination, bytes).await?;
+        Pause::wait(send(permit)).await
+    }))
+}
+
+type SendWithRoom = dyn FnOnce(Permit) -> Result<Pause, CallError> + Send;

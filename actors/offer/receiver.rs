@@ -1,22 +1,19 @@
 //! Messages that can reach an actor of another node, and the addresses of actors in this program that take them.
 
-use std::{
-    fmt,
-    hash::{Hash, Hasher},
-    sync::Arc,
-};
+use std::{fmt, sync::Arc};
 
 use actix::{Actor, Addr, Handler, Message, Recipient, WeakAddr, WeakRecipient, dev::ToEnvelope};
 use chinwag_protocol::{
     call::CallError,
     value::{ConversionError, Text},
 };
+use futures_util::future::BoxFuture;
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
     handle::NodeHandle,
     runtime::{
-        mailbox::{Receiver, Sent},
+        mailbox::{Receiver, Sent, mailbox_of},
         supervise::Supervised,
         work::Work,
     },
@@ -179,27 +176,12 @@ pub trait Instance: Clone + Send + Sync + 'static {
     fn is_weak(&self) -> bool {
         false
     }
-}
 
-/// Returns the location of an actor's mailbox, which is all that actix hashes of an address.
-fn mailbox_of(address: &impl Hash) -> Option<u64> {
-    struct Location(Option<u64>);
-
-    impl Hasher for Location {
-        fn write_usize(&mut self, location: usize) {
-            self.0 = Some(location as u64);
-        }
-
-        fn write(&mut self, _: &[u8]) {}
-
-        fn finish(&self) -> u64 {
-            self.0.unwrap_or_default()
-        }
+    /// Lets an actor that the node has created answer the messages that it has, and then stops it.
+    #[doc(hidden)]
+    fn finish(&self) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::ready(()))
     }
-
-    let mut location = Location(None);
-    address.hash(&mut location);
-    location.0
 }
 
 impl<A: Actor> Instance for Addr<A> {
@@ -307,6 +289,14 @@ impl<A: Actor> fmt::Debug for Created<A> {
 impl<A: Actor> Instance for Created<A> {
     fn is_connected(&self) -> bool {
         !self.actor.has_ended()
+    }
+
+    fn finish(&self) -> BoxFuture<'static, ()> {
+        let Created { actor, work } = self.clone();
+        Box::pin(async move {
+            work.until_idle().await;
+            actor.dismiss().await;
+        })
     }
 }
 

@@ -1,53 +1,28 @@
 //! Actors of which a group has one instance.
 //!
-//! ```text
-//! shop.singleton("scheduler", …).start()   states that this node could run the actor, and adds `scheduler@shop@`, which has
-//!                                          no methods and stands for that
-//! this node is chosen                      starts the actor in a new term, and offers it as `scheduler@shop`
-//! another one is chosen                    ends the actor here
-//! shop.resign("scheduler")                 ends the actor here, and another member starts one
-//! the node hands over for the last time    the same
-//! ```
-//!
-//! [`chinwag_protocol::singleton`] decides. A node is no candidate until it knows who the members are, however long that takes.
+//! `candidate.rs` runs the instance, and `outbound/vacancy.rs` lets messages wait for the next one.
 
-use std::{
-    collections::BTreeMap,
-    fmt,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{fmt, sync::Arc};
 
 use actix::Actor;
 use chinwag_protocol::{
-    call::{Call, CallContext, CallError, ErrorKind},
+    call::{CallError, ErrorKind},
     identity::{Gid, Nid},
-    lifecycle::Phase,
-    singleton::{self, PRESENT, RollCall, Step},
-    value::{Text, Value},
+    singleton,
+    value::Text,
 };
-use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 
 use super::{
+    candidate::{Candidate, ReportedTerms, TermSlot},
     definition::{AnyOffer, Offer},
     each_group::withdraw_all,
-    keeper::withdraw,
     receiver::{Accepts, Created, RemoteMessage},
     whole_actor::RemoteActor,
 };
 use crate::{
-    cluster::{
-        offered::{Offered, Offers},
-        providers::name_in,
-    },
+    cluster::{calls::locked, offered::Offered, providers::name_in},
     handle::Group,
-    lifecycle::{Part, PartReport, Progress},
-    telemetry::reports::Reports,
-    wiring::{
-        caller::Caller,
-        messages::{AddOffer, Members, RemoveOffer},
-        node_wiring::NodeWiring,
-    },
+    wiring::messages::AddOffer,
 };
 
 /// The term of an instance of a singleton. Later instances have greater terms, as far as the members can know.
@@ -57,50 +32,22 @@ use crate::{
 /// use chinwag::Term;
 /// # use chinwag_actors::example::*;
 /// # run(async |node, shop| {
-/// // a table that refuses what an instance of an earlier term writes
-/// let mut latest: Option<Term> = None;
-/// let mut write = |term: Term| {
-///     let is_latest = latest <= Some(term);
-///     latest = latest.max(Some(term));
-///     is_latest
-/// };
+/// // a table that refuses what an instance of an earlier term writes, and says which term it has seen
 /// let by = node.addr().key();
-/// assert_eq!([1, 2, 1].map(|number| write(Term { number, by })), [true, true, false]);
+/// let mut latest = Term { number: 7, by };
+/// let mut write = |term: Term| {
+///     latest = latest.max(term);
+///     if term == latest { Ok(()) } else { Err(latest) }
+/// };
+/// # shop.singleton("scheduler", Scheduler).start().await?;
+/// # let own = Term { number: 1, by };
+/// // in a handler of the singleton
+/// if let Err(higher) = write(own) {
+///     shop.report_term("scheduler", higher)?;
+/// }
 /// # Ok(()) });
 /// ```
 pub type Term = singleton::Term<Nid>;
-
-/// How often a node looks whether the instance still runs.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
-
-/// The singletons of a node as a [`Part`] of its lifecycle. Their candidates follow [`is_active`](chinwag_protocol::lifecycle::Lifecycle::is_active).
-pub(crate) struct SingletonsPart {
-    pub offers: Arc<Offers>,
-    pub reports: Arc<Reports>,
-}
-
-impl SingletonsPart {
-    /// It has two words, so that the part of no application has it already.
-    pub(crate) const NAME: &str = "singleton actors";
-}
-
-impl Part for SingletonsPart {
-    /// Ends once no instance runs here. An instance takes the last calls of a drain, so it ends only after them.
-    async fn hand_over(&self, progress: &Progress) -> Result<(), CallError> {
-        let names = if progress.is_last() { self.offers.names() } else { Vec::new() };
-        for instance in names.iter().filter_map(|name| self.offers.find(name.strip_suffix('@')?)) {
-            progress.waits_for(format!("{} to end", instance.name));
-            instance.withdrawn().await;
-        }
-        Ok(())
-    }
-
-    fn report(&self, report: &mut PartReport) {
-        if let Some(why) = self.reports.idle() {
-            report.trouble(why);
-        }
-    }
-}
 
 /// An actor of which a group has one instance. Returned by [`Group::singleton`].
 ///
@@ -114,7 +61,7 @@ impl Part for SingletonsPart {
 #[must_use = "a singleton runs only after `start`"]
 pub struct Singleton<A: Actor<Context = actix::Context<A>>> {
     group: Group,
-    term: Arc<Mutex<Option<Term>>>,
+    term: TermSlot,
     offer: Offer<Created<A>>,
     min_members: usize,
 }
@@ -129,8 +76,8 @@ impl Group {
     /// An actor of which the group has one instance, on one of the members that call [`start`](Singleton::start). `make` creates
     /// the actor in a term.
     ///
-    /// The instance runs on the member with the lowest key among those that are seen alive. When that member fails, leaves or
-    /// [resigns](Group::resign), the next one starts another instance, a second after it knows. The actor is created anew when it
+    /// The instance stays on its member. When that member fails, drains, leaves or [resigns](Group::resign), the one with the lowest key
+    /// starts another instance, a second after it knows. Messages by `any` and `by_key` wait for it. The actor is created anew when it
     /// panics, then in the same term.
     ///
     /// # During a partition, each side runs an instance
@@ -138,8 +85,8 @@ impl Group {
     /// Members that cannot reach each other cannot agree, so each side of a partition runs one instance until the partition heals.
     /// A member that is cut off, or was suspended, also runs its instance until it notices. If the actor changes something that
     /// may not be changed twice, such as a row of a database, pass it the [`Term`] with each change. Let the database keep the
-    /// greatest term that it has seen and refuse every lower one. Then only the latest instance has an effect. When the
-    /// partition heals, one instance remains, in a term above those of both sides.
+    /// greatest term that it has seen and refuse every lower one. Then only the latest instance has an effect. A refused instance
+    /// has to [report](Group::report_term) the greater term, whose node may have ended before any other has heard of it.
     ///
     /// ```
     /// # use chinwag_actors::prelude as chinwag;
@@ -174,12 +121,12 @@ impl Group {
         name: impl Into<Text>,
         make: impl Fn(Term) -> A + Send + Sync + 'static,
     ) -> Singleton<A> {
-        let term = Arc::new(Mutex::new(None));
+        let term = TermSlot::default();
         let present = term.clone();
         let own = self.caller().wiring().me.key();
         let make = move |_: &_| {
             // the term is set before the actor is started
-            let term = *present.lock().unwrap_or_else(PoisonError::into_inner);
+            let term = *locked(&present);
             make(term.unwrap_or(Term { number: 1, by: own }))
         };
         Singleton { group: self.clone(), term, offer: Offer::supervised(name, make).ending_at_once(), min_members: 1 }
@@ -203,15 +150,27 @@ impl Group {
     pub async fn resign(&self, name: &str) -> Result<(), CallError> {
         let gid = self.gid()?;
         let wiring = self.caller().wiring();
-        let Some(candidacy) = wiring.offers.find(&candidacy(gid, name)) else {
-            return Err(CallError::new(
-                ErrorKind::NoOffer,
-                format!("this node does not run the singleton {name} of {gid}"),
-            ));
-        };
+        let candidacy = wiring.offers.find(&candidacy(gid, name)).ok_or_else(|| no_candidate(gid, name))?;
         withdraw_all(&wiring.offers, &candidacy).await;
         Ok(())
     }
+
+    /// Reports the term that a database has seen, for an instance of a singleton that it has refused. See [`Term`].
+    ///
+    /// An instance with a lower term ends, and its mailbox with it. If this node is still chosen, it starts one above the reported term. That
+    /// takes a second, and up to 17 s if instances are refused again and again.
+    ///
+    /// # Errors
+    /// [`ErrorKind::NoOffer`] if this node has not called [`Singleton::start`].
+    pub fn report_term(&self, name: &str, higher: Term) -> Result<(), CallError> {
+        let gid = self.gid()?;
+        let is_reported = ReportedTerms::of(self.caller().wiring()).report(&name_in(gid, name), higher);
+        if is_reported { Ok(()) } else { Err(no_candidate(gid, name)) }
+    }
+}
+
+fn no_candidate(gid: &Gid, name: &str) -> CallError {
+    CallError::new(ErrorKind::NoOffer, format!("this node does not run the singleton {name} of {gid}"))
 }
 
 /// The name that stands for a node that can run a singleton.
@@ -324,11 +283,7 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
             let why = format!("this node can run the singleton {} of {gid} already", offer.name());
             return Err(CallError::new(ErrorKind::Reserved, why));
         }
-        let key = format!("singleton/{gid}/{}", offer.name());
-        let machine = singleton::Singleton::new(wiring.me.key());
-        let roll_call = RollCall::new(min_members);
-        let began = wiring.time.now();
-        let candidate = Candidate { wiring: wiring.clone(), gid, key, offer, term, machine, roll_call, began };
+        let candidate = Candidate::new(wiring.clone(), gid, offer, term, min_members);
         let start = move || -> (Arc<Offered>, Box<dyn Fn()>) {
             let candidacy = Arc::new(Offered::new(name, Vec::new(), Box::new(|| true)));
             crate::runtime::task::spawn(candidate.keep(candidacy.clone()));
@@ -336,156 +291,4 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
         };
         wiring.actors.routes.deliver(AddOffer(Box::new(start))).await?
     }
-}
-
-/// A node that can run a singleton.
-struct Candidate {
-    wiring: Arc<NodeWiring>,
-    gid: Gid,
-    /// The key of the fact that says so.
-    key: String,
-    offer: AnyOffer,
-    term: Arc<Mutex<Option<Term>>>,
-    machine: singleton::Singleton<Nid>,
-    roll_call: RollCall<Nid>,
-    began: Duration,
-}
-
-/// The questions of the roll call that are under way. An answer gives the member, and when it was asked.
-type Questions = FuturesUnordered<BoxFuture<'static, Option<(Nid, Duration)>>>;
-
-impl Candidate {
-    /// Runs until the node resigns or ends.
-    async fn keep(mut self, candidacy: Arc<Offered>) {
-        let mut facts = self.wiring.cluster.facts.changes();
-        let mut groups = self.wiring.cluster.group_changes.subscribe();
-        let mut phases = self.wiring.stage.subscribe();
-        let mut questions = Questions::new();
-        while self.is_candidate() || !matches!(self.wiring.stage.phase(), Phase::Draining | Phase::Ended) {
-            let pause = self.follow(&mut questions).await.unwrap_or_else(|why| {
-                log::warn!(target: "chinwag::offers", "the singleton {}: {why}", self.key);
-                POLL_INTERVAL
-            });
-            tokio::select! {
-                biased;
-                () = candidacy.withdrawn() => break,
-                // the node has these as long as this task
-                _ = facts.changed() => {}
-                _ = groups.changed() => {}
-                _ = phases.changed() => {}
-                () = self.wiring.time.clock.sleep(pause) => {}
-                () = take_answers(&mut questions, &mut self.roll_call) => {}
-            }
-        }
-        self.wiring.reports.note_idle(&self.offer.service(), None);
-        // errors mean that the node has ended
-        let _ = self.end().await;
-        let _ = self.wiring.set_fact(&self.key, None).await;
-        let _ = self.wiring.actors.routes.deliver(RemoveOffer(candidacy.name.clone())).await;
-    }
-
-    /// Whether the lifecycle lets this node run the actor. A node that drains keeps its instance, and starts none.
-    fn is_candidate(&self) -> bool {
-        let stage = self.wiring.stage.borrow();
-        stage.is_active(SingletonsPart::NAME) && (stage.phase() != Phase::Draining || self.machine.running().is_some())
-    }
-
-    /// Takes the next step in deciding whether this node runs the instance. Returns when to look again.
-    async fn follow(&mut self, questions: &mut Questions) -> Result<Duration, CallError> {
-        let service = self.offer.service();
-        if self.machine.running().is_some() && self.wiring.offers.find(&service).is_none() {
-            log::warn!(target: "chinwag::offers", "{service} has stopped; another instance is started");
-            self.machine.stopped();
-        }
-        let members = self.wiring.actors.groups.deliver(Members(self.gid.clone())).await?.unwrap_or_default();
-        let now = self.wiring.time.now() - self.began;
-        let others = self.others();
-        let least = self.roll_call.least();
-        let may_run = self.is_candidate() && members.contains(&self.wiring.nid) && members.len() >= least;
-        let is_chosen = may_run && others.keys().all(|other| *other > self.wiring.nid);
-        if !is_chosen {
-            self.roll_call = RollCall::new(least);
-        } else if self.roll_call.begin_round(now) {
-            let asked = members.iter().map(|(_, member)| member).filter(|member| member.nid != self.wiring.nid);
-            questions.extend(asked.map(|member| {
-                let caller = Caller::new(self.wiring.clone());
-                let node = member.node.clone();
-                let nid = member.nid;
-                let call =
-                    Call::new(Gid::local(), "status", "get", vec!["sid".into()]).within(CallContext::new(PRESENT));
-                async move { caller.send(&node, call).await.ok().map(|_| (nid, now)) }.boxed()
-            }));
-        }
-        let is_complete = if is_chosen { self.roll_call.is_complete(now) } else { Some(may_run) };
-        // nodes that start together have met by then
-        let is_idle = is_complete == Some(false) && (now >= PRESENT || self.machine.running().is_some());
-        let lack = match members.len() {
-            _ if !is_idle || !self.is_candidate() || !members.contains(&self.wiring.nid) => None,
-            size if size < least => Some(format!("it needs {least} members, and {} has {size}", self.gid)),
-            _ => Some(format!("it needs {least} members, and fewer answer this node")),
-        };
-        self.wiring.reports.note_idle(&service, lack);
-        match is_complete {
-            Some(true) => {}
-            None => return Ok(POLL_INTERVAL),
-            Some(false) => {
-                self.end().await?;
-                self.wiring.set_fact(&self.key, None).await?;
-                return Ok(POLL_INTERVAL);
-            }
-        }
-        let step = self.machine.step(now, self.wiring.cluster.facts.life(), &others);
-        let highest = Value::from_serialize(&self.machine.highest())?;
-        self.wiring.set_fact(&self.key, Some(highest)).await?;
-        match step {
-            Step::Stay => {}
-            Step::Wait(until) => return Ok(until.saturating_sub(now)),
-            Step::Start(term) => {
-                *self.term.lock().unwrap_or_else(PoisonError::into_inner) = Some(term);
-                log::info!(target: "chinwag::offers", "this node runs {service} in term {}", term.number);
-                if let Err(why) = self.offer.clone().begin(&self.wiring).await {
-                    self.machine.stopped();
-                    return Err(why);
-                }
-            }
-            Step::Stop => {
-                log::info!(target: "chinwag::offers", "this node no longer runs {service}");
-                withdraw(&self.wiring, service).await?;
-                return Ok(Duration::ZERO);
-            }
-        }
-        Ok(POLL_INTERVAL)
-    }
-
-    /// Returns the other members that can run the actor, and the highest term that each has heard of.
-    fn others(&self) -> BTreeMap<Nid, Option<Term>> {
-        let known = self.wiring.cluster.facts.known();
-        let me = self.wiring.me.key();
-        let stated = known.members.iter().filter(|(nid, _)| **nid != me);
-        let stated = stated.filter_map(|(nid, facts)| Some((*nid, facts.entries.get(self.key.as_str())?.clone())));
-        // Terms begin at lives, so a later one is made up. Otherwise one number could leave no room for the next term.
-        let latest = self.wiring.cluster.facts.latest_life();
-        let term = |value: Value| value.deserialize::<Term>().ok().filter(|term| term.number <= latest);
-        stated.map(|(nid, value)| (nid, term(value))).collect()
-    }
-
-    /// Gives up the claim, and ends the instance if it runs here.
-    async fn end(&mut self) -> Result<(), CallError> {
-        let runs = self.machine.running().is_some();
-        self.machine.stopped();
-        if runs {
-            withdraw(&self.wiring, self.offer.service()).await?;
-        }
-        Ok(())
-    }
-}
-
-/// Notes the answers to the roll call as they come. Never ends.
-async fn take_answers(questions: &mut Questions, roll_call: &mut RollCall<Nid>) {
-    while let Some(answer) = questions.next().await {
-        if let Some((member, asked)) = answer {
-            roll_call.answered(member, asked);
-        }
-    }
-    std::future::pending().await
 }

@@ -8,8 +8,15 @@ use std::{
 use actix::{Actor, Context};
 use tokio::time::timeout_at;
 
-use super::{keeper, receiver::Created};
-use crate::{runtime::supervise::Supervised, service::Scope, wiring::node_wiring::NodeWiring};
+use super::{
+    keeper,
+    receiver::{Created, Instance as _},
+};
+use crate::{
+    runtime::{residents::Residence, supervise::Supervised},
+    service::Scope,
+    wiring::node_wiring::NodeWiring,
+};
 
 /// How long a withdrawn actor may go on with the messages that it has. A guess: twice the default deadline of a call.
 const FINISHING_TIME: Duration = Duration::from_secs(10);
@@ -33,7 +40,8 @@ impl Supervision {
         make: Arc<dyn Fn(&Scope) -> A + Send + Sync>,
     ) -> (Created<A>, End) {
         let wiring = scope.caller().wiring();
-        let actor = Supervised::observed(name, keeper::observer(wiring, name.into()));
+        let residence = if self.ends_at_once { Residence::Managed } else { Residence::Offered };
+        let actor = Supervised::observed(name, keeper::observer(wiring, name.into(), residence));
         let scope = scope.clone();
         let make = move || make(&scope);
         if self.has_own_thread
@@ -50,13 +58,13 @@ impl Supervision {
 
     fn end<A: Actor>(self, actor: Withdrawn<A>, node: &Weak<NodeWiring>) {
         let Some(wiring) = node.upgrade() else { return };
-        if self.ends_at_once || actor.0.work.unfinished() == 0 {
+        if self.ends_at_once {
             return;
         }
         let end = wiring.time.clock.after(FINISHING_TIME);
         // A node that ends drops the task.
         let _ = wiring.post(Box::pin(async move {
-            let _ = timeout_at(end, actor.0.work.until_idle()).await;
+            let _ = timeout_at(end, actor.0.finish()).await;
             drop(actor);
         }));
     }

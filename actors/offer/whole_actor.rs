@@ -1,13 +1,14 @@
 //! [`RemoteAddr`]: one address for all messages that an actor takes.
 
 use std::{
+    cmp::Ordering,
     fmt,
     hash::{Hash, Hasher},
     marker::PhantomData,
     time::Duration,
 };
 
-use actix::{Actor, Addr, Message, Recipient, WeakAddr};
+use actix::{Actor, ActorFutureExt as _, Addr, AsyncContext, Message, Recipient, WeakAddr, fut::wrap_future};
 use chinwag_protocol::{call::CallError, identity::NodeAddr, monitor::Down, value::Text};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -20,17 +21,19 @@ use super::{
 };
 use crate::handle::{Group, NodeHandle};
 
-/// Lists the messages that an actor takes from other nodes, for its [`RemoteAddr`] and for [`Offer::takes_all`].
+/// Lists the messages that an actor takes from other nodes, for its [`RemoteAddr`], its [`GroupAddr`](super::GroupAddr) and [`Offer::takes_all`].
 ///
 /// ```text
 /// takes!(Store: Get, Put);                                  each message is `Named`
 /// takes!(Store: Get = "get", Put = "put");                  or gets its name here
 /// takes!(Store: Get, Put; text errors: Load = "load");      the error of `Load` travels as a `TextError`
+/// takes!(Store: text errors: Load = "load");                the actor has no other message
 /// ```
 #[macro_export]
 macro_rules! takes {
     (@name $message:ty) => { <$message as $crate::offer::Named>::NAME };
     (@name $message:ty = $name:literal) => { $name };
+    ($actor:ty: text errors: $($rest:tt)+) => { $crate::takes!($actor: ; text errors: $($rest)+); };
     (
         $actor:ty: $($message:ty $(= $name:literal)?),* $(,)?
         $(; text errors: $($fallible:ty = $fallible_name:literal),+ $(,)?)?
@@ -246,6 +249,27 @@ impl NodeHandle {
         let endpoint = UnnamedActor::new(actor, Offer::takes_all).publish(self.caller(), Naming::ByMessages).await?;
         Ok(RemoteAddr(endpoint, PhantomData))
     }
+
+    /// Gives an actor its own address, before it handles its next message. The address does not keep the actor alive.
+    ///
+    /// `then` gets the actor, the address or an error of [`remote_addr_of`](Self::remote_addr_of), and the context. In `started`, write:
+    ///
+    /// ```text
+    /// self.node.own_addr(context, |session, addr, _| session.me = addr.ok());
+    /// ```
+    pub fn own_addr<A, C>(
+        &self,
+        context: &mut C,
+        then: impl FnOnce(&mut A, Result<RemoteAddr<A>, CallError>, &mut C) + 'static,
+    ) where
+        A: Actor<Context = C> + RemoteActor<WeakAddr<A>>,
+        C: AsyncContext<A>,
+    {
+        let node = self.clone();
+        let actor = context.address().downgrade();
+        let address = wrap_future(async move { node.remote_addr_of(actor).await });
+        context.wait(address.map(|address, actor, context| then(actor, address, context)));
+    }
 }
 
 impl Group {
@@ -278,6 +302,19 @@ impl<A> PartialEq for RemoteAddr<A> {
 }
 
 impl<A> Eq for RemoteAddr<A> {}
+
+/// The order is the same on every node and in every run.
+impl<A> Ord for RemoteAddr<A> {
+    fn cmp(&self, other: &RemoteAddr<A>) -> Ordering {
+        self.0.to.target.key.cmp(&other.0.to.target.key)
+    }
+}
+
+impl<A> PartialOrd for RemoteAddr<A> {
+    fn partial_cmp(&self, other: &RemoteAddr<A>) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
 
 impl<A> Hash for RemoteAddr<A> {
     fn hash<H: Hasher>(&self, state: &mut H) {

@@ -7,6 +7,7 @@ use chinwag_protocol::{
     identity::{Gid, Nid},
     outliers::is_fault_of_message,
     routing::hash_key,
+    value::{Text, Value},
 };
 use tokio::time::Instant;
 
@@ -15,6 +16,7 @@ use super::{
     choice::{Choice, Offering},
     gauges::Gauges,
     keyed,
+    vacancy::InstanceSearch,
 };
 use crate::{
     cluster::{
@@ -22,7 +24,6 @@ use crate::{
         providers::{Provider, was_keyed},
     },
     request::options::Options,
-    runtime::time_limit::TimeLimit,
     telemetry::reports::is_missing,
     wiring::caller::Caller,
 };
@@ -64,6 +65,7 @@ pub(crate) struct Attempts<'a, A> {
     retry: Retry,
     began: Instant,
     deadline: Instant,
+    has_waited: bool,
     /// The last member is apart, because most calls have only one.
     earlier: Vec<Nid>,
     last: Option<Nid>,
@@ -74,7 +76,7 @@ pub(crate) struct Attempts<'a, A> {
 pub(crate) struct Try<'a, A> {
     pub provider: &'a Provider,
     pub address: &'a A,
-    /// `None` for the first member, which has the whole time.
+    /// `None` if the call still has its whole time.
     pub time_left: Option<Duration>,
     timing: Option<Timing<'a>>,
     under_way: UnderWay,
@@ -86,11 +88,11 @@ impl<'a, A> Attempts<'a, A> {
         offering: &'a Offering<A>,
         choice: Choice,
         retry: Retry,
-        limit: TimeLimit,
+        search: &InstanceSearch<'_>,
     ) -> Result<Attempts<'a, A>, CallError> {
         offering.check_choice(choice)?;
         let began = Instant::now();
-        let deadline = limit.counted_from(began);
+        let deadline = search.limit.counted_from(began);
         Ok(Attempts {
             gauges,
             offering,
@@ -98,6 +100,7 @@ impl<'a, A> Attempts<'a, A> {
             retry,
             began,
             deadline,
+            has_waited: search.has_waited,
             earlier: Vec::new(),
             last: None,
             failure: None,
@@ -125,7 +128,7 @@ impl<'a, A> Attempts<'a, A> {
         Ok(Try {
             provider: &member.provider,
             address: &member.address,
-            time_left: (!self.earlier.is_empty()).then(|| gauges.time.clock.until(self.deadline)),
+            time_left: (self.has_waited || !self.earlier.is_empty()).then(|| gauges.time.clock.until(self.deadline)),
             timing: offering
                 .balancer(choice)
                 .map(|balancer| balancer.time(gauges, member.candidate(), offering.members.len())),
@@ -155,16 +158,25 @@ impl<'a, A> Attempts<'a, A> {
 
 /// Performs a call on a service of a group that this node does not run, on a member that offers an actor of that name. `unknown` is the
 /// error if no member does. A keyed offer outlasts its members, so a call on one waits for the next.
-pub(crate) async fn call_one_member(caller: Caller, mut call: Call, unknown: CallError) -> Reply {
+pub(crate) async fn call_one_member(caller: Caller, call: Call, unknown: CallError) -> Reply {
     let Options { with, key } = Options::read(&format!("{}.{}", call.service, call.method), call.arguments.get(1))?;
     let choice = key.map_or(Ok(Choice::Any), |key| hash_key(&key).map(Choice::Owner))?;
     let remote = Remote::new(call.service.clone(), call.method.clone()).of(call.gid.clone());
     let wiring = caller.wiring();
     let end = caller.time_limit().instant();
-    let offering = loop {
-        let offering = Offering::find(&caller, remote.clone(), &with, |_| ())?;
-        if !offering.members.is_empty() || !with.is_empty() {
-            break offering;
+    let mut search = InstanceSearch::new(&caller, caller.time_limit());
+    loop {
+        let mut offering = Offering::find(&caller, remote.clone(), &with, |_| ())?;
+        if let Some(pause) = search.pause(&offering) {
+            pause.await?;
+            offering = Offering::find(&caller, remote.clone(), &with, |_| ())?;
+        }
+        if !offering.members.is_empty() || !with.is_empty() || offering.succession.is_some() {
+            let reply = call_among(&caller, &call, &offering, &with, choice, &search).await;
+            if search.goes_on(&offering, reply.as_ref().err()) {
+                continue;
+            }
+            return reply;
         }
         if !was_keyed(&wiring.cluster.facts.known(), &call.gid, &call.service) {
             return Err(unknown);
@@ -174,20 +186,34 @@ pub(crate) async fn call_one_member(caller: Caller, mut call: Call, unknown: Cal
             return Err(offering.no_offer());
         }
         wiring.time.clock.sleep(keyed::PAUSE).await;
-    };
+    }
+}
+
+async fn call_among(
+    caller: &Caller,
+    call: &Call,
+    offering: &Offering<()>,
+    with: &[(Text, Value)],
+    choice: Choice,
+    search: &InstanceSearch<'_>,
+) -> Reply {
     offering.check_method()?;
     let keyed =
         offering.members.iter().map(|member| &member.provider).filter(|member| keyed::takes(member, &call.method));
     let keyed: Vec<Provider> = keyed.cloned().collect();
     if !keyed.is_empty() {
-        return Box::pin(keyed::call(&caller, &call, &with, keyed)).await;
+        return Box::pin(keyed::call(caller, call, with, keyed)).await;
     }
-    call.arguments.truncate(1);
-    let mut attempts = Attempts::new(Gauges::of(wiring), &offering, choice, Retry::IfRefused, caller.time_limit())?;
+    let mut attempts = Attempts::new(Gauges::of(caller.wiring()), offering, choice, Retry::IfRefused, search)?;
     loop {
         let attempt = attempts.next()?;
         let Provider { node, service, .. } = attempt.provider;
-        let next = Call::new(Gid::local(), service.clone(), call.method.clone(), call.arguments.clone());
+        let next = Call::new(
+            Gid::local(),
+            service.clone(),
+            call.method.clone(),
+            Vec::from_iter(call.arguments.first().cloned()),
+        );
         let reply = caller.call_on(node, next).await;
         if !attempts.end(attempt, reply.as_ref().err()) {
             return reply;

@@ -23,10 +23,15 @@ use super::{
 use crate::{
     cluster::{
         calls::{CallsOn, UnderWay},
-        providers::{BUNDLES, Provider, check_for_many, providers},
+        providers::{BUNDLES, Provider, check_for_many, has_candidate, name_in, providers},
     },
     runtime::{errors::unknown_method, supervise::not_running},
-    wiring::{caller::Caller, node_time::NodeTime, peers::ClusterView},
+    wiring::{
+        caller::Caller,
+        node_time::NodeTime,
+        outboxes::{Key, Outbox},
+        peers::ClusterView,
+    },
 };
 
 /// How long a node that starts may take to learn what the members offer. A guess: it takes less than half a second.
@@ -55,6 +60,15 @@ pub(crate) struct Offering<A> {
     takes_bundles: bool,
     lacks_facts: bool,
     balancer: Balancer,
+    /// Set if the actor is a singleton that a member can take over.
+    pub succession: Option<Succession>,
+}
+
+/// Where the messages for a singleton wait.
+pub(crate) struct Succession {
+    /// Whether no instance takes them. One on a node that drains only takes those of that node.
+    pub is_vacant: bool,
+    pub waiting: Arc<Outbox>,
 }
 
 /// A member that offers an actor.
@@ -112,7 +126,12 @@ impl<A> Offering<A> {
                 .map(|(sid, _)| sid.clone())
                 .collect(),
         };
+        let succession = (with.is_empty() && has_candidate(&known, &group, &gid, &name)).then(|| Succession {
+            is_vacant: members.iter().all(|member| member.provider.draining && member.provider.key != wiring.nid),
+            waiting: wiring.traffic.outboxes.of(&Key::of_group(&gid, name_in(&gid, &name) + "@")),
+        });
         Ok(Offering {
+            succession,
             is_keyed: members.iter().any(|member| member.provider.is_keyed),
             balancer: Balancer::new(Gauges::of(wiring), [name.clone(), method.clone()]),
             members,
@@ -129,6 +148,10 @@ impl<A> Offering<A> {
     /// Whether every member that may offer the actor performs bundles. A node that has just started may lack the facts of some.
     pub(crate) fn takes_bundles(&self, time: &NodeTime) -> bool {
         self.takes_bundles && self.unknown.is_empty() && !(self.lacks_facts && time.now() < FACTS_TIME)
+    }
+
+    pub(super) fn remote(&self) -> Remote {
+        Remote::new(self.name.clone(), self.method.clone()).of(self.gid.clone())
     }
 
     /// Checks that a member offers the actor, and one of them the method.

@@ -13,6 +13,8 @@ pub(crate) mod hubs;
 mod keyed;
 pub(crate) mod lanes;
 pub(crate) mod posting;
+pub(crate) mod stale_addresses;
 pub(crate) mod threads;
 pub(crate) mod tree;
 pub(crate) mod typed;
+pub(crate) mod vacancy;

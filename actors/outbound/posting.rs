@@ -74,7 +74,7 @@ pub(crate) async fn wait_for_room(
     bytes: usize,
 ) -> Result<Permit, CallError> {
     let mut reserved = Err(stopping(&"this message"));
-    let room = budgets.posted.until(|posted| {
+    let room = budgets.posted.until_room(destination, LETTER_BYTES + bytes, |posted| {
         // read first: a permit that is dropped in between would otherwise make the message look too large
         let is_empty = posted.held() == 0;
         reserved = reserve(budgets, destination, bytes);
@@ -128,17 +128,20 @@ where
     F: Future<Output = Result<Packed, CallError>> + 'static,
     K: Fn() -> bool,
 {
-    /// Sends the letters at the front of the queue until the actor has them, or its node refuses some or is gone.
-    pub(super) async fn send(&self) {
+    /// Sends the letters at the front of the queue until the actor has them, or its node refuses some or is gone. `start` is given back
+    /// once the first letters have an answer.
+    pub(super) async fn send(&self, mut start: Option<Permit>) {
         let clock = self.time.clock;
         let mut heard = Instant::now();
         let mut backoff = SILENCE_BACKOFF;
         loop {
-            let Err(Setback { why, follows_taken }) =
-                self.flow(|| (heard, backoff) = (Instant::now(), SILENCE_BACKOFF)).await
-            else {
-                return;
+            let on_answer = || {
+                start = None;
+                heard = Instant::now();
+                backoff = SILENCE_BACKOFF;
             };
+            let Err(Setback { why, follows_taken }) = self.flow(on_answer).await else { return };
+            start = None;
             let is_refused = why.is_answer() || why.kind == ErrorKind::Unauthorized;
             match why.kind {
                 ErrorKind::Stale if self.has_stream(|_| true) => return self.end_stream(&why, FirstBatch::Retry),
@@ -146,6 +149,8 @@ where
                 ErrorKind::BadArgument if !follows_taken && self.has_stream(|stream| !stream.window.is_new()) => {
                     return self.end_stream(&why, FirstBatch::Retry);
                 }
+                // thousands of streams to sessions that hang would keep both nodes busy
+                ErrorKind::Busy if is_unlisted(&self.target.key.actor) => heard = Instant::now(),
                 ErrorKind::Busy => (heard, backoff) = (Instant::now(), SILENCE_BACKOFF),
                 _ if why.lacks_method() => return self.send_calls(&why).await,
                 // the letters of the next stream could overtake those that wait at the receiver

@@ -15,11 +15,15 @@ use std::{
 
 use actix::Arbiter;
 use chinwag_protocol::{
-    call::{Call, CallError, ErrorKind},
+    call::{Call, CallError, Client, ErrorKind},
+    link::posts::MOST_LETTERS,
     packed::Packed,
     path::Patience,
 };
-use futures_util::{FutureExt as _, future::Either};
+use futures_util::{
+    FutureExt as _,
+    future::{Either, OptionFuture},
+};
 use tokio::{
     sync::oneshot,
     time::{Instant, timeout},
@@ -27,9 +31,12 @@ use tokio::{
 
 use super::{lanes::note_answer, posting::Posting};
 use crate::{
+    cluster::providers::is_unlisted,
+    limits::limiter::{Limiter, Permit},
     platform::transport::{Awaited, Replier, Transport, Typed},
     request::{Request, Source},
     runtime::{
+        backoff::Backoff,
         errors::stopping,
         forwarding::{Author, forwarding},
         supervise::Delivery,
@@ -46,6 +53,9 @@ use crate::{
 /// How often the calls that wait in a queue are checked for their deadlines, and how often whether there are any.
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 const RARE_CHECK: Duration = Duration::from_millis(50);
+
+/// The same for an unnamed actor that has kept its messages waiting, as thousands can.
+const RAREST_CHECK: Duration = Duration::from_millis(400);
 
 /// The transport of the thread that sends a message.
 enum Here {
@@ -253,11 +263,17 @@ impl Pump {
             });
             match next_call {
                 _ if self.is_done => return,
-                None => self.send_letters().await,
+                None => {
+                    let starts = is_unlisted(&self.target.key.actor)
+                        .then(|| self.wiring.traffic.outboxes.starts(&self.target.key));
+                    let start = OptionFuture::from(starts.as_ref().map(|starts| self.wait_to_start(starts))).await;
+                    // the box keeps the tasks small that wait to start
+                    Box::pin(self.send_letters(start)).await;
+                }
                 Some((client, under_way)) => {
                     let permit = match under_way.try_turn(client) {
                         Some(permit) => permit,
-                        None => self.expiring(under_way.turn(client), || {}).await,
+                        None => Box::pin(self.expiring(under_way.turn(client), || {})).await,
                     };
                     // the call can have ended meanwhile
                     let is_call = |item: &Item| matches!(item, Item::Call(_));
@@ -275,7 +291,22 @@ impl Pump {
         }
     }
 
-    async fn send_letters(&self) {
+    /// Waits for a place among the streams that start. It needs no timer until a call waits in the queue, too.
+    async fn wait_to_start(&self, starts: &Limiter) -> Permit {
+        if let Some(start) = starts.try_turn(Client::NODE) {
+            return start;
+        }
+        let mut turn = pin!(starts.turn(Client::NODE));
+        let call =
+            self.outbox.with(self.index, |queue| (queue.waiting.held() == 0).then(|| queue.arrival_of(MOST_LETTERS)));
+        tokio::select! {
+            biased;
+            start = &mut turn => start,
+            _ = OptionFuture::from(call) => Box::pin(self.expiring(turn, || {})).await,
+        }
+    }
+
+    async fn send_letters(&self, start: Option<Permit>) {
         let exchange = |call, message| {
             let (replier, answer) = Replier::new();
             self.send_now(Typed { call, message, lane: self.target.lane }, replier);
@@ -295,7 +326,7 @@ impl Pump {
         let NodeWiring { me, time, reports, .. } = &*self.wiring;
         let posting = Posting { me, time, reports, target: &self.target, queue, exchange, keeps_order };
         let mut lag = Lag { pump: self, moved: None, released: Duration::ZERO };
-        self.expiring(posting.send(), || lag.look()).await;
+        self.expiring(posting.send(start), || lag.look()).await;
     }
 
     /// Returns the transport of this thread, unless the node has ended.
@@ -321,6 +352,8 @@ impl Pump {
     /// Waits for something, and meanwhile ends the calls of the queue whose time is over, and calls `look` from time to time.
     async fn expiring<T>(&self, awaited: impl Future<Output = T>, mut look: impl FnMut()) -> T {
         let mut awaited = pin!(awaited);
+        let mut rare =
+            Backoff::new(RARE_CHECK, if is_unlisted(&self.target.key.actor) { RAREST_CHECK } else { RARE_CHECK });
         loop {
             let is_over = |item: &Item| matches!(item, Item::Call(queued) if queued.deadline <= Instant::now() || queued.replier.is_gone());
             let (over, has_calls) = self.outbox.with(self.index, |queue| {
@@ -335,7 +368,7 @@ impl Pump {
                 let why = format!("earlier messages to {} left no room for this one within its deadline", self.target);
                 queued.replier.reply(Err(CallError::new(ErrorKind::Busy, why)));
             }
-            if let Ok(result) = timeout(if has_calls { CHECK_INTERVAL } else { RARE_CHECK }, &mut awaited).await {
+            if let Ok(result) = timeout(if has_calls { CHECK_INTERVAL } else { rare.pause() }, &mut awaited).await {
                 return result;
             }
             look();

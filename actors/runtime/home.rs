@@ -9,9 +9,36 @@ use std::{
     },
     task::{Context, Poll, Wake, Waker},
     thread::{self, ThreadId},
+    time::Duration,
 };
 
 use actix::{Arbiter, ArbiterHandle};
+use futures_util::FutureExt as _;
+use tokio::{sync::oneshot, time::timeout};
+
+use super::task::let_woken_tasks_run;
+
+/// The fewest messages that cross together. A guess: fewer gain less than the crossing costs.
+pub(crate) const MIN_CROSSING: usize = 4;
+
+/// How long the actor's thread has for them. A guess: longer than a busy machine keeps a thread waiting.
+const CROSSING_TIME: Duration = Duration::from_millis(20);
+
+/// Repeats a step on an actor's thread while it returns true, and lets the actor run after each. The future ends with the last step, or
+/// earlier if that thread is busy or has ended. The caller then sends what is left.
+pub(crate) fn cross<S: FnMut() -> bool + Send + 'static>(
+    thread: &ArbiterHandle,
+    mut step: S,
+) -> impl Future<Output = ()> + use<S> {
+    let (crossed, crossing) = oneshot::channel::<()>();
+    thread.spawn(async move {
+        let _crossed = crossed;
+        while step() {
+            let_woken_tasks_run().await;
+        }
+    });
+    timeout(CROSSING_TIME, crossing).map(drop)
+}
 
 /// Where an actor runs, once it has answered. Clones share that.
 #[derive(Clone, Debug, Default)]
@@ -44,11 +71,11 @@ impl Home {
     }
 
     /// Polls for answers of the actor, and notes where they come from. Nothing else may wake `poll`.
-    pub(crate) fn locate(
+    pub(crate) fn locate<T>(
         &self,
         task: &mut Context<'_>,
-        poll: &mut dyn FnMut(&mut Context<'_>) -> Poll<()>,
-    ) -> Poll<()> {
+        poll: &mut dyn FnMut(&mut Context<'_>) -> Poll<T>,
+    ) -> Poll<T> {
         match poll(task) {
             Poll::Pending if self.0.thread.get().is_none() => {
                 let locator =

@@ -1,4 +1,4 @@
-//! [`ActorInstance`]: one life of a supervised actor, which reads a mailbox that outlives it.
+//! [`ActorInstance`]: one life of an actor that the node runs, which reads a mailbox that outlives it.
 //!
 //! A context of actix owns its mailbox, and drops it with the actor. So the context gets an unused one, and a future in the context reads
 //! the lasting one. `Context::address` leads to the lasting one, too, so all messages to the actor have one order.
@@ -6,41 +6,53 @@
 use std::{
     cell::{Cell, RefCell},
     panic::{AssertUnwindSafe, catch_unwind},
-    pin::Pin,
+    pin::{Pin, pin},
     rc::{Rc, Weak},
     task::{self, Poll, Waker},
 };
 
 use actix::{
     Actor, ActorContext as _, ActorFuture, AsyncContext as _, Context,
-    dev::{AsyncContextParts as _, ContextFut, ContextParts, EnvelopeProxy as _, channel::AddressReceiver},
+    dev::{AsyncContextParts as _, ContextFut, ContextParts, EnvelopeProxy as _},
 };
-use futures_util::{FutureExt as _, StreamExt as _};
+use futures_util::FutureExt as _;
+use tokio::task::yield_now;
 
-use super::work::{WeakWork, WorkToken};
+use super::{last_words::LastWords, lasting_mailbox::LastingMailbox};
+
+/// How many messages an actor handles before its thread looks at its sockets and timers. A guess.
+const MAX_IN_A_TURN: u32 = 64;
 
 /// A mailbox, while an instance reads it.
 struct LentMailbox<A: Actor> {
-    messages: RefCell<AddressReceiver<A>>,
-    /// How many messages the instance has taken.
-    taken: Cell<u64>,
-    /// Counts a handler that has answered, and goes on in `Context::wait`.
-    work: Option<WeakWork>,
-    waiting: Cell<Option<WorkToken>>,
+    messages: RefCell<LastingMailbox<A>>,
+    /// How many messages the instance has handled in this turn, or `None` if it has not looked for any.
+    handled: Cell<Option<u32>>,
+    /// Whether the instance replaces one that has panicked, and has just been started.
+    is_restarting: Cell<bool>,
+}
+
+impl<A: Actor> LentMailbox<A> {
+    /// Marks the messages that have come while a replacement started.
+    fn note_start(&self, task: &mut task::Context<'_>) {
+        if self.is_restarting.take() {
+            self.messages.borrow_mut().queue.gather_echoes(task, usize::MAX);
+        }
+    }
 }
 
 /// How an instance has ended.
-pub(super) enum InstanceEnd<A: Actor> {
+pub(crate) enum InstanceEnd<A: Actor> {
     Stopped,
-    Panicked {
-        mailbox: AddressReceiver<A>,
-        /// How many messages the instance has taken.
-        taken: u64,
-    },
+    Dismissed,
+    Panicked(LastingMailbox<A>),
 }
 
+/// The instance has panicked.
+struct Panic;
+
 /// A running actor. Dropping it stops the actor, and no panic of the actor leaves it.
-pub(super) struct ActorInstance<A: Actor<Context = Context<A>>> {
+pub(crate) struct ActorInstance<A: Actor<Context = Context<A>>> {
     /// Both are `None` after the end.
     actor: Option<Box<ContextFut<A, Context<A>>>>,
     mailbox: Option<Rc<LentMailbox<A>>>,
@@ -48,37 +60,56 @@ pub(super) struct ActorInstance<A: Actor<Context = Context<A>>> {
 
 impl<A: Actor<Context = Context<A>>> ActorInstance<A> {
     /// Constructs an actor. A constructor that panics counts as an actor that does.
-    pub(super) fn new(make: &dyn Fn() -> A, mailbox: AddressReceiver<A>, work: Option<WeakWork>) -> ActorInstance<A> {
+    pub(crate) fn new(make: impl FnOnce() -> A, mailbox: LastingMailbox<A>) -> ActorInstance<A> {
         let mut context = Context::new();
-        *context.parts() = ContextParts::new(mailbox.sender_producer());
-        let mailbox = Rc::new(LentMailbox {
-            messages: RefCell::new(mailbox),
-            taken: Cell::new(0),
-            work,
-            waiting: Cell::new(None),
-        });
+        *context.parts() = ContextParts::new(mailbox.queue.channel.sender_producer());
+        let is_restarting = Cell::new(mailbox.queue.taken > 0);
+        let mailbox = Rc::new(LentMailbox { messages: RefCell::new(mailbox), handled: Cell::new(None), is_restarting });
+        context.spawn(Reader { mailbox: Rc::downgrade(&mailbox), is_last: false });
         let actor = catch_unwind(AssertUnwindSafe(|| Box::new(context.into_future(make())))).ok();
         ActorInstance { actor, mailbox: Some(mailbox) }
     }
 
-    /// Runs the actor. Returns whether it has panicked.
-    fn run(&mut self, task: &mut task::Context<'_>) -> Poll<bool> {
-        let Some((actor, mailbox)) = self.actor.as_mut().zip(self.mailbox.as_ref()) else { return Poll::Ready(true) };
+    /// Gives the actor a turn.
+    fn run(&mut self, task: &mut task::Context<'_>) -> Poll<Result<InstanceEnd<A>, Panic>> {
+        let (actor, mailbox) = self.actor.as_mut().zip(self.mailbox.as_ref()).ok_or(Panic)?;
+        let is_dismissed = mailbox.messages.borrow_mut().poll_dismissal(task);
+        let _last_words = is_dismissed.then(LastWords::begin);
+        if mailbox.is_restarting.get() {
+            mailbox.messages.borrow_mut().queue.gather(task);
+        }
+        mailbox.handled.set(None);
         loop {
-            // A handler can cancel the reader, because `Context::handle` names it.
+            // A handler can cancel the reader, because `Context::handle` names it. An abandoned actor can get a new address.
             if Rc::weak_count(mailbox) == 0 {
-                actor.ctx().spawn(Reader(Rc::downgrade(mailbox)));
+                actor.ctx().spawn(Reader { mailbox: Rc::downgrade(mailbox), is_last: true });
             }
-            match catch_unwind(AssertUnwindSafe(|| actor.poll_unpin(task))) {
-                Ok(Poll::Pending) if Rc::weak_count(mailbox) == 0 => {}
-                Ok(polled) => return polled.map(|()| false),
-                Err(_) => return Poll::Ready(true),
+            let polled = catch_unwind(AssertUnwindSafe(|| actor.poll_unpin(task)));
+            mailbox.note_start(task);
+            let mut messages = mailbox.messages.borrow_mut();
+            match polled {
+                Ok(Poll::Ready(())) => return Poll::Ready(Ok(InstanceEnd::Stopped)),
+                Ok(Poll::Pending) if Rc::weak_count(mailbox) == 0 && !messages.queue.is_abandoned(task) => continue,
+                Ok(Poll::Pending) => {}
+                Err(_) => {
+                    messages.queue.gather_echoes(task, 1);
+                    return Poll::Ready(Err(Panic));
+                }
             }
+            match mailbox.handled.get() {
+                None => messages.note_blocked(task),
+                // Unlike a plain wake-up, this comes only after the thread has looked at its sockets and timers.
+                Some(MAX_IN_A_TURN) => _ = pin!(yield_now()).poll(task),
+                Some(_) => {}
+            }
+            let is_done = is_dismissed && !messages.is_busy();
+            return if is_done { Poll::Ready(Ok(InstanceEnd::Dismissed)) } else { Poll::Pending };
         }
     }
 
     /// Takes the mailbox from the actor, and then stops it.
     fn end(&mut self) -> Option<LentMailbox<A>> {
+        let _last_words = LastWords::begin();
         let mailbox = self.mailbox.take().and_then(Rc::into_inner);
         // actix would call `stopping` and `stopped` within the drop, where a further panic of the actor's own `Drop` aborts the process.
         if let Some(mut actor) = self.actor.take() {
@@ -98,11 +129,9 @@ impl<A: Actor<Context = Context<A>>> Future for ActorInstance<A> {
     type Output = InstanceEnd<A>;
 
     fn poll(mut self: Pin<&mut Self>, task: &mut task::Context<'_>) -> Poll<InstanceEnd<A>> {
-        self.run(task).map(|has_panicked| match self.end() {
-            Some(lent) if has_panicked => {
-                InstanceEnd::Panicked { mailbox: lent.messages.into_inner(), taken: lent.taken.get() }
-            }
-            _ => InstanceEnd::Stopped,
+        self.run(task).map(|ending| match (ending, self.end()) {
+            (Err(Panic), Some(lent)) => InstanceEnd::Panicked(lent.messages.into_inner()),
+            (ending, _) => ending.unwrap_or(InstanceEnd::Stopped),
         })
     }
 }
@@ -113,26 +142,44 @@ impl<A: Actor<Context = Context<A>>> Drop for ActorInstance<A> {
     }
 }
 
-/// Gives an actor its messages. It never ends, so the actor does not stop for lack of addresses.
-struct Reader<A: Actor>(Weak<LentMailbox<A>>);
+/// Gives an actor its messages. It ends with the actor's last address, so that an actor without other futures stops, as in actix.
+struct Reader<A: Actor> {
+    mailbox: Weak<LentMailbox<A>>,
+    /// Whether the context polls it after its other futures, which can still make an address.
+    is_last: bool,
+}
 
 impl<A: Actor<Context = Context<A>>> ActorFuture<A> for Reader<A> {
     type Output = ();
 
-    fn poll(self: Pin<&mut Self>, actor: &mut A, context: &mut Context<A>, task: &mut task::Context<'_>) -> Poll<()> {
-        let Some(mailbox) = self.0.upgrade() else { return Poll::Pending };
+    fn poll(
+        mut self: Pin<&mut Self>,
+        actor: &mut A,
+        context: &mut Context<A>,
+        task: &mut task::Context<'_>,
+    ) -> Poll<()> {
+        let Some(mailbox) = self.mailbox.upgrade() else { return Poll::Pending };
+        let mut is_last = std::mem::take(&mut self.is_last);
+        mailbox.note_start(task);
         let mut messages = mailbox.messages.borrow_mut();
-        mailbox.waiting.set(None);
-        // After a wait, the context polls all of its futures again.
-        while !context.waiting()
-            && let Poll::Ready(Some(mut envelope)) = messages.poll_next_unpin(task)
-        {
-            mailbox.taken.set(mailbox.taken.get() + 1);
-            envelope.handle(actor, context);
-            if context.waiting() {
-                mailbox.waiting.set(mailbox.work.as_ref().and_then(WeakWork::begin));
+        loop {
+            let handled = mailbox.handled.get().unwrap_or(0);
+            // After a wait, the context polls all of its futures again.
+            if context.waiting() || handled == MAX_IN_A_TURN {
+                return Poll::Pending;
             }
+            let envelope = messages.take(task);
+            mailbox.handled.set(Some(handled + u32::from(envelope.is_some())));
+            let Some(mut envelope) = envelope else { break };
+            envelope.handle(actor, context);
+            is_last = false;
         }
-        Poll::Pending
+        if !messages.queue.is_abandoned(task) {
+            return Poll::Pending;
+        }
+        if !is_last {
+            context.spawn(Reader { mailbox: self.mailbox.clone(), is_last: true });
+        }
+        Poll::Ready(())
     }
 }

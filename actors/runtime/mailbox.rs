@@ -5,6 +5,7 @@
 
 use std::{
     fmt,
+    hash::{Hash, Hasher},
     pin::{Pin, pin},
     sync::Arc,
     task::{Context, Poll, Waker},
@@ -185,4 +186,25 @@ impl<M: Message<Result: Send> + Send + 'static, T> Unanswered<M, T> {
 /// Polls channels outside of tokio's budget, which would make those that are ready look empty.
 fn without_budget(task: &mut Context<'_>, poll: &mut dyn FnMut(&mut Context<'_>)) {
     let _ = pin!(unconstrained(futures_util::future::lazy(poll))).poll(task);
+}
+
+/// Returns the location of an actor's mailbox, which is all that actix hashes of an address.
+pub(crate) fn mailbox_of(address: &impl Hash) -> Option<u64> {
+    struct Location(Option<u64>);
+
+    impl Hasher for Location {
+        fn write_usize(&mut self, location: usize) {
+            self.0 = Some(location as u64);
+        }
+
+        fn write(&mut self, _: &[u8]) {}
+
+        fn finish(&self) -> u64 {
+            self.0.unwrap_or_default()
+        }
+    }
+
+    let mut location = Location(None);
+    address.hash(&mut location);
+    location.0
 }

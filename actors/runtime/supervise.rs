@@ -22,7 +22,7 @@ use actix::{
     Actor, Context, Handler, Message, System,
     dev::{
         SendError, ToEnvelope,
-        channel::{AddressReceiver, AddressSender, channel},
+        channel::{AddressSender, channel},
     },
 };
 #[cfg(any(doc, test))]
@@ -39,8 +39,10 @@ use super::{
     errors::crashed,
     guest,
     instance::{ActorInstance, InstanceEnd},
+    lasting_mailbox::{LastingMailbox, MessageQueue},
+    mailbox::mailbox_of,
+    residents::{Dismissal, Resident, Residents},
     task::spawn_boxed,
-    work::WeakWork,
 };
 
 /// The pauses before the replacements from the second panic on, so that a service that always panics costs little and still comes back.
@@ -69,10 +71,10 @@ pub(crate) type StartOnDemand = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + 
 
 /// What follows an offered actor.
 pub(crate) struct Observer {
-    /// Hears that the actor has stopped or has been replaced, on the thread of the actor.
-    pub report: Box<dyn Fn(Down) + Send + Sync>,
-    /// The work that a drain waits for.
-    pub work: WeakWork,
+    /// Hears that the actor has stopped or has been replaced, on the thread of the actor. It also gets the identity of its addresses.
+    pub report: Box<dyn Fn(Down, Option<u64>) + Send + Sync>,
+    pub residents: Arc<Residents>,
+    pub dismissal: Arc<Dismissal>,
 }
 
 /// The address of a supervised actor. It stays valid when the actor is replaced.
@@ -81,7 +83,7 @@ pub(crate) struct Supervised<A: Actor>(Arc<Slot<A>>);
 struct Slot<A: Actor> {
     name: Arc<str>,
     on_demand: Option<StartOnDemand>,
-    observer: Option<Observer>,
+    observer: Option<Box<Observer>>,
     /// Empty until the actor has been started.
     instance: OnceLock<Mutex<Instance<A>>>,
 }
@@ -119,7 +121,7 @@ impl<A: Actor> Supervised<A> {
         Supervised(Arc::new(Slot {
             name: name.into(),
             on_demand: None,
-            observer: Some(observer),
+            observer: Some(Box::new(observer)),
             instance: OnceLock::new(),
         }))
     }
@@ -148,6 +150,9 @@ impl<A: Actor> Supervised<A> {
         M::Result: Send,
     {
         let Some(mut instance) = self.instance().filter(|instance| !instance.has_stopped) else { return Err(message) };
+        if self.0.observer.as_ref().is_some_and(|observer| observer.dismissal.is_noticed()) {
+            return Err(message);
+        }
         instance.sent += 1;
         let sent = match instance.addr.send(message) {
             // The actor has set a capacity, beside which each new clone has a place.
@@ -164,6 +169,14 @@ impl<A: Actor> Supervised<A> {
     /// Whether the actor has stopped or was closed, so that it is not replaced.
     pub(crate) fn has_ended(&self) -> bool {
         self.instance().is_some_and(|instance| instance.has_stopped || instance.task.is_finished())
+    }
+
+    /// Lets an observed actor handle the messages that it has, and waits until it has stopped.
+    pub(crate) async fn dismiss(&self) {
+        if let Some(observer) = &self.0.observer {
+            observer.dismissal.request();
+            observer.dismissal.until_ended().await;
+        }
     }
 
     /// Ends the actor at once, and does not replace it. Tasks that it has spawned continue.
@@ -257,8 +270,10 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
         // The mailbox has no bound of its own, as admission bounds the calls. actix's bound holds back no sender for long (each clone of
         // an address has a place beside it), makes a sender past it wait in a queue of wakers, and lets messages overtake each other.
         let (addr, mailbox) = channel(0);
-        let supervising = Box::pin(self.clone().supervise(Box::new(make), mailbox));
-        let is_offered = self.0.observer.is_some();
+        let observer = self.0.observer.as_ref();
+        let resident = observer.map(|observer| Resident::new(observer.residents.clone(), observer.dismissal.clone()));
+        let is_offered = resident.is_some();
+        let supervising = Box::pin(self.clone().supervise(Box::new(make), LastingMailbox::new(mailbox, resident)));
         let running = spawn_boxed(if is_offered { guest::future(supervising) } else { supervising });
         // this cannot fail: only the node's thread asks for actors to start
         let _ = self.0.instance.set(Mutex::new(Instance {
@@ -271,14 +286,16 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
     }
 
     /// Runs one instance after the other, until one stops.
-    async fn supervise(self, make: Box<dyn Fn() -> A>, mut mailbox: AddressReceiver<A>) {
+    async fn supervise(self, make: Box<dyn Fn() -> A>, mut mailbox: LastingMailbox<A>) {
         let mut restarts = Restarts::new();
-        while let InstanceEnd::Panicked { mailbox: left, taken } =
-            ActorInstance::new(&make, mailbox, self.0.observer.as_ref().map(|observer| observer.work.clone())).await
-        {
-            mailbox = left;
+        loop {
+            mailbox = match ActorInstance::new(&make, mailbox).await {
+                InstanceEnd::Panicked(mailbox) => mailbox,
+                InstanceEnd::Dismissed => return,
+                InstanceEnd::Stopped => break,
+            };
             let sent = self.instance().map_or(0, |instance| instance.sent);
-            let pause = restarts.note_panic(sent, taken);
+            let pause = restarts.note_panic(sent, &mailbox.queue);
             log::error!(target: "chinwag::node", "{} panicked ({} in a row) and is replaced", self.0.name, restarts.panics);
             match pause {
                 // the box keeps the task small
@@ -295,7 +312,8 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
 
     fn report(&self, why: Down) {
         if let Some(observer) = &self.0.observer {
-            (observer.report)(why);
+            let identity = self.instance().and_then(|instance| mailbox_of(&instance.addr));
+            (observer.report)(why, identity);
         }
     }
 }
@@ -306,22 +324,29 @@ struct Restarts {
     panics: u32,
     last: tokio::time::Instant,
     pauses: Backoff,
-    /// How many messages of other senders the former instances have taken, at the most.
+    /// How many messages the former instances have taken, and how many of these were no echoes.
     taken: u64,
+    foreign: u64,
+    /// How many of those that came through the supervisor's address they have taken, at the most.
+    sent: u64,
 }
 
 impl Restarts {
     fn new() -> Restarts {
-        Restarts { panics: 0, last: tokio::time::Instant::now(), pauses: PAUSES, taken: 0 }
+        Restarts { panics: 0, last: tokio::time::Instant::now(), pauses: PAUSES, taken: 0, foreign: 0, sent: 0 }
     }
 
-    /// Returns the pause, given how many messages were ever sent, and how many the instance has taken. A message that causes a panic is
-    /// gone afterwards, so a pause would only delay the next ones.
-    fn note_panic(&mut self, sent: u64, taken: u64) -> Option<Duration> {
+    /// Returns the pause, given how many messages were ever sent through the supervisor's address. A message that causes a panic is gone
+    /// afterwards, so a pause would only delay the next ones. An echo comes again.
+    fn note_panic<A: Actor>(&mut self, sent: u64, queue: &MessageQueue<A>) -> Option<Duration> {
         let is_calm = self.last.elapsed() > BACKOFF_RESET_TIME;
-        let has_advanced = taken > 0 && self.taken < sent;
+        let taken = queue.taken - std::mem::replace(&mut self.taken, queue.taken);
+        let foreign = queue.taken - queue.taken_echoes;
+        // a message from another thread can look like an echo
+        let has_advanced = foreign > self.foreign || taken > 0 && self.sent < sent;
         self.last = tokio::time::Instant::now();
-        self.taken = sent.min(self.taken + taken);
+        self.foreign = foreign;
+        self.sent = sent.min(self.sent + taken);
         self.panics = if is_calm { 1 } else { self.panics.saturating_add(1) };
         if self.panics == 1 || has_advanced {
             self.pauses = PAUSES;

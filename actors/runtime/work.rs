@@ -2,7 +2,7 @@
 
 use std::{
     sync::{
-        Arc, Weak,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -27,21 +27,7 @@ struct IdleSignal {
 /// One unfinished message, until this is dropped.
 pub(crate) struct WorkToken(Arc<IdleSignal>);
 
-/// Adds to a count that another one owns.
-#[derive(Clone)]
-pub(crate) struct WeakWork(Weak<IdleSignal>);
-
-impl WeakWork {
-    pub(crate) fn begin(&self) -> Option<WorkToken> {
-        self.0.upgrade().map(WorkToken)
-    }
-}
-
 impl Work {
-    pub(crate) fn downgrade(&self) -> WeakWork {
-        WeakWork(Arc::downgrade(&self.0))
-    }
-
     pub(crate) fn begin(&self) -> WorkToken {
         WorkToken(self.0.clone())
     }
@@ -67,5 +53,43 @@ impl Drop for WorkToken {
         if self.0.is_awaited.load(Ordering::Relaxed) && Arc::strong_count(&self.0) == 2 {
             self.0.idle.notify_waiters();
         }
+    }
+}
+
+/// The work of a node's handlers. A drain splits it, to tell the work that came before from the work that comes later.
+#[derive(Default)]
+pub(crate) struct SplitWork {
+    earlier: Work,
+    later: Work,
+    is_split: AtomicBool,
+}
+
+impl SplitWork {
+    pub(crate) fn begin(&self) -> WorkToken {
+        if self.is_split() { self.later.begin() } else { self.earlier.begin() }
+    }
+
+    pub(crate) fn unfinished(&self) -> usize {
+        self.earlier.unfinished() + self.later.unfinished()
+    }
+
+    /// Counts all further work as later. Returns the earlier work.
+    pub(crate) fn split(&self) -> &Work {
+        self.is_split.store(true, Ordering::Relaxed);
+        &self.earlier
+    }
+
+    pub(crate) fn is_split(&self) -> bool {
+        self.is_split.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn is_earlier(&self, token: &WorkToken) -> bool {
+        Arc::ptr_eq(&self.earlier.0, &token.0)
+    }
+
+    /// Waits for a moment without unfinished messages, however short it is.
+    pub(crate) async fn until_idle(&self) {
+        self.earlier.until_idle().await;
+        self.later.until_idle().await;
     }
 }

@@ -225,7 +225,7 @@ impl<M: Message<Result: Send> + DeserializeOwned + Send + 'static> Forwarder<M> 
             // the messages that have ended with the mailbox are counted first
             return self.collect(task).map(|()| None);
         }
-        self.work.get_or_insert_with(|| self.wiring.stage.work.begin());
+        self.work.get_or_insert_with(|| self.wiring.stage.residents.work.begin());
         let place = self.messages.0.place.clone();
         match reading(&place.caller, || (0..self.pace.at_once).map_while(|_| self.send_one()).count()) {
             // an answer makes room, and wakes the task

@@ -18,6 +18,7 @@ use crate::{
     request::{Origin, Sender, Source, stub},
     runtime::{
         errors::{crashed, stopping},
+        last_words::are_last_words,
         time_limit::{TimeLimit, in_time},
     },
     wiring::{
@@ -245,6 +246,12 @@ impl Caller {
     pub(crate) fn refuse_new_work(&self) -> Result<(), CallError> {
         let stage = &self.wiring.stage;
         if stage.refuses_sends() { self.refuse_new_offer().inspect_err(|_| stage.note_refused_send()) } else { Ok(()) }
+    }
+
+    /// Refuses a message to an actor as other new work, unless it comes from an actor that is ending.
+    pub(crate) fn refuse_new_message(&self) -> Result<(), CallError> {
+        let stage = &self.wiring.stage;
+        if stage.refuses_sends() && !stage.has_ended() && are_last_words() { Ok(()) } else { self.refuse_new_work() }
     }
 
     /// Refuses an offer that no call under way has asked for, from the moment at which the node refuses the calls of others.

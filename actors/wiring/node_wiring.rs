@@ -17,6 +17,7 @@ use chinwag_protocol::{
     value::Value,
 };
 use tokio::sync::mpsc;
+use uuid::Uuid;
 
 use super::{
     addresses::Addresses,
@@ -62,8 +63,23 @@ pub(crate) struct NodeWiring {
 impl NodeWiring {
     /// Puts a call into the pipeline, from any thread.
     pub(crate) async fn dispatch(&self, source: Source, call: Call) -> Reply {
-        self.stage.check_admits(source, &call)?;
+        self.check_admits(source, &call)?;
         self.actors.routes.deliver(Dispatch(source, Request::new(call, self.time.clock))).await?
+    }
+
+    /// Checks that the node takes a call. While work from before a drain runs, it takes what that work may be waiting for.
+    pub(crate) fn check_admits(&self, source: Source, call: &Call) -> Result<(), CallError> {
+        match self.stage.check_admits(source, call) {
+            Err(_) if !self.stage.refuses_conversations() && self.is_addressed(call) => Ok(()),
+            admitted => admitted,
+        }
+    }
+
+    /// Returns whether a call is for an actor or a callback of this very node.
+    fn is_addressed(&self, call: &Call) -> bool {
+        let carries_letters = call.service == "comm" && matches!(&*call.method, "follow" | "post");
+        let is_callback = call.method == "call" && Uuid::try_parse(&call.service).is_ok();
+        call.gid.is_local() && (carries_letters || is_callback || self.offers.find(&call.service).is_some())
     }
 
     /// Checks that the node can start a rumor in a group.

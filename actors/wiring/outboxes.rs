@@ -44,6 +44,10 @@ const MAX_UNUSED_OUTBOXES: usize = 1_024;
 /// How many bytes may wait in a queue until `tell` and `spread` wait, too. A guess: several batches.
 const MAX_QUEUED_BYTES: usize = 1 << 20;
 
+/// How many streams to the unnamed actors of one node start at a time. A guess: far fewer than a link takes, so that a broadcast to many
+/// sessions is not refused, and leaves room for calls.
+const MAX_STARTS: usize = 1_024;
+
 /// What a one-way message is charged beside its bytes.
 pub(crate) const LETTER_BYTES: usize = size_of::<Item>();
 
@@ -520,6 +524,7 @@ pub(crate) struct Outboxes {
     /// The queues whose oldest one-way message has waited for longer than its path explains, each with its index and that time.
     stuck: Mutex<BTreeMap<(Key, usize), Duration>>,
     has_stuck: AtomicBool,
+    starts: Mutex<BTreeMap<Key, Arc<Limiter>>>,
 }
 
 impl Outboxes {
@@ -529,6 +534,7 @@ impl Outboxes {
             boxes: Mutex::new((BTreeMap::new(), MAX_UNUSED_OUTBOXES)),
             stuck: Mutex::default(),
             has_stuck: false.into(),
+            starts: Mutex::default(),
         }
     }
 
@@ -613,15 +619,32 @@ impl Outboxes {
 
     /// Returns what ends as the one-way messages arrive that wait for the actors of a node.
     pub(crate) fn arrivals_at(&self, node: &NodeAddr) -> Vec<oneshot::Receiver<()>> {
-        let first = Key::of_node(node, Text::default());
         let mut arrivals = Vec::new();
-        let boxes = self.lock();
-        for (_, outbox) in
-            boxes.0.range(&first..).take_while(|(key, _)| key.port == first.port && key.place == first.place)
-        {
+        for (_, outbox) in self.of_node(node) {
             arrivals.extend(outbox.lock().iter_mut().filter_map(Queue::watch));
         }
         arrivals
+    }
+
+    /// Returns the outboxes for the actors of a node, each with the actor's name.
+    pub(crate) fn of_node(&self, node: &NodeAddr) -> Vec<(Text, Arc<Outbox>)> {
+        let boxes = self.lock();
+        if boxes.0.is_empty() {
+            return Vec::new();
+        }
+        let first = Key::of_node(node, Text::default());
+        let of_node = boxes.0.range(&first..).take_while(|(key, _)| key.port == first.port && key.place == first.place);
+        of_node.map(|(key, outbox)| (key.actor.clone(), outbox.clone())).collect()
+    }
+
+    /// Returns the places of the streams to an actor's node whose first messages have no answer yet.
+    pub(crate) fn starts(&self, actor: &Key) -> Arc<Limiter> {
+        let node = Key { port: actor.port, place: actor.place.clone(), actor: Text::default() };
+        let mut starts = self.starts.lock().unwrap_or_else(PoisonError::into_inner);
+        if !starts.contains_key(&node) {
+            starts.retain(|_, places| Arc::strong_count(places) > 1);
+        }
+        starts.entry(node).or_insert_with(|| Arc::new(Limiter::new(MAX_STARTS))).clone()
     }
 
     /// Returns the most calls of the node's thread that are under way to one actor, and the most that wait for one.

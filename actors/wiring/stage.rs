@@ -1,6 +1,9 @@
 //! [`Stage`]: what the lifecycle publishes of where the node is in its life.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, AtomicU64, Ordering},
+};
 
 use chinwag_protocol::{
     call::{Call, CallError},
@@ -9,7 +12,13 @@ use chinwag_protocol::{
 
 use crate::{
     request::Source,
-    runtime::{errors::stopping, owner::Owner, watch, work::Work},
+    runtime::{
+        errors::stopping,
+        owner::Owner,
+        residents::Residents,
+        watch,
+        work::{Work, WorkToken},
+    },
 };
 
 /// Where the node is in its life. `node/phases.rs` owns it.
@@ -21,8 +30,11 @@ pub(crate) struct Stage {
     refuses_calls: AtomicBool,
     refuses_sends: AtomicBool,
     ended: AtomicBool,
-    /// The messages that are with the program's handlers, beside those of the inbox.
-    pub work: Work,
+    /// Whether a node that refuses calls also refuses what is addressed to its actors.
+    refuses_conversations: AtomicBool,
+    pub residents: Arc<Residents>,
+    /// What the inbox has accepted before the node began to refuse calls.
+    pub earlier_in_inbox: Work,
     /// Whether handlers still had work when a drain began to refuse the program's sends, and how many it has refused.
     is_cut_short: AtomicBool,
     refused_sends: AtomicU64,
@@ -38,7 +50,9 @@ impl Stage {
             refuses_calls: false.into(),
             refuses_sends: false.into(),
             ended: false.into(),
-            work: Work::default(),
+            refuses_conversations: false.into(),
+            residents: Arc::default(),
+            earlier_in_inbox: Work::default(),
             is_cut_short: false.into(),
             refused_sends: 0.into(),
         }
@@ -55,12 +69,26 @@ impl Stage {
     /// Takes the request to refuse every further call. It holds when this returns, on whichever thread.
     pub(crate) fn refuse_calls(&self) {
         self.refuses_sends.store(true, Ordering::Release);
+        self.refuse_conversations();
         self.refuse_calls_from_outside();
     }
 
-    /// Refuses all further calls and messages, except those of the node's own program.
+    /// Refuses all further calls and messages, except those of the node's own program, and those for its actors.
     pub(crate) fn refuse_calls_from_outside(&self) {
         self.refuses_calls.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn refuse_conversations(&self) {
+        self.refuses_conversations.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn refuses_conversations(&self) -> bool {
+        self.refuses_conversations.load(Ordering::Acquire)
+    }
+
+    /// Counts what the inbox accepts now, if it is work from before a drain.
+    pub(crate) fn begin_in_inbox(&self) -> Option<WorkToken> {
+        (!self.is_stopping()).then(|| self.earlier_in_inbox.begin())
     }
 
     pub(crate) fn refuses_sends(&self) -> bool {

@@ -42,8 +42,8 @@ pub const WINDOWED: u64 = 1;
 /// The first byte of a post with causes. That of any other is the tag of an `Option`.
 const WITH_CAUSES: u8 = 2;
 
-/// The most streams that a node remembers. A guess: several for each member of a large cluster. Each takes about 100 bytes.
-const MAX_STREAMS: usize = 16_384;
+/// The most streams that a node remembers. A guess: two for each unnamed actor that a node can have. Each takes about 100 bytes.
+const MAX_STREAMS: usize = 262_144;
 
 /// A typed message for a method of an actor.
 #[derive(Clone, Debug, PartialEq, Eq)]

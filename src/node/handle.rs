@@ -272,6 +272,11 @@ impl Node {
         self.handle.remote_addr_of(actor).await
     }
 
+    /// Starts an actor on this thread, and makes a drain wait for it. See [`NodeHandle::start_actor`].
+    pub fn start_actor<A: actix::Actor<Context = actix::Context<A>>>(&self, actor: A) -> actix::Addr<A> {
+        self.handle.start_actor(actor)
+    }
+
     /// The address of an actor that a node offers under this name. See [`NodeHandle::recipient`].
     ///
     /// ```

@@ -1,9 +1,13 @@
 //! Messages for an actor on another thread than its node's, which cross to it in batches.
 
-use std::sync::{Arc, Mutex, mpsc};
+use std::{
+    sync::{Arc, Mutex, mpsc},
+    time::Duration,
+};
 
-use actix::{Actor, ActorContext as _, Arbiter, Context, Handler, Message};
+use actix::{Actor, ActorContext as _, Arbiter, AsyncContext as _, Context, Handler, Message};
 use chinwag::{Node, Offer, RemoteRecipient};
+use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use crate::{sink::metrics, support::until};
@@ -135,4 +139,60 @@ async fn a_subscriber_gets_a_topic_in_order_until_its_subscription_is_dropped() 
     witness.next().await.unwrap().unwrap();
     actor.send(Number(5_001)).await.unwrap().unwrap();
     assert_eq!(numbers.heard(), Vec::from_iter((0..5_000).chain([5_001])));
+}
+
+#[actix::test]
+async fn concurrent_calls_keep_their_order_with_one_way_messages_and_are_taken_back_at_their_deadline() {
+    let Pair { sender, host, thread, numbers, address } = Pair::start(16).await;
+    for round in 0..20 {
+        let mut calls = Vec::new();
+        for number in 100 * round..100 * (round + 1) {
+            if number % 25 == 20 {
+                address.do_send(Number(number)).unwrap()
+            } else {
+                calls.push(address.send(Number(number)))
+            }
+        }
+        assert!(join_all(calls).await.iter().all(Result::is_ok));
+    }
+    let (unblock, blocked) = mpsc::channel::<()>();
+    let (say, is_blocked) = tokio::sync::oneshot::channel();
+    thread.spawn_fn(move || {
+        say.send(()).unwrap();
+        blocked.recv().unwrap_err();
+    });
+    is_blocked.await.unwrap();
+    let hurried = address.with_deadline(Duration::from_millis(100));
+    assert!(join_all((0..50).map(|_| hurried.send(Number(0)))).await.iter().all(Result::is_err));
+    // this answer shows that the host has read the cancellations before it
+    sender.recipient::<Number>(host.addr(), "numbers", "lacking").send(Number(0)).await.unwrap_err();
+    drop(unblock);
+    address.send(Number(2_000)).await.unwrap().unwrap();
+    assert_eq!(numbers.heard(), Vec::from_iter(0..=2_000));
+}
+
+#[actix::test]
+async fn a_node_answers_while_its_actor_keeps_sending_to_itself() {
+    struct Spinner;
+
+    impl Actor for Spinner {
+        type Context = Context<Spinner>;
+    }
+
+    impl Handler<Number> for Spinner {
+        type Result = Result<(), String>;
+
+        fn handle(&mut self, number: Number, context: &mut Context<Spinner>) -> Self::Result {
+            context.address().do_send(number);
+            Ok(())
+        }
+    }
+
+    let Pair { sender, host, .. } = Pair::start(16).await;
+    host.offer(Offer::supervised("spinner", |_| Spinner).handles::<Number>("take")).await.unwrap();
+    for _ in 0..3 {
+        assert_eq!(sender.recipient(host.addr(), "spinner", "take").send(Number(0)).await, Ok(Ok(())));
+    }
+    host.drain().await;
+    assert!(host.not_handed_over().is_empty(), "{:?}", host.not_handed_over());
 }

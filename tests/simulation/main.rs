@@ -46,6 +46,7 @@ mod resting;
 mod rumor_restarts;
 mod saved;
 mod seeds;
+mod sessions;
 mod sharing;
 mod shipping;
 mod simulate;

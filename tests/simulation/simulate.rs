@@ -2,10 +2,7 @@
 
 use std::{path::PathBuf, thread};
 
-use chinwag_simulation::{
-    Swarm,
-    kinds::{Kind, usual},
-};
+use chinwag_simulation::{Swarm, kinds::Kind};
 use serde_json::Value;
 
 use crate::support::{
@@ -226,11 +223,8 @@ fn invalid_arguments_print_one_line() {
 #[test]
 fn every_seed_of_a_swarm_keeps_the_guarantees() {
     // few seeds, because a debug build takes about thirty times as long as a release build: `cargo run --release -- simulate --swarm 1000`
-    let seeds: u64 = sized(2, 50);
-    // `open.rs` runs these kinds, which find faults that nodes still have
-    let open = [Kind::Churn, Kind::Bounds, Kind::Deaths, Kind::Sessions].into();
-    let kinds = Vec::from_iter(usual().difference(&open).map(Kind::to_string)).join(",");
-    let (code, out, error) = simulate(&["--swarm", &seeds.to_string(), "--seed", "23", "--kinds", &kinds, "--json"]);
+    let seeds: u64 = sized(2, 90);
+    let (code, out, error) = simulate(&["--swarm", &seeds.to_string(), "--seed", "1", "--json"]);
     let report: Value = serde_json::from_str(&out).unwrap();
     assert_eq!(code, Some(0), "{report:#} {error}");
     let is_progress = |line: &str| (1..=seeds).any(|done| line == format!("note: {done} of {seeds} seeds"));

@@ -112,10 +112,11 @@ fn one_instance_runs_on_the_first_member_and_moves_when_that_fails_or_resigns() 
         let refused = net.node(order[1]).group(GROUP).resign("scheduler").await.unwrap_err();
         assert_eq!(refused.kind, ErrorKind::NoOffer);
 
-        // the first member returns, and runs it again
+        // the first member returns, and the incumbent stays
         net.restart(order[0]);
         begin(&net, order[0], &instances).await;
-        until(&net, "the first member runs it again", || runs_on(order[0])).await;
+        net.advance(Duration::from_secs(10)).await;
+        assert!(runs_on(order[2]) && instances.all().len() == 3, "{:?}", instances.all());
         let terms = instances.all();
         assert!(terms.is_sorted_by(|one, next| one.number < next.number), "{terms:?}");
     });
@@ -134,12 +135,29 @@ fn each_side_of_a_partition_runs_an_instance_and_the_last_one_has_the_greatest_t
         until(&net, "one remains, in the greatest term", || {
             let running = instances.running();
             running.len() == 1
-                && running[0].by == net.addr(order[0]).key()
+                && running[0].by == net.addr(second[0]).key()
                 && instances.all().iter().max() == running.first()
         })
         .await;
         net.advance(Duration::from_secs(sized(15, 30))).await;
         assert_eq!(instances.running().first(), instances.all().iter().max());
+    });
+}
+
+#[test]
+fn a_refused_instance_ends_and_the_next_starts_above_the_reported_term() {
+    with_schedulers(async |net, instances| {
+        let first = instances.running()[0];
+        let group = net.node(order(&net)[0]).group(GROUP);
+        // a wrong clock can have begun it
+        let higher = Term { number: 2 * first.number + 1_000_000_000, ..first };
+        for _ in 0..2 {
+            group.report_term("scheduler", higher).unwrap();
+            net.advance(Duration::from_secs(5)).await;
+            assert_eq!(instances.all(), [first, Term { number: higher.number + 1, ..first }]);
+            assert_eq!(instances.running(), instances.all()[1..]);
+        }
+        assert_eq!(group.report_term("other", higher).unwrap_err().kind, ErrorKind::NoOffer);
     });
 }
 

@@ -16,6 +16,7 @@ use crate::{
     cluster::calls::locked,
     limits::limiter::{Permit, client_of},
     request::letters::LoneOutcome,
+    runtime::work::WorkToken,
     telemetry::{meters::DeferredCount, reports::MessageKind},
     wiring::node_wiring::NodeWiring,
 };
@@ -35,6 +36,7 @@ struct InMailbox {
     node: Weak<NodeWiring>,
     /// A drain waits for it.
     _turn: Permit,
+    _work: Option<WorkToken>,
 }
 
 impl Inbox {
@@ -57,7 +59,8 @@ impl Inbox {
         state.meters.count_served();
         let count = state.meters.count_later(meter);
         let node = Arc::downgrade(self.pipeline.caller.wiring());
-        let rumor = InMailbox { outcome, names, began: message.arrived, count, node, _turn: turn };
+        let work = self.pipeline.caller.wiring().stage.begin_in_inbox();
+        let rumor = InMailbox { outcome, names, began: message.arrived, count, node, _turn: turn, _work: work };
         Arc::new(Lone(Mutex::new(Some(rumor)))).wake();
         true
     }

@@ -83,7 +83,8 @@ impl Part for GossipPart {
         if progress.is_last() {
             while self.state.budgets.has_messages() {
                 let here = self.inbox.len() + self.state.budgets.held_back.held();
-                let count = here + self.wiring.stage.work.unfinished() + self.wiring.traffic.outboxes.letters();
+                let count =
+                    here + self.wiring.stage.residents.work.unfinished() + self.wiring.traffic.outboxes.letters();
                 progress.waits_for(format!("{count} rumors and one-way messages to be performed"));
                 self.state.clock.sleep(PAUSE).await;
             }

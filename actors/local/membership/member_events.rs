@@ -7,7 +7,10 @@ use chinwag_protocol::{
 };
 
 use super::{actor::Membership, state::MembershipState};
-use crate::cluster::events::Event;
+use crate::{
+    cluster::events::Event,
+    outbound::stale_addresses::{Hint, review},
+};
 
 impl Membership {
     pub(super) fn event(&self, membership: &mut MembershipState, event: MemberEvent<Nid>) {
@@ -71,6 +74,7 @@ impl Membership {
             }
             MemberEvent::Left { peer, incarnation } => {
                 if let Some(peer) = named(peer, incarnation) {
+                    review(self.handle.caller.wiring(), &peer.node, Hint::Farewell);
                     membership.notify(Event::Left(peer));
                 }
                 membership.dismiss(&peer);
@@ -82,6 +86,7 @@ impl Membership {
     fn admit(&self, membership: &mut MembershipState, peer: &Nid, event: Event) {
         membership.notify(event);
         let Some(node) = membership.address(peer).cloned() else { return };
+        review(self.handle.caller.wiring(), &node, Hint::Arrival);
         membership.change_groups(|rosters, views, _| rosters.arrive(&node, views));
         if membership.told.remove(peer) {
             self.update_passive_members(membership, self.seats_of(peer), |_| ("add", node.to_value()));

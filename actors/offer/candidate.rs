@@ -1,0 +1,332 @@
+//! [`Candidate`]: a node that can run a singleton.
+//!
+//! ```text
+//! shop.singleton("scheduler", …).start()   states that this node could run the actor, and adds `scheduler@shop@`, which has
+//!                                          no methods and stands for that
+//! this node is chosen                      starts the actor in a new term, and offers it as `scheduler@shop`
+//! another one is chosen                    ends the actor here, at once
+//! shop.resign("scheduler")                 the same, and another member starts one
+//! the node drains                          once the members hold their messages back, the actor works off its mailbox, and ends
+//! ```
+//!
+//! [`chinwag_protocol::singleton`] decides. A node is no candidate until it knows who the members are, however long that takes.
+
+use std::{
+    collections::BTreeMap,
+    pin::pin,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use chinwag_protocol::{
+    call::{Call, CallContext, CallError},
+    identity::{Gid, Nid},
+    lifecycle::Phase,
+    monitor::Down,
+    routing::DRAINING,
+    singleton::{self, Incumbency, PRESENT, Rival, RollCall, Step, Term},
+    value::{Text, Value},
+};
+use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
+
+use super::{
+    definition::AnyOffer,
+    keeper::{retract, withdraw},
+};
+use crate::{
+    cluster::{
+        calls::locked,
+        facts::MemberFacts,
+        offered::{Offered, Offers},
+        providers::{candidate_key, has_candidate},
+    },
+    lifecycle::{Part, PartReport, Progress},
+    runtime::watch,
+    telemetry::reports::Reports,
+    wiring::{
+        caller::Caller,
+        messages::{Members, RemoveOffer},
+        node_wiring::NodeWiring,
+    },
+};
+
+/// How long an instance stays for the handlers of its own node in a drain. The calls of other nodes wait meanwhile, and the next instance
+/// has to start within their default deadline.
+const STAYING_TIME: Duration = Duration::from_secs(2);
+
+/// How often a node that drains looks whether its instance may go.
+const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// How often a node looks whether the instance still runs.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The singletons of a node as a [`Part`] of its lifecycle. Their candidates follow [`is_active`](chinwag_protocol::lifecycle::Lifecycle::is_active).
+pub(crate) struct SingletonsPart {
+    pub offers: Arc<Offers>,
+    pub reports: Arc<Reports>,
+}
+
+impl SingletonsPart {
+    /// It has two words, so that the part of no application has it already.
+    pub(crate) const NAME: &str = "singleton actors";
+}
+
+impl Part for SingletonsPart {
+    /// Ends once no instance runs here. An instance without a successor takes the last calls of a drain, so it ends only after them.
+    async fn hand_over(&self, progress: &Progress) -> Result<(), CallError> {
+        let names = if progress.is_last() { self.offers.names() } else { Vec::new() };
+        for instance in names.iter().filter_map(|name| self.offers.find(name.strip_suffix('@')?)) {
+            progress.waits_for(format!("{} to end", instance.name));
+            instance.withdrawn().await;
+        }
+        Ok(())
+    }
+
+    fn report(&self, report: &mut PartReport) {
+        if let Some(why) = self.reports.idle() {
+            report.trouble(why);
+        }
+    }
+}
+
+/// The term of the next instance, for its constructor.
+pub(super) type TermSlot = Arc<Mutex<Option<Term<Nid>>>>;
+
+/// The highest term that the program has reported for each singleton of a node.
+#[derive(Default)]
+pub(super) struct ReportedTerms(Mutex<BTreeMap<Text, watch::Sender<Option<Term<Nid>>>>>);
+
+impl ReportedTerms {
+    pub(super) fn of(wiring: &NodeWiring) -> Arc<ReportedTerms> {
+        wiring.extensions.find_or_add(ReportedTerms::default)
+    }
+
+    fn subscribe(&self, service: Text) -> watch::Receiver<Option<Term<Nid>>> {
+        let mut terms = locked(&self.0);
+        terms.retain(|_, term| !term.is_closed());
+        terms.entry(service).or_default().subscribe()
+    }
+
+    /// Returns false if the node is no candidate.
+    pub(super) fn report(&self, service: &str, term: Term<Nid>) -> bool {
+        let terms = locked(&self.0);
+        let Some(highest) = terms.get(service).filter(|highest| !highest.is_closed()) else { return false };
+        highest.send_modify(|highest| *highest = Some(term).max(*highest));
+        true
+    }
+}
+
+/// A node that can run a singleton.
+pub(super) struct Candidate {
+    wiring: Arc<NodeWiring>,
+    gid: Gid,
+    /// The keys of its two facts.
+    key: String,
+    incumbency_key: String,
+    offer: AnyOffer,
+    term: TermSlot,
+    reported: watch::Receiver<Option<Term<Nid>>>,
+    machine: singleton::Singleton<Nid>,
+    roll_call: RollCall<Nid>,
+    began: Duration,
+}
+
+/// The questions of the roll call that are under way. An answer gives the member, and when it was asked.
+type Questions = FuturesUnordered<BoxFuture<'static, Option<(Nid, Duration)>>>;
+
+impl Candidate {
+    pub(super) fn new(
+        wiring: Arc<NodeWiring>,
+        gid: Gid,
+        offer: AnyOffer,
+        term: TermSlot,
+        min_members: usize,
+    ) -> Candidate {
+        Candidate {
+            key: candidate_key(&gid, offer.name()),
+            incumbency_key: format!("incumbency/{gid}/{}", offer.name()),
+            reported: ReportedTerms::of(&wiring).subscribe(offer.service()),
+            machine: singleton::Singleton::new(wiring.me.key()),
+            roll_call: RollCall::new(min_members),
+            began: wiring.time.now(),
+            wiring,
+            gid,
+            offer,
+            term,
+        }
+    }
+
+    /// Runs until the node resigns or ends.
+    pub(super) async fn keep(mut self, candidacy: Arc<Offered>) {
+        let mut facts = self.wiring.cluster.facts.changes();
+        let mut groups = self.wiring.cluster.group_changes.subscribe();
+        let mut phases = self.wiring.stage.subscribe();
+        let mut questions = Questions::new();
+        let mut retirement = pin!(retire(self.wiring.clone(), self.gid.clone(), self.offer.clone()));
+        while self.is_candidate() || !matches!(self.wiring.stage.phase(), Phase::Draining | Phase::Ended) {
+            let pause = self.follow(&mut questions).await.unwrap_or_else(|why| {
+                log::warn!(target: "chinwag::offers", "the singleton {}: {why}", self.key);
+                POLL_INTERVAL
+            });
+            tokio::select! {
+                biased;
+                () = candidacy.withdrawn() => break,
+                () = &mut retirement => break,
+                Ok(()) = self.reported.changed() => {}
+                // the node has these as long as this task
+                _ = facts.changed() => {}
+                _ = groups.changed() => {}
+                _ = phases.changed() => {}
+                () = self.wiring.time.clock.sleep(pause) => {}
+                () = take_answers(&mut questions, &mut self.roll_call) => {}
+            }
+        }
+        self.wiring.reports.note_idle(&self.offer.service(), None);
+        // errors mean that the node has ended
+        let _ = self.stand_down().await;
+        let _ = self.wiring.actors.routes.deliver(RemoveOffer(candidacy.name.clone())).await;
+    }
+
+    /// Whether the lifecycle lets this node run the actor. A node that drains keeps its instance, and starts none.
+    fn is_candidate(&self) -> bool {
+        let stage = self.wiring.stage.borrow();
+        stage.is_active(SingletonsPart::NAME) && (stage.phase() != Phase::Draining || self.machine.running().is_some())
+    }
+
+    /// Takes the next step in deciding whether this node runs the instance. Returns when to look again.
+    async fn follow(&mut self, questions: &mut Questions) -> Result<Duration, CallError> {
+        let service = self.offer.service();
+        if self.machine.running().is_some() && self.wiring.offers.find(&service).is_none() {
+            log::warn!(target: "chinwag::offers", "{service} has stopped; another instance is started");
+            self.machine.stopped();
+        }
+        let members = self.wiring.actors.groups.deliver(Members(self.gid.clone())).await?.unwrap_or_default();
+        let now = self.wiring.time.now() - self.began;
+        if let Some(term) = *self.reported.borrow_and_update() {
+            self.machine.note_higher(now, term);
+        }
+        let rivals = self.rivals();
+        let least = self.roll_call.least();
+        let may_run = self.is_candidate() && members.contains(&self.wiring.nid) && members.len() >= least;
+        let is_chosen = may_run && self.machine.is_chosen(&rivals);
+        if !is_chosen {
+            self.roll_call = RollCall::new(least);
+        } else if self.roll_call.begin_round(now) {
+            let asked = members.iter().map(|(_, member)| member).filter(|member| member.nid != self.wiring.nid);
+            questions.extend(asked.map(|member| {
+                let caller = Caller::new(self.wiring.clone());
+                let node = member.node.clone();
+                let nid = member.nid;
+                let call =
+                    Call::new(Gid::local(), "status", "get", vec!["sid".into()]).within(CallContext::new(PRESENT));
+                async move { caller.send(&node, call).await.ok().map(|_| (nid, now)) }.boxed()
+            }));
+        }
+        let is_complete = if is_chosen { self.roll_call.is_complete(now) } else { Some(may_run) };
+        // nodes that start together have met by then
+        let is_idle = is_complete == Some(false) && (now >= PRESENT || self.machine.running().is_some());
+        let lack = match members.len() {
+            _ if !is_idle || !self.is_candidate() || !members.contains(&self.wiring.nid) => None,
+            size if size < least => Some(format!("it needs {least} members, and {} has {size}", self.gid)),
+            _ => Some(format!("it needs {least} members, and fewer answer this node")),
+        };
+        self.wiring.reports.note_idle(&service, lack);
+        match is_complete {
+            Some(true) => {}
+            None => return Ok(POLL_INTERVAL),
+            Some(false) => {
+                self.stand_down().await?;
+                return Ok(POLL_INTERVAL);
+            }
+        }
+        let step = self.machine.step_among(now, self.wiring.cluster.facts.life(), &rivals);
+        let incumbency = Value::from_serialize(&self.machine.incumbency())?;
+        let highest = Value::from_serialize(&self.machine.highest())?;
+        // first, because a candidate without this fact counts as one of an earlier release
+        self.wiring.set_fact(&self.incumbency_key, Some(incumbency)).await?;
+        self.wiring.set_fact(&self.key, Some(highest)).await?;
+        match step {
+            Step::Stay => {}
+            Step::Wait(until) => return Ok(until.saturating_sub(now).min(POLL_INTERVAL)),
+            Step::Start(term) => {
+                *locked(&self.term) = Some(term);
+                log::info!(target: "chinwag::offers", "this node runs {service} in term {}", term.number);
+                if let Err(why) = self.offer.clone().begin(&self.wiring).await {
+                    self.machine.stand_down();
+                    return Err(why);
+                }
+            }
+            Step::Stop => {
+                log::info!(target: "chinwag::offers", "this node no longer runs {service}");
+                withdraw(&self.wiring, service).await?;
+                return Ok(Duration::ZERO);
+            }
+        }
+        Ok(POLL_INTERVAL)
+    }
+
+    /// Returns the other members that can run the actor.
+    fn rivals(&self) -> BTreeMap<Nid, Rival<Nid>> {
+        let known = self.wiring.cluster.facts.known();
+        let me = self.wiring.me.key();
+        let others = known.members.iter().filter(|(nid, _)| **nid != me);
+        others.filter_map(|(nid, facts)| Some((*nid, self.read_rival(facts)?))).collect()
+    }
+
+    fn read_rival(&self, facts: &MemberFacts) -> Option<Rival<Nid>> {
+        let highest = facts.entries.get(self.key.as_str())?.clone().deserialize().ok();
+        let stated = facts.entries.get(self.incumbency_key.as_str());
+        let incumbency = stated.and_then(|stated| stated.clone().deserialize::<Incumbency<Nid>>().ok());
+        // Terms begin at lives, so a later one is made up. Otherwise one number could leave no room for the next term.
+        let latest = self.wiring.cluster.facts.latest_life();
+        let is_plausible = |term: &Term<Nid>| term.number <= latest;
+        Some(Rival {
+            highest: highest.filter(is_plausible),
+            incumbency: incumbency.map(|stated| Incumbency { started: stated.started.filter(is_plausible), ..stated }),
+        })
+    }
+
+    /// Ends the instance if it runs here, and tells the members that this node is no candidate.
+    async fn stand_down(&mut self) -> Result<(), CallError> {
+        let runs = self.machine.running().is_some();
+        self.machine.stand_down();
+        if runs {
+            withdraw(&self.wiring, self.offer.service()).await?;
+        }
+        self.wiring.set_fact(&self.key, None).await?;
+        self.wiring.set_fact(&self.incumbency_key, None).await
+    }
+}
+
+/// Ends once the node drains, another one can take over, and the instance has worked off its mailbox.
+async fn retire(wiring: Arc<NodeWiring>, gid: Gid, offer: AnyOffer) {
+    let NodeWiring { stage, cluster, time, .. } = &*wiring;
+    stage.until(|lifecycle| lifecycle.phase() == Phase::Draining).await;
+    while !cluster.facts.is_stated(&wiring.me.key(), DRAINING) {
+        time.clock.sleep(DRAIN_POLL_INTERVAL).await;
+    }
+    let announced = time.now();
+    loop {
+        let members = cluster.views.borrow().get(&gid).unwrap_or_default();
+        let is_needed = !stage.refuses_conversations() && time.now() < announced + STAYING_TIME;
+        // the node stops once the members have acknowledged the announcement
+        if stage.is_stopping() && !is_needed && has_candidate(&cluster.facts.known(), &members, &gid, offer.name()) {
+            break;
+        }
+        time.clock.sleep(DRAIN_POLL_INTERVAL).await;
+    }
+    let Some(instance) = wiring.offers.find(&offer.service()) else { return };
+    // an error means that the node has ended
+    let _ = retract(&wiring, &instance.name, Down::Withdrawn).await;
+    (instance.finish)().await;
+}
+
+/// Notes the answers to the roll call as they come. Never ends.
+async fn take_answers(questions: &mut Questions, roll_call: &mut RollCall<Nid>) {
+    while let Some(answer) = questions.next().await {
+        if let Some((member, asked)) = answer {
+            roll_call.answered(member, asked);
+        }
+    }
+    std::future::pending().await
+}

@@ -1,0 +1,73 @@
+//! Stops the actors that the node runs at the end of a drain, while their last messages can still leave.
+
+use std::{cell::Cell, sync::Arc, time::Duration};
+
+use chinwag_protocol::call::CallError;
+use tokio::time::timeout_at;
+
+use crate::{
+    lifecycle::{Part, Progress},
+    runtime::residents::{Dismissal, Residence},
+    wiring::node_wiring::NodeWiring,
+};
+
+/// The time that is kept for these messages if other parts use all of theirs. A guess: it has a few round trips.
+const LAST_WORDS_TIME: Duration = Duration::from_millis(500);
+
+/// The [residents](crate::runtime::residents) of a node as a [`Part`] of its lifecycle.
+pub(crate) struct ResidentsPart {
+    wiring: Arc<NodeWiring>,
+    is_draining: Cell<bool>,
+}
+
+impl ResidentsPart {
+    /// It has two words, so that the part of no application has it already.
+    pub(crate) const NAME: &str = "running actors";
+
+    pub(crate) fn new(wiring: Arc<NodeWiring>) -> ResidentsPart {
+        ResidentsPart { wiring, is_draining: Cell::new(false) }
+    }
+
+    /// Waits for something until only `reserve` is left of the drain.
+    async fn wait_leaving(&self, reserve: Duration, awaited: impl Future<Output = ()>) {
+        let NodeWiring { stage, time, .. } = &*self.wiring;
+        let left = stage.borrow().time_left(time.now()).saturating_sub(reserve);
+        let _ = timeout_at(time.clock.after(left), awaited).await;
+    }
+
+    /// Dismisses the youngest first, because an actor usually says goodbye to one that was there before it.
+    fn dismiss(&self, residence: Residence) -> Vec<Arc<Dismissal>> {
+        let dismissals = self.wiring.stage.residents.youngest_first(residence);
+        for dismissal in &dismissals {
+            dismissal.request();
+        }
+        dismissals
+    }
+}
+
+async fn until_ended(dismissals: &[Arc<Dismissal>]) {
+    for dismissal in dismissals {
+        dismissal.until_ended().await;
+    }
+}
+
+impl Part for ResidentsPart {
+    async fn hand_over(&self, progress: &Progress) -> Result<(), CallError> {
+        let NodeWiring { stage, budgets, .. } = &*self.wiring;
+        // only a drain hands over twice
+        if !self.is_draining.replace(!progress.is_last()) || !stage.residents.has_had_any() {
+            return Ok(());
+        }
+        progress.waits_for("other parts, which may still need the actors");
+        let others = stage.until(|lifecycle| lifecycle.waits_for().all(|(part, _)| part == ResidentsPart::NAME));
+        self.wait_leaving(LAST_WORDS_TIME, others).await;
+        progress.waits_for("actors to handle their last messages");
+        let started = self.dismiss(Residence::Started);
+        self.wait_leaving(LAST_WORDS_TIME / 2, until_ended(&started)).await;
+        until_ended(&self.dismiss(Residence::Offered)).await;
+        until_ended(&started).await;
+        progress.waits_for("the messages that actors have sent when they stopped");
+        budgets.posted.until_empty().await;
+        Ok(())
+    }
+}

@@ -1,0 +1,30 @@
+//! Tells the sends of an actor that is ending from all others of the program. A node that drains still takes them.
+
+use std::cell::Cell;
+
+thread_local! {
+    /// Whether the code that runs at the moment is that of an actor that is ending.
+    static IS_ENDING: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Marks the sends of this thread until it is dropped. It must not be held across an `await`.
+pub(super) struct LastWords {
+    was_ending: bool,
+}
+
+impl LastWords {
+    pub(super) fn begin() -> LastWords {
+        LastWords { was_ending: IS_ENDING.replace(true) }
+    }
+}
+
+impl Drop for LastWords {
+    fn drop(&mut self) {
+        IS_ENDING.set(self.was_ending);
+    }
+}
+
+/// Returns whether a message that is sent now comes from an actor that is ending.
+pub(crate) fn are_last_words() -> bool {
+    IS_ENDING.get()
+}

@@ -1,0 +1,123 @@
+//! [`Residents`]: the actors of the program that a node runs, and whose mailboxes it therefore sees.
+//!
+//! A resident that is *dismissed* handles the messages that it has, and then stops.
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+    task::Waker,
+};
+
+use futures_util::task::AtomicWaker;
+use tokio::sync::Notify;
+
+use super::work::SplitWork;
+
+/// How an actor has come to run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Residence {
+    /// The program has started it. Only its mailbox shows its work.
+    Started,
+    /// The node has created it for an offer.
+    Offered,
+    /// The same, but a part of the lifecycle ends it.
+    Managed,
+}
+
+/// The residents of a node.
+#[derive(Default)]
+pub(crate) struct Residents {
+    /// The messages that are with the program's handlers, beside those of the inbox.
+    pub work: SplitWork,
+    /// In the order of their starts.
+    dismissals: Mutex<BTreeMap<u64, Arc<Dismissal>>>,
+    started: AtomicU64,
+}
+
+impl Residents {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Dismissal>>> {
+        self.dismissals.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn has_had_any(&self) -> bool {
+        self.started.load(Ordering::Relaxed) > 0
+    }
+
+    /// Returns the residents of one kind, the youngest first.
+    pub(crate) fn youngest_first(&self, residence: Residence) -> Vec<Arc<Dismissal>> {
+        self.lock().values().rev().filter(|dismissal| dismissal.residence == residence).cloned().collect()
+    }
+}
+
+/// An actor's entry among the residents, until this is dropped.
+pub(crate) struct Resident {
+    pub(super) residents: Arc<Residents>,
+    pub(super) dismissal: Arc<Dismissal>,
+    number: u64,
+}
+
+impl Resident {
+    pub(crate) fn new(residents: Arc<Residents>, dismissal: Arc<Dismissal>) -> Resident {
+        let number = residents.started.fetch_add(1, Ordering::Relaxed);
+        residents.lock().insert(number, dismissal.clone());
+        Resident { residents, dismissal, number }
+    }
+}
+
+impl Drop for Resident {
+    fn drop(&mut self) {
+        self.residents.lock().remove(&self.number);
+        self.dismissal.has_ended.store(true, Ordering::SeqCst);
+        self.dismissal.ended.notify_waiters();
+    }
+}
+
+/// Dismisses one resident, from any thread.
+pub(crate) struct Dismissal {
+    pub(super) residence: Residence,
+    is_requested: AtomicBool,
+    is_noticed: AtomicBool,
+    has_ended: AtomicBool,
+    actor: AtomicWaker,
+    ended: Notify,
+}
+
+impl Dismissal {
+    pub(crate) fn new(residence: Residence) -> Arc<Dismissal> {
+        Arc::new(Dismissal {
+            residence,
+            is_requested: false.into(),
+            is_noticed: false.into(),
+            has_ended: false.into(),
+            actor: AtomicWaker::new(),
+            ended: Notify::new(),
+        })
+    }
+
+    pub(crate) fn request(&self) {
+        self.is_requested.store(true, Ordering::Release);
+        self.actor.wake();
+    }
+
+    /// Returns true once, when the actor learns of the request.
+    pub(super) fn notice(&self, actor: &Waker) -> bool {
+        self.actor.register(actor);
+        self.is_requested.load(Ordering::Acquire) && !self.is_noticed.swap(true, Ordering::AcqRel)
+    }
+
+    /// Returns whether the actor takes no further messages.
+    pub(super) fn is_noticed(&self) -> bool {
+        self.is_noticed.load(Ordering::Acquire)
+    }
+
+    /// Waits until the actor has ended, for whichever reason.
+    pub(crate) async fn until_ended(&self) {
+        let ended = self.ended.notified();
+        if !self.has_ended.load(Ordering::SeqCst) {
+            ended.await;
+        }
+    }
+}
