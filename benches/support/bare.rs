@@ -41,6 +41,8 @@ pub fn role(arguments: &[String]) -> Option<ExitCode> {
         "worked" => node(Node::builder().service(work())),
         "signed" => node(Node::builder().secret(SECRET)),
         "member" => super::work::chinwag::member(rest),
+        "sessions" => super::work::sessions::host(rest[0].parse().expect("a number")),
+        "hub" => super::work::sessions::hub(rest[0].parse().expect("a number")),
         "answerer" => super::work::floor::answerer(),
         "relay" => super::work::floor::relay(),
         "subscriber" => super::work::nats::subscriber(rest),

@@ -76,6 +76,16 @@ impl Erlang {
             Row::One(nodes) | Row::OneLater(nodes) => (nodes, format!("work:one({nodes})")),
             Row::Call(nodes) => (nodes, format!("work:call({nodes})")),
         };
+        self.run(nodes, &expression, enter)
+    }
+
+    /// Returns the microseconds for each message, when one goes to each of so many processes of another node.
+    pub fn sessions(&self, count: usize) -> f64 {
+        self.run(2, &format!("work:sessions({count})"), &|_| {})
+    }
+
+    /// Starts nodes, and returns the figure that an expression prints on the first.
+    fn run(&self, nodes: usize, expression: &str, enter: &dyn Fn(usize)) -> f64 {
         enter(1);
         let port = TcpListener::bind("127.1.0.1:0").unwrap().local_addr().unwrap().port();
         let line =
@@ -86,7 +96,7 @@ impl Erlang {
         };
         let mut members: Vec<_> = (2..=nodes).map(|index| start(index, "work:member()")).collect();
         assert!(members.iter_mut().all(|member| line(member) == "up"), "an Erlang node does not start");
-        let said = line(&mut start(1, &expression));
+        let said = line(&mut start(1, expression));
         said.parse().unwrap_or_else(|_| panic!("the driver says {said:?}"))
     }
 }

@@ -19,6 +19,7 @@ pub mod chinwag;
 pub mod erlang;
 pub mod floor;
 pub mod nats;
+pub mod sessions;
 pub mod sharing;
 mod subscriber;
 #[cfg(target_os = "linux")]

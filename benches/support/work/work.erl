@@ -1,6 +1,6 @@
 %% The work of mod.rs on Erlang nodes. The driver is n@127.1.0.1, and prints one figure.
 -module(work).
--export([member/0, requests/3, stream/2, tell/1, burst/2, one/1, call/1]).
+-export([member/0, requests/3, stream/2, tell/1, burst/2, one/1, call/1, sessions/1, start_sessions/2]).
 
 %% Runs a member until its standard input ends.
 -spec member() -> no_return().
@@ -85,6 +85,35 @@ call(Nodes) ->
         timer:sleep(150),
         element(1, timer:tc(fun() -> ask(Sinks, {work, self(), work(text)}) end))
     end)).
+
+%% Says the microseconds for each message, when one goes to each of many processes of another node.
+-spec sessions(pos_integer()) -> no_return().
+sessions(Count) ->
+    [_, {sink, Node}] = sinks(2),
+    Sessions = erpc:call(Node, work, start_sessions, [Count, self()]),
+    Round = fun() ->
+        [Session ! {update, text()} || Session <- Sessions],
+        receive round -> ok end
+    end,
+    Round(),
+    say(1000 / Count * median(5, fun() ->
+        timer:sleep(300),
+        element(1, timer:tc(Round))
+    end)).
+
+-spec start_sessions(pos_integer(), pid()) -> [pid()].
+start_sessions(Count, Hub) ->
+    Updates = atomics:new(1, []),
+    [spawn(fun() -> session(Updates, Count, Hub) end) || _ <- lists:seq(1, Count)].
+
+-spec session(atomics:atomics_ref(), pos_integer(), pid()) -> no_return().
+session(Updates, Count, Hub) ->
+    receive {update, _} -> ok end,
+    case atomics:add_get(Updates, 1, 1) rem Count of
+        0 -> Hub ! round;
+        _ -> ok
+    end,
+    session(Updates, Count, Hub).
 
 -spec ask([{sink, node()}], tuple()) -> [integer()].
 ask(Sinks, Message) ->
