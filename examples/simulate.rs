@@ -10,7 +10,7 @@
 use std::{cell::RefCell, collections::BTreeSet, rc::Rc, time::Duration};
 
 use actix::{Actor, Context, Handler, Message};
-use chinwag::{Builder, CallError, Named, Node, NodeHandle, Offer};
+use chinwag::{Builder, CallError, Node, NodeHandle, Offer, takes};
 use chinwag_simulation::{Net, Simulation, Swarm};
 use serde::{Deserialize, Serialize};
 
@@ -19,14 +19,12 @@ use serde::{Deserialize, Serialize};
 #[rtype(result = "()")]
 struct Charge(String);
 
-impl Named for Charge {
-    const NAME: &str = "charge";
-}
-
 /// The orders that were paid. They outlast the nodes, as the rows of a database would.
 type Receipts = RefCell<Vec<String>>;
 
 struct Till(Rc<Receipts>);
+
+takes!(Till: Charge = "charge");
 
 impl Actor for Till {
     type Context = Context<Till>;
@@ -43,13 +41,13 @@ impl Handler<Charge> for Till {
 }
 
 fn shop(receipts: Rc<Receipts>) -> Builder {
-    let till = Offer::new("till", Till(receipts).start()).takes::<Charge>();
+    let till = Offer::new("till", Till(receipts).start()).takes_all();
     Node::builder().group("shop").offer(till)
 }
 
 /// A call that gets no answer goes to another till, although the first one may have performed it.
 async fn pay(node: NodeHandle, order: String) -> Result<(), CallError> {
-    node.group("shop").actor_for::<Charge>("till").any().idempotent().send(Charge(order)).await
+    node.group("shop").addr::<Till>("till").any().for_message::<Charge>().idempotent().send(Charge(order)).await
 }
 
 fn cluster(simulation: Simulation) -> Simulation {

@@ -15,34 +15,28 @@ use actix_web::{
     HttpResponse, Responder,
     web::{Data, Json, Path, ServiceConfig, get, post},
 };
-use chinwag::{CallError, Group, GroupActor, NodeHandle};
+use chinwag::{CallError, Group, GroupAddr, NodeHandle};
 use chinwag_entities::GroupExt;
 use serde::{Deserialize, Serialize};
 
 use super::{
     carts::{Cart, Put},
-    inventory::{Count, Reserve},
-    invoices::Next,
+    inventory::{Count, Inventory, Reserve},
+    invoices::{Invoices, Next},
 };
 
 /// The actors of the group.
 #[derive(Clone, Debug)]
 pub struct Shop {
-    reserve: GroupActor<Reserve>,
-    count: GroupActor<Count>,
-    next: GroupActor<Next>,
+    inventory: GroupAddr<Inventory>,
+    invoices: GroupAddr<Invoices>,
     group: Group,
 }
 
 impl Shop {
     pub fn new(node: &NodeHandle) -> Shop {
         let group = node.group("shop");
-        Shop {
-            reserve: group.actor_for("inventory"),
-            count: group.actor_for("inventory"),
-            next: group.actor_for("invoices"),
-            group,
-        }
+        Shop { inventory: group.addr("inventory"), invoices: group.addr("invoices"), group }
     }
 }
 
@@ -72,8 +66,8 @@ struct Order {
 async fn order(shop: Data<Shop>, order: Json<Order>) -> HttpResponse {
     let Order { item, count, city } = order.into_inner();
     let warehouse = match city {
-        Some(city) => shop.reserve.with("city", city).any(),
-        None => shop.reserve.any(),
+        Some(city) => shop.inventory.with("city", city).any(),
+        None => shop.inventory.any(),
     };
     match warehouse.send(Reserve { item, count }).await {
         Ok(Ok(left)) => HttpResponse::Ok().json(left),
@@ -91,7 +85,7 @@ struct Stock {
 }
 
 async fn stock(shop: Data<Shop>, item: Path<String>) -> HttpResponse {
-    match shop.count.all().send(Count { item: item.into_inner() }).await {
+    match shop.inventory.all().send(Count { item: item.into_inner() }).await {
         Ok(counts) => HttpResponse::Ok().json(Stock {
             total: counts.values.values().sum(),
             unanswered: counts.errors.iter().map(|(sid, why)| (sid.to_string(), why.to_string())).collect(),
@@ -108,7 +102,7 @@ async fn put_in_cart(shop: Data<Shop>, customer: Path<String>, item: String) -> 
 }
 
 async fn invoice(shop: Data<Shop>) -> HttpResponse {
-    match shop.next.any().send(Next).await {
+    match shop.invoices.any().send(Next).await {
         Ok(number) => HttpResponse::Ok().json(number),
         Err(why) => unavailable(why),
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use actix::{Actor, Context, Handler, Message};
-use chinwag::Named;
+use chinwag::takes;
 use serde::{Deserialize, Serialize};
 
 /// Takes items from the stock. The result is how many are left.
@@ -12,10 +12,6 @@ use serde::{Deserialize, Serialize};
 pub struct Reserve {
     pub item: String,
     pub count: u32,
-}
-
-impl Named for Reserve {
-    const NAME: &str = "reserve";
 }
 
 /// There are fewer items than an order needs.
@@ -31,14 +27,12 @@ pub struct Count {
     pub item: String,
 }
 
-impl Named for Count {
-    const NAME: &str = "count";
-}
-
 /// The actor.
 pub struct Inventory {
     stock: BTreeMap<String, u32>,
 }
+
+takes!(Inventory: Reserve = "reserve", Count = "count");
 
 impl Inventory {
     /// A warehouse with ten nuts and five bolts.

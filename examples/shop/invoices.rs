@@ -1,7 +1,7 @@
 //! The numbers of invoices, which no two invoices may share: the group has one instance of this actor.
 
 use actix::{Actor, Context, Handler, Message};
-use chinwag::{Named, Term};
+use chinwag::{Term, takes};
 use serde::{Deserialize, Serialize};
 
 /// Asks for the number of the next invoice.
@@ -9,15 +9,13 @@ use serde::{Deserialize, Serialize};
 #[rtype(result = "String")]
 pub struct Next;
 
-impl Named for Next {
-    const NAME: &str = "next";
-}
-
 /// The actor.
 pub struct Invoices {
     term: Term,
     last: u32,
 }
+
+takes!(Invoices: Next = "next");
 
 impl Invoices {
     /// An instance that starts to count in this term.

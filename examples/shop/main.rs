@@ -27,8 +27,8 @@ use chinwag_entities::{BuilderExt, Entities, Store};
 use self::{
     api::Shop,
     carts::{Cart, Put},
-    inventory::{Count, Inventory, Reserve},
-    invoices::{Invoices, Next},
+    inventory::Inventory,
+    invoices::Invoices,
 };
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -65,9 +65,9 @@ pub fn run(address: &str, city: &str, seeds: &[String]) -> Result<(), Box<dyn Er
         node.handle().tags().set("city", city).await?;
 
         let inventory = Inventory::stocked().start();
-        let inventory = Offer::new("inventory", inventory).takes::<Reserve>().takes::<Count>();
+        let inventory = Offer::new("inventory", inventory).takes_all();
         node.offer(inventory).await?;
-        node.group("shop").singleton("invoices", Invoices::new).takes::<Next>().start().await?;
+        node.group("shop").singleton("invoices", Invoices::new).takes_all().start().await?;
 
         let (shop, mount) = (Shop::new(node.handle()), node.mount());
         let app = move || App::new().app_data(Data::new(shop.clone())).configure(api::routes).configure(mount.clone());

@@ -1,11 +1,11 @@
 //! The tutorial's `src/board.rs`, which all steps share.
 
 use actix::{Actor, Context, Handler, Message};
-use chinwag::{Builder, Named, Node, Offer};
+use chinwag::{Builder, Node, Offer, takes};
 use serde::{Deserialize, Serialize};
 
 #[derive(Default)]
-struct Board {
+pub struct Board {
     notes: Vec<String>,
 }
 
@@ -16,10 +16,6 @@ impl Actor for Board {
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
 pub struct PinNote(pub String);
-
-impl Named for PinNote {
-    const NAME: &str = "pin";
-}
 
 impl Handler<PinNote> for Board {
     type Result = ();
@@ -33,10 +29,6 @@ impl Handler<PinNote> for Board {
 #[rtype(result = "usize")]
 pub struct CountNotes;
 
-impl Named for CountNotes {
-    const NAME: &str = "count";
-}
-
 impl Handler<CountNotes> for Board {
     type Result = usize;
 
@@ -45,9 +37,11 @@ impl Handler<CountNotes> for Board {
     }
 }
 
+takes!(Board: PinNote = "pin", CountNotes = "count");
+
 /// Starts an empty board, and describes a node that offers it.
 pub fn node() -> Builder {
     let board = Board::default().start();
-    let offer = Offer::new("board", board).takes::<PinNote>().takes::<CountNotes>();
+    let offer = Offer::new("board", board).takes_all();
     Node::builder().group("town").offer(offer)
 }

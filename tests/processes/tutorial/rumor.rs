@@ -8,7 +8,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let node = board::node().port(port).join("127.0.0.1:8080").join("127.0.0.1:8081").start().await?;
     node.ready().await?;
 
-    let boards = node.group("town").actor_for::<board::PinNote>("board");
+    let boards = node.group("town").addr::<board::Board>("board");
     boards.gossip(board::PinNote(format!("hello from {port}"))).await?;
     println!("{port} has said hello");
 

@@ -8,7 +8,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let node = board::node().port(port).join("127.0.0.1:8080").join("127.0.0.1:8081").start().await?;
     node.ready().await?;
 
-    let boards = node.group("town").actor_for::<board::CountNotes>("board");
+    let boards = node.group("town").addr::<board::Board>("board");
     let counts = boards.all().send(board::CountNotes).await?;
     for (member, count) in &counts.values {
         println!("notes on {member}: {count}");

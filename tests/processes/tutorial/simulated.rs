@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use chinwag_simulation::{Net, Simulation};
 
-use super::board::{self, CountNotes, PinNote};
+use super::board::{self, Board, CountNotes, PinNote};
 
 fn cluster(simulation: Simulation) -> Simulation {
     simulation.nodes(3).build_nodes(|_, _| board::node())
 }
 
 async fn count_notes(net: &Net) -> Vec<usize> {
-    let boards = net.node(0).group("town").actor_for::<CountNotes>("board");
+    let boards = net.node(0).group("town").addr::<Board>("board");
     let counts = boards.all().send(CountNotes).await.unwrap();
     counts.values.into_values().collect()
 }
@@ -20,7 +20,7 @@ async fn count_notes(net: &Net) -> Vec<usize> {
 #[ignore = "it fails on purpose, and another test reads its report"]
 fn a_note_survives_a_restart() {
     Simulation::test(0..10, cluster, async |net| {
-        let boards = net.node(0).group("town").actor_for::<PinNote>("board");
+        let boards = net.node(0).group("town").addr::<Board>("board");
         boards.gossip(PinNote("hello".to_owned())).await.unwrap();
         net.advance(Duration::from_secs(5)).await;
         assert_eq!(count_notes(&net).await, [1, 1, 1]);
