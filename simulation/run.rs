@@ -26,7 +26,7 @@ use super::{
     edits::{calls, chronicle::Occurrence},
     gid,
     machine::runtime,
-    scenario::{Action, Audience, Edit, GroupChange, Link, SETTLED, Scenario, TICK, strike::strike},
+    scenario::{Action, Audience, Demand, Edit, GroupChange, Link, SETTLED, Scenario, TICK, strike::strike},
     testing::{
         activities::Activity,
         application::Application,
@@ -210,7 +210,8 @@ impl Scenario {
             simulation.setup.on_start(chains::start);
         }
         if self.has_client(Operation::needs_singleton) {
-            simulation.setup.on_start(singletons::start);
+            let has_fence = self.demands(Demand::Succession);
+            simulation.setup.on_start(move |net, node| singletons::start(net, node, has_fence));
         }
         if self.has_client(Operation::needs_desk) {
             simulation.setup.on_start(sessions::start);

@@ -1,9 +1,8 @@
 //! What an application puts on a node from its start, whether the node is real or simulated.
 
-use std::{fmt::Display, time::Duration};
+use std::{fmt::Display, pin::Pin, time::Duration};
 
 use chinwag_protocol::{call::CallError, identity::Gid, wire::Limits};
-use futures_util::future::BoxFuture;
 
 use super::environment::NewPart;
 use crate::{
@@ -62,7 +61,8 @@ pub async fn enter_groups(node: &NodeHandle, groups: &[Gid]) {
 
 /// Makes a node a candidate for a singleton.
 #[doc(hidden)]
-pub type StartSingleton = Box<dyn FnOnce(&NodeHandle) -> BoxFuture<'static, Result<(), CallError>> + Send + Sync>;
+pub type StartSingleton =
+    Box<dyn FnOnce(&NodeHandle) -> Pin<Box<dyn Future<Output = Result<(), CallError>> + Send>> + Send + Sync>;
 
 /// The actors that a node starts with. It is not ready until it offers them.
 pub struct FirstOffers {

@@ -34,15 +34,6 @@ impl ResidentsPart {
         let left = stage.borrow().time_left(time.now()).saturating_sub(reserve);
         let _ = timeout_at(time.clock.after(left), awaited).await;
     }
-
-    /// Dismisses the youngest first, because an actor usually says goodbye to one that was there before it.
-    fn dismiss(&self, residence: Residence) -> Vec<Arc<Dismissal>> {
-        let dismissals = self.wiring.stage.residents.youngest_first(residence);
-        for dismissal in &dismissals {
-            dismissal.request();
-        }
-        dismissals
-    }
 }
 
 async fn until_ended(dismissals: &[Arc<Dismissal>]) {
@@ -62,9 +53,9 @@ impl Part for ResidentsPart {
         let others = stage.until(|lifecycle| lifecycle.waits_for().all(|(part, _)| part == ResidentsPart::NAME));
         self.wait_leaving(LAST_WORDS_TIME, others).await;
         progress.waits_for("actors to handle their last messages");
-        let started = self.dismiss(Residence::Started);
+        let started = stage.residents.dismiss(Residence::Started);
         self.wait_leaving(LAST_WORDS_TIME / 2, until_ended(&started)).await;
-        until_ended(&self.dismiss(Residence::Offered)).await;
+        until_ended(&stage.residents.dismiss(Residence::Offered)).await;
         until_ended(&started).await;
         progress.waits_for("the messages that actors have sent when they stopped");
         budgets.posted.until_empty().await;

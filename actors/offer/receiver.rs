@@ -1,13 +1,12 @@
 //! Messages that can reach an actor of another node, and the addresses of actors in this program that take them.
 
-use std::{fmt, sync::Arc};
+use std::{fmt, pin::Pin, sync::Arc};
 
 use actix::{Actor, Addr, Handler, Message, Recipient, WeakAddr, WeakRecipient, dev::ToEnvelope};
 use chinwag_protocol::{
     call::CallError,
     value::{ConversionError, Text},
 };
-use futures_util::future::BoxFuture;
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
@@ -179,7 +178,7 @@ pub trait Instance: Clone + Send + Sync + 'static {
 
     /// Lets an actor that the node has created answer the messages that it has, and then stops it.
     #[doc(hidden)]
-    fn finish(&self) -> BoxFuture<'static, ()> {
+    fn finish(&self) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         Box::pin(std::future::ready(()))
     }
 }
@@ -291,7 +290,7 @@ impl<A: Actor> Instance for Created<A> {
         !self.actor.has_ended()
     }
 
-    fn finish(&self) -> BoxFuture<'static, ()> {
+    fn finish(&self) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         let Created { actor, work } = self.clone();
         Box::pin(async move {
             work.until_idle().await;

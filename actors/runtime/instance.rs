@@ -74,7 +74,7 @@ impl<A: Actor<Context = Context<A>>> ActorInstance<A> {
     fn run(&mut self, task: &mut task::Context<'_>) -> Poll<Result<InstanceEnd<A>, Panic>> {
         let (actor, mailbox) = self.actor.as_mut().zip(self.mailbox.as_ref()).ok_or(Panic)?;
         let is_dismissed = mailbox.messages.borrow_mut().poll_dismissal(task);
-        let _last_words = is_dismissed.then(LastWords::begin);
+        let _last_words = (is_dismissed || mailbox.messages.borrow().is_node_ending()).then(LastWords::begin);
         if mailbox.is_restarting.get() {
             mailbox.messages.borrow_mut().queue.gather(task);
         }

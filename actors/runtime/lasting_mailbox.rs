@@ -142,6 +142,10 @@ impl<A: Actor> LastingMailbox<A> {
         }
     }
 
+    pub(super) fn is_node_ending(&self) -> bool {
+        self.occupation.as_ref().is_some_and(|occupation| occupation.resident.residents.are_ending())
+    }
+
     pub(super) fn is_busy(&self) -> bool {
         self.occupation.as_ref().is_some_and(|occupation| occupation.busy.is_some())
     }

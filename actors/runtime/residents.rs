@@ -35,6 +35,7 @@ pub(crate) struct Residents {
     /// In the order of their starts.
     dismissals: Mutex<BTreeMap<u64, Arc<Dismissal>>>,
     started: AtomicU64,
+    are_ending: AtomicBool,
 }
 
 impl Residents {
@@ -46,9 +47,20 @@ impl Residents {
         self.started.load(Ordering::Relaxed) > 0
     }
 
-    /// Returns the residents of one kind, the youngest first.
-    pub(crate) fn youngest_first(&self, residence: Residence) -> Vec<Arc<Dismissal>> {
-        self.lock().values().rev().filter(|dismissal| dismissal.residence == residence).cloned().collect()
+    /// Dismisses the residents of one kind. The youngest comes first, because an actor usually says goodbye to one that was there before it.
+    pub(crate) fn dismiss(&self, residence: Residence) -> Vec<Arc<Dismissal>> {
+        self.are_ending.store(true, Ordering::Release);
+        let dismissals =
+            Vec::from_iter(self.lock().values().rev().filter(|dismissal| dismissal.residence == residence).cloned());
+        for dismissal in &dismissals {
+            dismissal.request();
+        }
+        dismissals
+    }
+
+    /// Returns whether the first residents have been dismissed. The others may still pass their goodbyes on.
+    pub(super) fn are_ending(&self) -> bool {
+        self.are_ending.load(Ordering::Acquire)
     }
 }
 

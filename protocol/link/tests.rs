@@ -170,7 +170,7 @@ fn new_streams_displace_idle_ones_and_none_whose_letters_wait() {
     let (mut streams, mut ids) = (Streams::default(), 0..);
     let [waiting, idle] = [(); 2].map(|()| streams.open(|| ids.next().unwrap()));
     streams.window(waiting).unwrap().take(1);
-    (0..20_000).for_each(|_| _ = streams.open(|| ids.next().unwrap()));
+    (0..270_000).for_each(|_| _ = streams.open(|| ids.next().unwrap()));
     assert!(streams.window(waiting).is_some() && streams.window(idle).is_none());
 }
 

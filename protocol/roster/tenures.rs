@@ -36,10 +36,21 @@ impl Rosters {
         !gid.is_all() && self.has_removed(gid, &self.me)
     }
 
+    /// Returns whether a shared put has left this member out. That shows its removal even if the bound on removals has dropped the mark.
+    fn has_lost_seat(&self, gid: &Gid) -> bool {
+        self.rosters.get(gid).is_some_and(|roster| {
+            matches!(roster.tenure, Tenure::Listed { .. })
+                && roster.follows
+                && roster.private.is_empty()
+                && roster.shared().put().is_some()
+                && !roster.shares(&self.me, &self.declarations)
+        })
+    }
+
     /// Brings the tenure up to date after a view has come or gone, or the seat of this node may have changed.
     pub(super) fn update_tenure(&mut self, gid: &Gid, groups: &Groups) {
-        let is_removed = !groups.has(gid) || self.has_left_gossip(gid);
         let is_listed = groups.lists(gid, &self.me);
+        let is_removed = !groups.has(gid) || self.has_left_gossip(gid) || !is_listed && self.has_lost_seat(gid);
         let Some(roster) = self.rosters.get_mut(gid) else { return };
         let is_own_view = roster.private.base.is_some();
         let tenure =

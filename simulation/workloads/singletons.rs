@@ -8,7 +8,10 @@ use std::{
 };
 
 use actix::{Actor, AsyncContext as _, Context, Handler, WrapFuture as _};
-use chinwag_actors::offer::{RemoteRecipient, Term};
+use chinwag_actors::{
+    handle::Group,
+    offer::{RemoteRecipient, Term},
+};
 use chinwag_protocol::call::{CallError, ErrorKind};
 use tokio::time::sleep;
 
@@ -20,6 +23,9 @@ pub(crate) const METHOD: &str = "work";
 
 /// How long an instance is busy with each message, so that it has a mailbox to hand over.
 const WORK_TIME: Duration = Duration::from_millis(20);
+
+/// How often an instance with a fence writes to its database.
+const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// For each node, the addresses of the singleton on all nodes, as it has made them at its start.
 #[derive(Default)]
@@ -50,10 +56,24 @@ struct Leader {
     /// The index of its own tenure.
     index: usize,
     record: Record,
+    term: Term,
+    /// Set if the instances share a database that refuses lower terms. It has seen those of all tenures.
+    fenced_in: Option<Group>,
 }
 
 impl Actor for Leader {
     type Context = Context<Leader>;
+
+    fn started(&mut self, context: &mut Context<Leader>) {
+        let Some(group) = self.fenced_in.clone() else { return };
+        context.run_interval(WRITE_INTERVAL, move |leader, _| {
+            let highest = leader.tenures.lock().iter().map(|tenure| tenure.term).max();
+            if let Some(higher) = highest.filter(|highest| *highest > leader.term) {
+                // an error means that the node stops
+                let _ = group.report_term(ACTOR, higher);
+            }
+        });
+    }
 
     fn stopped(&mut self, _: &mut Context<Leader>) {
         self.tenures.lock()[self.index].to = Moment::elapsed();
@@ -70,7 +90,8 @@ impl Handler<Work> for Leader {
 }
 
 /// Makes a node that has started a candidate.
-pub(crate) async fn start(net: Net, node: usize) {
+pub(crate) async fn start(net: Net, node: usize, has_fence: bool) {
+    let fenced_in = has_fence.then(|| net.node(node).group(net.group()));
     let tenures = Tenures::clone(&net.state());
     let leader = net.node(node).group(net.group()).actor(ACTOR, METHOD);
     let addresses = (0..net.len()).map(|host| leader.on(&net.addr(host))).collect();
@@ -80,7 +101,13 @@ pub(crate) async fn start(net: Net, node: usize) {
     let make = move |term| {
         let mut all = tenures.lock();
         all.push(Tenure { process: (node, life), term, from: Moment::elapsed(), to: Duration::MAX });
-        Leader { tenures: tenures.clone(), index: all.len() - 1, record: record.clone() }
+        Leader {
+            tenures: tenures.clone(),
+            index: all.len() - 1,
+            record: record.clone(),
+            term,
+            fenced_in: fenced_in.clone(),
+        }
     };
     // an error means that the node stops
     let _ = net.node(node).group(net.group()).singleton(ACTOR, make).handles::<Work>(METHOD).start().await;

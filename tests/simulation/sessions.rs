@@ -138,8 +138,9 @@ fn a_rolling_restart_fails_no_call_on_a_singleton_and_keeps_its_messages_in_orde
                 for number in 0..300 {
                     let turn = Turn::Work(number, 20);
                     match number % 60 {
-                        29 => chief.send(turn).await,
-                        59 => group.call("chief", "turn", (turn,)).await,
+                        29 | 59 => chief.send(turn).await,
+                        // an untyped call has no order with one-way messages
+                        30 => group.call("chief", "turn", (turn,)).await,
                         _ => chief.tell(turn).await,
                     }
                     .unwrap();
