@@ -7,7 +7,7 @@
 //! ```
 
 use std::{
-    any::Any,
+    cell::Cell,
     io,
     net::{IpAddr, SocketAddr, TcpListener},
     path::PathBuf,
@@ -289,8 +289,13 @@ fn hosts(me: &NodeAddr, bound: IpAddr, config: &Config) -> Hosts {
 struct Start {
     plan: Plan,
     ready: oneshot::Sender<NodeHandle>,
-    /// Dropped with the worker and its last connection.
+    /// Dropped with the worker's thread.
     closed: oneshot::Sender<()>,
+}
+
+thread_local! {
+    /// Dropped after all tasks of a worker, so that its connections are closed by then, and the actors on its thread have stopped.
+    static UNTIL_THREAD_ENDS: Cell<Option<oneshot::Sender<()>>> = const { Cell::new(None) };
 }
 
 /// Starts the server with one worker, on whose thread the node's actors run, so that a call crosses no thread.
@@ -305,18 +310,17 @@ fn serve(
     let running: Arc<OnceLock<NodeHandle>> = Arc::default();
     let serving = state.clone();
     listen(listener, tls, serving, report, move || {
-        let mut held: Box<dyn Any> = Box::new(());
         // the actors of a worker that died are gone; its successor serves their addresses, whose calls fail with `Crashed`
         if let Some(Start { plan, ready, closed }) = start.lock().unwrap_or_else(PoisonError::into_inner).take() {
             let node = running.get_or_init(|| plan.start());
             node.set_being_built(true);
             // an error means that nobody waits for the node to start
             let _ = ready.send(node.clone());
-            held = Box::new(closed);
+            UNTIL_THREAD_ENDS.set(Some(closed));
         }
         // there is none if the first worker died while it started the node
         let node = running.get().cloned()?;
-        Some(Served { crossing: Crossing::new(&node), node, state: state.clone(), _held: held })
+        Some(Served { crossing: Crossing::new(&node), node, state: state.clone(), _held: Box::new(()) })
     })
 }
 
@@ -348,7 +352,7 @@ async fn until_stopped(
     if let Some((handle, _)) = checks {
         handle.stop(false).await;
     }
-    // the server does not wait for its worker, so this waits until the sender is dropped with the last connection
+    // the server does not wait for its worker, so this waits until the sender is dropped with the worker's thread
     let _ = tokio::time::timeout(CALLS_TIME, closed).await;
     // an error means that nobody waits for the end
     let _ = gone.send(true);

@@ -15,7 +15,6 @@
 //! most waits behind another.
 
 use std::{
-    any::Any,
     cell::{Cell, RefCell},
     collections::BTreeMap,
     io,
@@ -104,7 +103,6 @@ impl Links {
             unread: None,
             has_ended: false,
             lingering: None,
-            _held: None,
         })
     }
 
@@ -252,16 +250,6 @@ pub(crate) struct Accepted<T> {
     has_ended: bool,
     /// Set once the server has ended its direction.
     lingering: Option<Box<Lingering>>,
-    /// Dropped after `io`, because fields are dropped in order.
-    _held: Option<Rc<dyn Any>>,
-}
-
-impl<T> Accepted<T> {
-    /// Keeps a value until the socket is closed.
-    pub(super) fn holding(mut self, held: Rc<dyn Any>) -> Accepted<T> {
-        self._held = Some(held);
-        self
-    }
 }
 
 /// An answer that the client does not read.

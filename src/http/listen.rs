@@ -149,22 +149,19 @@ where
         let upgraded = served.clone();
         let http = http.upgrade(fn_service(move |(request, framed)| upgrade(request, framed, upgraded.clone())));
         let http = http.h1(server::service(served.clone()));
-        // A node counts as stopped once this is dropped, and actix-http drops a connection's service before its socket.
-        let held = Rc::new(served);
         fn_service(move |socket: TcpStream| {
             let peer: Option<SocketAddr> = socket.peer_addr().ok();
             // an answer must not wait until the one before it is acknowledged; a socket that has failed says so when it is read
             let _ = socket.set_nodelay(true);
             let opening = open(socket);
             let links = links.clone();
-            let held = held.clone();
             async move {
                 let stream = opening.await.map_err(DispatchError::Io)?;
                 let accepted = links.accept(stream, peer).ok_or_else(|| {
                     log::warn!(target: "chinwag::http", "refused a connection: {most} others have calls under way");
                     DispatchError::Io(io::Error::other("too many connections"))
                 })?;
-                Ok((accepted.holding(held), peer))
+                Ok((accepted, peer))
             }
         })
         .and_then(http)

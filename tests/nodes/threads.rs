@@ -196,3 +196,30 @@ async fn a_node_answers_while_its_actor_keeps_sending_to_itself() {
     host.drain().await;
     assert!(host.not_handed_over().is_empty(), "{:?}", host.not_handed_over());
 }
+
+#[actix::test]
+async fn an_actor_that_was_started_on_the_nodes_thread_has_stopped_when_the_drain_returns() {
+    struct Child(mpsc::Sender<()>);
+
+    impl Actor for Child {
+        type Context = Context<Child>;
+
+        fn started(&mut self, context: &mut Context<Child>) {
+            context.run_interval(Duration::from_secs(1), |_, _| {});
+        }
+
+        fn stopped(&mut self, _: &mut Context<Child>) {
+            // it saves its state
+            std::thread::sleep(Duration::from_millis(50));
+            self.0.send(()).unwrap();
+        }
+    }
+
+    let (say, stops) = mpsc::channel();
+    let parent = Offer::supervised("parent", move |_| {
+        Child(say.clone()).start();
+        Numbers::default()
+    });
+    Node::builder().port(0).offer(parent.handles::<Number>("take")).start().await.unwrap().drain().await;
+    assert_eq!(stops.try_recv(), Ok(()));
+}
