@@ -128,6 +128,9 @@ pub(super) fn keep_saving(
         }
         let Some(state) = weak.upgrade() else { return };
         if is_frozen {
+            if let Some(membership) = &membership {
+                membership.borrow().record_failures(recorder, &state);
+            }
             return;
         }
         recorder.life(state.standing.life());

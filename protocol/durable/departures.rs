@@ -150,6 +150,26 @@ impl DepartureLog {
         changes
     }
 
+    /// Returns only the failures that the file lacks.
+    pub(super) fn failures(
+        &mut self,
+        swim: &Swim<Nid>,
+        addresses: &AddressBook,
+        now: Duration,
+        clock: u64,
+    ) -> Vec<Change> {
+        let started = (clock / 1_000).saturating_sub(now.as_millis() as u64);
+        let mut changes = Vec::new();
+        for (nid, departure) in swim.departed().filter(|(_, departure)| !departure.has_left) {
+            if self.stored.insert(nid, departure) != Some(departure)
+                && let Some(node) = addresses.address(&nid)
+            {
+                changes.push(Change::Set(key(&nid), self.text(node, &departure, started)));
+            }
+        }
+        changes
+    }
+
     /// Returns the entry of a member. This process has `started` at a time in milliseconds since 1970.
     fn text(&self, node: &NodeAddr, departure: &Departure, started: u64) -> String {
         let status = if departure.has_left { "left" } else { "failed" };

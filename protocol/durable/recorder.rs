@@ -175,6 +175,14 @@ impl Recorder {
         }
     }
 
+    /// Records only the members that have failed. A node that is stopping keeps those that stop with it, and later joins through them.
+    #[doc(hidden)]
+    pub fn failures(&mut self, swim: &Swim<Nid>, addresses: &AddressBook, now: Duration, clock: u64) {
+        for change in self.departures.failures(swim, addresses, now, clock) {
+            self.take_in(change);
+        }
+    }
+
     /// Records the rosters and their views. Returns the groups that are too large to be stored.
     #[doc(hidden)]
     pub fn rosters(&mut self, rosters: &Rosters, groups: &Groups) -> Vec<Gid> {

@@ -256,6 +256,11 @@ impl MembershipState {
         recorder.departures(&self.swim, &self.addresses, state.now(), state.time_of_day());
     }
 
+    /// Records the verdicts that come while the node stops.
+    pub(crate) fn record_failures(&self, recorder: &mut Recorder, state: &NodeState) {
+        recorder.failures(&self.swim, &self.addresses, state.now(), state.time_of_day());
+    }
+
     /// Wakes the tasks that wait until this node has heard from the members on its disk.
     pub(super) fn notice_recall(&mut self) {
         if std::mem::replace(&mut self.is_recalling, self.swim.is_recalling()) {
