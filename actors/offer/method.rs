@@ -2,6 +2,7 @@
 
 use std::{
     any::Any,
+    panic::{AssertUnwindSafe, catch_unwind},
     sync::{
         Arc, Weak,
         atomic::{AtomicBool, Ordering},
@@ -34,8 +35,7 @@ use crate::{
     },
     runtime::{
         errors::{crashed, has_stopped, stopping},
-        ferry::NotSent,
-        mailbox::{Receiver, Unanswered},
+        mailbox::{Receiver, Sent, Unanswered},
     },
     service::Scope,
     wiring::{caller::Caller, node_wiring::NodeWiring, reading::reading_as, tags::check_tags},
@@ -168,28 +168,45 @@ trait TypedMethod: Performs<Values> + Performs<Packed> + Any {
 
 impl<M: RemoteMessage, F: Form> Performs<F> for LocalAddress<M> {
     fn perform(&self, form: F, call: &mut Invocation<'_>) -> Result<Response<F::Answer>, CallError> {
-        let message = form.read(&call.request.call).map_err(|why| call.name.malformed(why))?;
         let name = call.name.clone();
         let ferry = call.seat.as_ref().and_then(|seat| seat.ferry(call.request));
-        let sent = match (self, ferry) {
-            (LocalAddress::Plain(receiver), Some(ferry)) => {
-                let receiver = receiver.clone();
-                let carried = ferry.carry(move || receiver.send(message));
-                let seat = call.seat.take();
-                return Ok(Response::Later(Box::pin(
-                    carried
-                        .map(move |result| answer::<M, F>(result.map_err(|NotSent| has_stopped(&name))?, seat, &name)),
-                )));
-            }
-            (LocalAddress::Plain(receiver), None) => receiver.send(message),
-            (LocalAddress::Scoped(send), ferry) => {
-                ferry.inspect(|ferry| ferry.flush());
-                send(message, call.handle())
-            }
+        if let (Some(ferry), LocalAddress::Plain(receiver), Some(message)) = (ferry, self, form.packed()) {
+            let carried = ferry.carry(send_later(receiver.clone(), message.clone(), call));
+            let mut seat = call.seat.take();
+            return Ok(Response::Later(Box::pin(carried.map(move |result| {
+                if let Some(seat) = seat.take_if(|_| result.is_err()) {
+                    seat.refused();
+                }
+                answer::<M, F>(result?, seat, &name)
+            }))));
+        }
+        if let Some(ferry) = ferry {
+            ferry.flush();
+        }
+        let message = form.read(&call.request.call).map_err(|why| name.malformed(why))?;
+        let sent = match self {
+            LocalAddress::Plain(receiver) => receiver.send(message),
+            LocalAddress::Scoped(send) => send(message, call.handle()),
         };
         let sent = sent.ok_or_else(|| has_stopped(call.name))?;
         let seat = call.seat.take();
         Ok(Response::Later(Box::pin(sent.map(move |result| answer::<M, F>(result, seat, &name)))))
+    }
+}
+
+/// Returns what reads a message and puts it into the mailbox, on any thread.
+fn send_later<M: RemoteMessage>(
+    receiver: Receiver<M>,
+    message: Packed,
+    call: &Invocation<'_>,
+) -> impl FnOnce() -> Result<Sent<M>, CallError> + Send + use<M> {
+    let name = call.name.clone();
+    let wiring = call.wiring.clone();
+    move || {
+        // the code that reads a message is the application's, and may panic
+        let read = reading_as(Caller::new(wiring), || catch_unwind(AssertUnwindSafe(|| Packed::read(&message))));
+        let message = read.map_err(|_| crashed(&name))?.map_err(|why| name.malformed(why))?;
+        receiver.send(message).ok_or_else(|| has_stopped(&name))
     }
 }
 

@@ -21,6 +21,11 @@ pub(crate) trait Form: Sized + 'static {
 
     fn read<M: DeserializeOwned>(self, call: &Call) -> Result<M, ConversionError>;
 
+    /// Returns the message if another thread can read it.
+    fn packed(&self) -> Option<&Packed> {
+        None
+    }
+
     fn answer<R: Serialize + DeserializeOwned>(result: &R) -> Result<Self::Answer, CallError>;
 
     /// Whether an answer holds an error that the handler has returned.
@@ -67,6 +72,10 @@ impl Form for Packed {
 
     fn read<M: DeserializeOwned>(self, _: &Call) -> Result<M, ConversionError> {
         Packed::read(&self)
+    }
+
+    fn packed(&self) -> Option<&Packed> {
+        Some(self)
     }
 
     fn answer<R: Serialize + DeserializeOwned>(result: &R) -> Result<Packed, CallError> {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! the node's thread                                the actor's thread
-//! calls gather while the last batch crosses   ->   puts a few into the mailbox, lets the actor run, and goes on
+//! calls gather while the last batch crosses   ->   reads a few into the mailbox, lets the actor run, and goes on
 //! looks for their answers                     <-   the batch is over, or has taken too long
 //! ```
 //!
@@ -11,11 +11,15 @@
 use std::{
     future::poll_fn,
     pin::pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError, Weak,
+        atomic::{AtomicBool, Ordering},
+    },
     task::{Context, Poll, Waker},
 };
 
 use actix::{ArbiterHandle, Message};
+use chinwag_protocol::call::CallError;
 use futures_util::{FutureExt as _, future::Either};
 use tokio::task::unconstrained;
 
@@ -32,6 +36,8 @@ pub(crate) struct Ferry {
     home: Home,
     /// `None` while no task carries calls.
     batches: Mutex<Option<Batches>>,
+    /// Whether the last batch had several calls.
+    was_shared: AtomicBool,
 }
 
 /// A caller that gives up drops its call.
@@ -43,17 +49,14 @@ struct Batches {
     next: Batch,
 }
 
-/// The actor had stopped, and has not got the call.
-pub(crate) struct NotSent;
-
 impl Ferry {
     fn lock(&self) -> MutexGuard<'_, Option<Batches>> {
         self.batches.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns whether calls are on their way, so that the next one has to follow them.
+    /// Returns whether calls are on their way, so that the next one has to follow them, or have lately come together.
     pub(crate) fn is_in_use(&self) -> bool {
-        self.lock().is_some()
+        self.was_shared.load(Ordering::Relaxed) || self.lock().is_some()
     }
 
     /// Returns whether the actor is known to run where calls need no ferry, or can use none.
@@ -65,15 +68,15 @@ impl Ferry {
     pub(crate) fn carry<M, S>(
         self: &Arc<Ferry>,
         send: S,
-    ) -> impl Future<Output = Result<Option<M::Result>, NotSent>> + use<M, S>
+    ) -> impl Future<Output = Result<Option<M::Result>, CallError>> + use<M, S>
     where
         M: Message<Result: Send> + Send + 'static,
-        S: FnOnce() -> Option<Sent<M>> + Send + 'static,
+        S: FnOnce() -> Result<Sent<M>, CallError> + Send + 'static,
     {
         let Some(thread) = self.home.elsewhere() else { return Either::Left(locate(self.home.clone(), send())) };
         let call = Arc::new(SharedCall(Mutex::new(CallState {
             send: Some(send),
-            sent: None,
+            sent: Ok(Sent::Ended(None)),
             waker: Some(Waker::noop().clone()),
         })));
         self.add(thread, Arc::<SharedCall<M, S>>::downgrade(&call));
@@ -109,15 +112,18 @@ impl Ferry {
     async fn run(self: Arc<Ferry>, thread: ArbiterHandle) {
         while let Some(batch) = self.next_batch() {
             let there = Arc::downgrade(&batch);
-            let mut steps = 0;
+            let mut sent = 0..0;
+            self.was_shared.store(batch.len() > 1, Ordering::Relaxed);
             let step = move || {
                 let Some(batch) = there.upgrade() else { return false };
-                let Some(calls) = batch.chunks(MAX_AT_ONCE).nth(steps) else { return false };
-                steps += 1;
-                for call in calls.iter().filter_map(Weak::upgrade) {
+                for call in batch[sent.clone()].iter().filter_map(Weak::upgrade) {
+                    call.collect();
+                }
+                sent = sent.end..batch.len().min(sent.end + MAX_AT_ONCE);
+                for call in batch[sent.clone()].iter().filter_map(Weak::upgrade) {
                     call.send();
                 }
-                true
+                !sent.is_empty()
             };
             cross(&thread, step).await;
             for call in batch.iter().filter_map(Weak::upgrade) {
@@ -131,10 +137,10 @@ impl Ferry {
 /// Waits for an answer, and learns the actor's thread from it.
 async fn locate<M: Message<Result: Send> + Send>(
     home: Home,
-    sent: Option<Sent<M>>,
-) -> Result<Option<M::Result>, NotSent> {
+    sent: Result<Sent<M>, CallError>,
+) -> Result<Option<M::Result>, CallError> {
     // a task that has used up its budget would be woken by its own thread
-    let mut sent = pin!(unconstrained(sent.ok_or(NotSent)?));
+    let mut sent = pin!(unconstrained(sent?));
     Ok(poll_fn(|task| home.locate(task, &mut |task| sent.as_mut().poll(task))).await)
 }
 
@@ -142,6 +148,9 @@ async fn locate<M: Message<Result: Send> + Send>(
 trait CarriedCall: Send + Sync {
     /// Puts the message into the mailbox, unless it is there.
     fn send(&self);
+
+    /// Takes the answer if it is there. Memory is freed faster by the thread that has allocated it.
+    fn collect(&self);
 
     /// Lets the caller wait for the answer. Until now, that has woken no thread.
     fn release(&self);
@@ -151,7 +160,7 @@ struct SharedCall<M: Message<Result: Send> + Send + 'static, S>(Mutex<CallState<
 
 struct CallState<M: Message<Result: Send> + Send + 'static, S> {
     send: Option<S>,
-    sent: Option<Sent<M>>,
+    sent: Result<Sent<M>, CallError>,
     /// `None` once the call is released.
     waker: Option<Waker>,
 }
@@ -161,21 +170,31 @@ impl<M: Message<Result: Send> + Send, S> SharedCall<M, S> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn poll(&self, task: &mut Context<'_>) -> Poll<Result<Option<M::Result>, NotSent>> {
+    fn poll(&self, task: &mut Context<'_>) -> Poll<Result<Option<M::Result>, CallError>> {
         let mut call = self.lock();
         if let Some(waker) = &mut call.waker {
             waker.clone_from(task.waker());
             return Poll::Pending;
         }
-        call.sent.as_mut().ok_or(NotSent)?.poll_unpin(task).map(Ok)
+        call.sent.as_mut().map_err(|why| why.clone())?.poll_unpin(task).map(Ok)
     }
 }
 
-impl<M: Message<Result: Send> + Send, S: FnOnce() -> Option<Sent<M>> + Send> CarriedCall for SharedCall<M, S> {
+impl<M: Message<Result: Send> + Send, S: FnOnce() -> Result<Sent<M>, CallError> + Send> CarriedCall
+    for SharedCall<M, S>
+{
     fn send(&self) {
         let mut call = self.lock();
         if let Some(send) = call.send.take() {
             call.sent = send();
+        }
+    }
+
+    fn collect(&self) {
+        if let CallState { sent: Ok(sent), waker: Some(_), .. } = &mut *self.lock()
+            && let Poll::Ready(result) = sent.poll_unpin(&mut Context::from_waker(Waker::noop()))
+        {
+            *sent = Sent::Ended(result);
         }
     }
 
