@@ -27,7 +27,7 @@ use crate::{
         letters::{Letters, LoneOutcome, Outcomes},
         span::Span,
     },
-    runtime::{errors::unknown_method, ferry::Ferry, home::MIN_CROSSING, owner::Owner, watch},
+    runtime::{errors::unknown_method, ferry::Ferry, home::MIN_CROSSING, owner::Owner, watch, work::Work},
 };
 
 /// The most messages in a row that an actor can leave unanswered until their callers give up. Then it gets one message at a time,
@@ -125,6 +125,8 @@ pub(crate) struct Offered {
     under_way: AtomicUsize,
     /// How many callers have given up since the actor last answered.
     abandoned: AtomicUsize,
+    /// The batches of one-way messages that the inbox has for an actor of one group, such as a singleton.
+    pub in_inbox: OnceLock<Work>,
     /// Made when the actor first has many calls at a time.
     ferry: OnceLock<Arc<Ferry>>,
 }
@@ -203,6 +205,7 @@ impl Offered {
             restarts: AtomicUsize::new(0),
             under_way: AtomicUsize::new(0),
             abandoned: AtomicUsize::new(0),
+            in_inbox: OnceLock::new(),
             ferry: OnceLock::new(),
         }
     }

@@ -55,7 +55,12 @@ use crate::{
         limiter::{Permit, client_of},
     },
     persistence::backlog::Receipt,
-    runtime::{errors::has_stopped, pace::Pace, task::spawn, work::WorkToken},
+    runtime::{
+        errors::has_stopped,
+        pace::Pace,
+        task::spawn,
+        work::{Work, WorkToken},
+    },
     settings::defaults::TASK_BYTES,
     telemetry::{
         metrics::WaitingLine,
@@ -138,6 +143,8 @@ pub(crate) struct Accepted {
     is_set_aside: Cell<bool>,
     /// Held beside its part of the inbox, if it has come before a drain.
     work: Cell<Option<WorkToken>>,
+    /// A singleton waits for this before it hands over.
+    work_of_actor: Option<WorkToken>,
 }
 
 impl Accepted {
@@ -166,6 +173,7 @@ impl Accepted {
             room: Default::default(),
             is_set_aside: Default::default(),
             work: Default::default(),
+            work_of_actor: None,
         }
     }
 
@@ -312,6 +320,10 @@ impl Inbox {
     ) {
         message.added = self.pipeline.state.now();
         message.work.set(self.pipeline.caller.wiring().stage.begin_in_inbox());
+        if message.call.service.find('@').is_some_and(|at| at > 0) {
+            let actor = self.pipeline.caller.wiring().offers.find(&message.call.service);
+            message.work_of_actor = actor.map(|actor| actor.in_inbox.get_or_init(Work::default).begin());
+        }
         let counted = if message.rumor_of.is_some() { message.count() } else { 0 };
         message.room.replace(self.pipeline.state.budgets.add_to_inbox(message.origin, counted, message.bytes));
         let line = message.line();

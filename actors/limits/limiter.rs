@@ -160,8 +160,11 @@ impl Drop for Permit {
         let Some(place) = self.place.take() else { return };
         let mut places = self.limiter.lock();
         let Places { turns, waiters } = &mut *places;
-        let woken = waiters.as_mut().map(|waiters| waiters.freed_by(turns.pool().holder(&place)));
+        let client = turns.pool().holder(&place);
         let next = turns.end(place);
+        let woken = waiters
+            .as_mut()
+            .map(|waiters| if turns.running() == 0 { waiters.take_all() } else { waiters.freed_by(client) });
         drop(places);
         for waiter in woken.into_iter().flatten() {
             waiter.wake();
@@ -191,7 +194,7 @@ impl RoomWait<'_> {
         let waiters = places.waiters.get_or_insert_default();
         let Some(former) = self.wait.replace(waiters.add(client, need, waker)) else { return };
         waiters.remove(former);
-        let next = if need > former.need { waiters.first() } else { None };
+        let next = if need > former.need { waiters.take_first() } else { None };
         drop(places);
         if let Some(next) = next {
             next.wake();
@@ -204,7 +207,7 @@ impl Drop for RoomWait<'_> {
         let mut places = self.limiter.lock();
         let Some((waiters, wait)) = places.waiters.as_mut().zip(self.wait) else { return };
         waiters.remove(wait);
-        let next = waiters.first();
+        let next = waiters.take_first();
         places.waiters.take_if(|waiters| waiters.is_empty());
         drop(places);
         if let Some(next) = next {
@@ -264,6 +267,7 @@ mod tests {
     async fn each_client_that_waits_for_room_looks_a_few_times_however_many_wait() {
         for clients in [100, 1_000] {
             let places = Limiter::new(4);
+            let _lasting = places.charge(Client::NODE, 1);
             let looks = std::cell::Cell::new(0);
             let work = async |client| {
                 let has_room = |places: &Limiter| {
@@ -277,6 +281,19 @@ mod tests {
             futures_util::future::join_all((0..clients).map(Client::origin).map(work)).await;
             assert!(looks.get() <= 5 * clients, "{} looks of {clients} clients", looks.get());
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_wait_that_is_not_polled_holds_up_no_other() {
+        let places = Limiter::new(1);
+        let permit = places.charge(Client::origin(1), 1);
+        let mut neglected = Box::pin(places.until_room(Client::origin(2), 1, |places| places.held() == 0));
+        assert!((&mut neglected).now_or_never().is_none());
+        let same = places.clone();
+        let emptied = tokio::spawn(async move { same.until_empty().await });
+        tokio::task::yield_now().await;
+        drop(permit);
+        tokio::time::timeout(std::time::Duration::from_secs(1), emptied).await.unwrap().unwrap();
     }
 
     #[test]

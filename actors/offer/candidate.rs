@@ -318,6 +318,9 @@ async fn retire(wiring: Arc<NodeWiring>, gid: Gid, offer: AnyOffer) {
     let Some(instance) = wiring.offers.find(&offer.service()) else { return };
     // an error means that the node has ended
     let _ = retract(&wiring, &instance.name, Down::Withdrawn).await;
+    if let Some(letters) = instance.in_inbox.get() {
+        letters.until_idle().await;
+    }
     (instance.finish)().await;
 }
 

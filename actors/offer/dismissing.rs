@@ -7,12 +7,15 @@ use tokio::time::timeout_at;
 
 use crate::{
     lifecycle::{Part, Progress},
-    runtime::residents::{Dismissal, Residence},
+    runtime::residents::Dismissal,
     wiring::node_wiring::NodeWiring,
 };
 
 /// The time that is kept for these messages if other parts use all of theirs. A guess: it has a few round trips.
 const LAST_WORDS_TIME: Duration = Duration::from_millis(500);
+
+/// How long actors stop one after the other. The rest then stop together. A guess: enough for tens of thousands.
+const ORDERLY_TIME: Duration = Duration::from_secs(1);
 
 /// The [residents](crate::runtime::residents) of a node as a [`Part`] of its lifecycle.
 pub(crate) struct ResidentsPart {
@@ -29,22 +32,23 @@ impl ResidentsPart {
     }
 
     /// Waits for something until only `reserve` is left of the drain.
-    async fn wait_leaving(&self, reserve: Duration, awaited: impl Future<Output = ()>) {
+    async fn wait_leaving(&self, reserve: Duration, awaited: impl Future) {
         let NodeWiring { stage, time, .. } = &*self.wiring;
         let left = stage.borrow().time_left(time.now()).saturating_sub(reserve);
         let _ = timeout_at(time.clock.after(left), awaited).await;
     }
 }
 
-async fn until_ended(dismissals: &[Arc<Dismissal>]) {
+async fn dismiss_in_turn(dismissals: &[Arc<Dismissal>]) {
     for dismissal in dismissals {
+        dismissal.request();
         dismissal.until_ended().await;
     }
 }
 
 impl Part for ResidentsPart {
     async fn hand_over(&self, progress: &Progress) -> Result<(), CallError> {
-        let NodeWiring { stage, budgets, .. } = &*self.wiring;
+        let NodeWiring { stage, budgets, time, .. } = &*self.wiring;
         // only a drain hands over twice
         if !self.is_draining.replace(!progress.is_last()) || !stage.residents.has_had_any() {
             return Ok(());
@@ -53,10 +57,13 @@ impl Part for ResidentsPart {
         let others = stage.until(|lifecycle| lifecycle.waits_for().all(|(part, _)| part == ResidentsPart::NAME));
         self.wait_leaving(LAST_WORDS_TIME, others).await;
         progress.waits_for("actors to handle their last messages");
-        let started = stage.residents.dismiss(Residence::Started);
-        self.wait_leaving(LAST_WORDS_TIME / 2, until_ended(&started)).await;
-        until_ended(&stage.residents.dismiss(Residence::Offered)).await;
-        until_ended(&started).await;
+        let dismissals = stage.residents.begin_to_end();
+        let in_turn = timeout_at(time.clock.after(ORDERLY_TIME), dismiss_in_turn(&dismissals));
+        self.wait_leaving(LAST_WORDS_TIME * 3 / 4, in_turn).await;
+        for dismissal in &dismissals {
+            dismissal.request();
+        }
+        dismiss_in_turn(&dismissals).await;
         progress.waits_for("the messages that actors have sent when they stopped");
         budgets.posted.until_empty().await;
         Ok(())

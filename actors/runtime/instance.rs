@@ -28,14 +28,15 @@ struct LentMailbox<A: Actor> {
     messages: RefCell<LastingMailbox<A>>,
     /// How many messages the instance has handled in this turn, or `None` if it has not looked for any.
     handled: Cell<Option<u32>>,
-    /// Whether the instance replaces one that has panicked, and has just been started.
-    is_restarting: Cell<bool>,
+    /// Whether the instance replaces one that has panicked.
+    is_replacement: bool,
+    is_starting: Cell<bool>,
 }
 
 impl<A: Actor> LentMailbox<A> {
     /// Marks the messages that have come while a replacement started.
     fn note_start(&self, task: &mut task::Context<'_>) {
-        if self.is_restarting.take() {
+        if self.is_replacement && self.is_starting.take() {
             self.messages.borrow_mut().queue.gather_echoes(task, usize::MAX);
         }
     }
@@ -63,8 +64,13 @@ impl<A: Actor<Context = Context<A>>> ActorInstance<A> {
     pub(crate) fn new(make: impl FnOnce() -> A, mailbox: LastingMailbox<A>) -> ActorInstance<A> {
         let mut context = Context::new();
         *context.parts() = ContextParts::new(mailbox.queue.channel.sender_producer());
-        let is_restarting = Cell::new(mailbox.queue.taken > 0);
-        let mailbox = Rc::new(LentMailbox { messages: RefCell::new(mailbox), handled: Cell::new(None), is_restarting });
+        let is_replacement = mailbox.queue.taken > 0;
+        let mailbox = Rc::new(LentMailbox {
+            messages: RefCell::new(mailbox),
+            handled: Cell::new(None),
+            is_replacement,
+            is_starting: Cell::new(true),
+        });
         context.spawn(Reader { mailbox: Rc::downgrade(&mailbox), is_last: false });
         let actor = catch_unwind(AssertUnwindSafe(|| Box::new(context.into_future(make())))).ok();
         ActorInstance { actor, mailbox: Some(mailbox) }
@@ -75,7 +81,7 @@ impl<A: Actor<Context = Context<A>>> ActorInstance<A> {
         let (actor, mailbox) = self.actor.as_mut().zip(self.mailbox.as_ref()).ok_or(Panic)?;
         let is_dismissed = mailbox.messages.borrow_mut().poll_dismissal(task);
         let _last_words = (is_dismissed || mailbox.messages.borrow().is_node_ending()).then(LastWords::begin);
-        if mailbox.is_restarting.get() {
+        if mailbox.is_replacement {
             mailbox.messages.borrow_mut().queue.gather(task);
         }
         mailbox.handled.set(None);
@@ -92,7 +98,9 @@ impl<A: Actor<Context = Context<A>>> ActorInstance<A> {
                 Ok(Poll::Pending) if Rc::weak_count(mailbox) == 0 && !messages.queue.is_abandoned(task) => continue,
                 Ok(Poll::Pending) => {}
                 Err(_) => {
-                    messages.queue.gather_echoes(task, 1);
+                    // A handler can send its message again before it panics, and an echo can lead to any number.
+                    let echoes = if std::mem::take(&mut messages.queue.has_taken_echo) { usize::MAX } else { 1 };
+                    messages.queue.gather_echoes(task, echoes);
                     return Poll::Ready(Err(Panic));
                 }
             }
@@ -102,8 +110,15 @@ impl<A: Actor<Context = Context<A>>> ActorInstance<A> {
                 Some(MAX_IN_A_TURN) => _ = pin!(yield_now()).poll(task),
                 Some(_) => {}
             }
-            let is_done = is_dismissed && !messages.is_busy();
-            return if is_done { Poll::Ready(Ok(InstanceEnd::Dismissed)) } else { Poll::Pending };
+            if !is_dismissed || messages.is_busy() {
+                return Poll::Pending;
+            }
+            let left = messages.queue.gather(task) - messages.queue.taken;
+            if left > 0 {
+                let actor = std::any::type_name::<A>();
+                log::warn!(target: "chinwag::messages", "{actor} stops without handling {left} messages that came after it was told to");
+            }
+            return Poll::Ready(Ok(InstanceEnd::Dismissed));
         }
     }
 

@@ -13,10 +13,7 @@ use actix::{
 };
 use futures_util::StreamExt as _;
 
-use super::{
-    residents::{Residence, Resident},
-    work::WorkToken,
-};
+use super::{residents::Resident, work::WorkToken};
 
 /// The messages of one actor.
 pub(crate) struct LastingMailbox<A: Actor> {
@@ -29,9 +26,10 @@ pub(crate) struct LastingMailbox<A: Actor> {
 pub(super) struct MessageQueue<A: Actor> {
     pub channel: AddressReceiver<A>,
     gathered: VecDeque<Gathered<A>>,
-    /// How many messages have been taken, and how many of these the actor may have sent to itself on the way to a panic.
+    /// How many messages have been taken, and whether the present instance has taken an *echo*: one that the actor may have sent to
+    /// itself on the way to a panic.
     pub taken: u64,
-    pub taken_echoes: u64,
+    pub has_taken_echo: bool,
 }
 
 struct Gathered<A: Actor> {
@@ -67,9 +65,15 @@ impl<A: Actor> MessageQueue<A> {
         }
     }
 
+    /// Returns whether a message waits that is no echo, and wakes the task when one comes.
+    pub(super) fn has_foreign(&mut self, task: &mut Context<'_>) -> bool {
+        self.gather(task);
+        self.gathered.iter().rev().any(|message| !message.is_echo)
+    }
+
     fn take(&mut self, task: &mut Context<'_>) -> Option<Envelope<A>> {
         let envelope = if let Some(Gathered { envelope, is_echo }) = self.gathered.pop_front() {
-            self.taken_echoes += u64::from(is_echo);
+            self.has_taken_echo |= is_echo;
             if self.gathered.is_empty() {
                 self.gathered = VecDeque::new();
             }
@@ -91,7 +95,7 @@ impl<A: Actor> MessageQueue<A> {
 impl<A: Actor> LastingMailbox<A> {
     pub(crate) fn new(channel: AddressReceiver<A>, resident: Option<Resident>) -> LastingMailbox<A> {
         LastingMailbox {
-            queue: MessageQueue { channel, gathered: VecDeque::new(), taken: 0, taken_echoes: 0 },
+            queue: MessageQueue { channel, gathered: VecDeque::new(), taken: 0, has_taken_echo: false },
             occupation: resident.map(|resident| {
                 Box::new(Occupation { resident, busy: None, before_drain: None, before_dismissal: None })
             }),
@@ -122,8 +126,8 @@ impl<A: Actor> LastingMailbox<A> {
                     occupation.busy = Some(work.begin());
                 }
             }
-            Some(_) if occupation.resident.dismissal.residence == Residence::Started => {}
-            // The messages to an offer count by themselves. This idle moment keeps those of the actor to itself from holding the drain.
+            Some(_) if self.queue.gather(task) > self.queue.taken => {}
+            // This idle moment keeps an actor that always sends itself one more message from holding the drain.
             Some(_) => {
                 occupation.busy = None;
                 occupation.busy = Some(work.begin());

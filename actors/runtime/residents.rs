@@ -19,7 +19,7 @@ use super::work::SplitWork;
 /// How an actor has come to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Residence {
-    /// The program has started it. Only its mailbox shows its work.
+    /// The program has started it.
     Started,
     /// The node has created it for an offer.
     Offered,
@@ -47,14 +47,12 @@ impl Residents {
         self.started.load(Ordering::Relaxed) > 0
     }
 
-    /// Dismisses the residents of one kind. The youngest comes first, because an actor usually says goodbye to one that was there before it.
-    pub(crate) fn dismiss(&self, residence: Residence) -> Vec<Arc<Dismissal>> {
+    /// Begins the end of the residents, and returns them in its order. An actor usually says goodbye to one that was there before it.
+    pub(crate) fn begin_to_end(&self) -> Vec<Arc<Dismissal>> {
         self.are_ending.store(true, Ordering::Release);
-        let dismissals =
-            Vec::from_iter(self.lock().values().rev().filter(|dismissal| dismissal.residence == residence).cloned());
-        for dismissal in &dismissals {
-            dismissal.request();
-        }
+        let mut dismissals = Vec::from_iter(self.lock().values().rev().cloned());
+        dismissals.retain(|dismissal| dismissal.residence != Residence::Managed);
+        dismissals.sort_by_key(|dismissal| dismissal.residence == Residence::Offered);
         dismissals
     }
 
@@ -89,7 +87,7 @@ impl Drop for Resident {
 
 /// Dismisses one resident, from any thread.
 pub(crate) struct Dismissal {
-    pub(super) residence: Residence,
+    residence: Residence,
     is_requested: AtomicBool,
     is_noticed: AtomicBool,
     has_ended: AtomicBool,

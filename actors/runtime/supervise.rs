@@ -12,8 +12,11 @@
 //! the actor; `make` hands it to each instance.
 
 use std::{
-    fmt, io,
+    fmt,
+    future::poll_fn,
+    io,
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    task::Poll,
     thread,
     time::Duration,
 };
@@ -39,7 +42,7 @@ use super::{
     errors::crashed,
     guest,
     instance::{ActorInstance, InstanceEnd},
-    lasting_mailbox::{LastingMailbox, MessageQueue},
+    lasting_mailbox::LastingMailbox,
     mailbox::mailbox_of,
     residents::{Dismissal, Resident, Residents},
     task::spawn_boxed,
@@ -289,19 +292,28 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
     async fn supervise(self, make: Box<dyn Fn() -> A>, mut mailbox: LastingMailbox<A>) {
         let mut restarts = Restarts::new();
         loop {
+            let before = mailbox.queue.taken;
             mailbox = match ActorInstance::new(&make, mailbox).await {
                 InstanceEnd::Panicked(mailbox) => mailbox,
                 InstanceEnd::Dismissed => return,
                 InstanceEnd::Stopped => break,
             };
             let sent = self.instance().map_or(0, |instance| instance.sent);
-            let pause = restarts.note_panic(sent, &mailbox.queue);
+            let taken = mailbox.queue.taken - before;
+            let pause = restarts.note_panic(sent, taken);
             log::error!(target: "chinwag::node", "{} panicked ({} in a row) and is replaced", self.0.name, restarts.panics);
-            match pause {
-                // the box keeps the task small
-                Some(pause) => Box::pin(tokio::time::sleep(pause)).await,
-                None => tokio::task::yield_now().await,
+            // A pause would only delay a message that has come by another address, unless the actor has sent that itself.
+            let has_news =
+                poll_fn(
+                    |task| if taken > 0 && mailbox.queue.has_foreign(task) { Poll::Ready(()) } else { Poll::Pending },
+                );
+            // the box keeps the task small
+            if let Some(pause) = pause
+                && Box::pin(tokio::time::timeout(pause, has_news)).await.is_ok()
+            {
+                restarts.pauses = PAUSES;
             }
+            tokio::task::yield_now().await;
             self.report(Down::Restarted);
         }
         if let Some(mut instance) = self.instance() {
@@ -324,29 +336,22 @@ struct Restarts {
     panics: u32,
     last: tokio::time::Instant,
     pauses: Backoff,
-    /// How many messages the former instances have taken, and how many of these were no echoes.
+    /// How many messages of other senders the former instances have taken, at the most.
     taken: u64,
-    foreign: u64,
-    /// How many of those that came through the supervisor's address they have taken, at the most.
-    sent: u64,
 }
 
 impl Restarts {
     fn new() -> Restarts {
-        Restarts { panics: 0, last: tokio::time::Instant::now(), pauses: PAUSES, taken: 0, foreign: 0, sent: 0 }
+        Restarts { panics: 0, last: tokio::time::Instant::now(), pauses: PAUSES, taken: 0 }
     }
 
-    /// Returns the pause, given how many messages were ever sent through the supervisor's address. A message that causes a panic is gone
-    /// afterwards, so a pause would only delay the next ones. An echo comes again.
-    fn note_panic<A: Actor>(&mut self, sent: u64, queue: &MessageQueue<A>) -> Option<Duration> {
+    /// Returns the pause, given how many messages were ever sent, and how many the instance has taken. A message that causes a panic is
+    /// gone afterwards, so a pause would only delay the next ones.
+    fn note_panic(&mut self, sent: u64, taken: u64) -> Option<Duration> {
         let is_calm = self.last.elapsed() > BACKOFF_RESET_TIME;
-        let taken = queue.taken - std::mem::replace(&mut self.taken, queue.taken);
-        let foreign = queue.taken - queue.taken_echoes;
-        // a message from another thread can look like an echo
-        let has_advanced = foreign > self.foreign || taken > 0 && self.sent < sent;
+        let has_advanced = taken > 0 && self.taken < sent;
         self.last = tokio::time::Instant::now();
-        self.foreign = foreign;
-        self.sent = sent.min(self.sent + taken);
+        self.taken = sent.min(self.taken + taken);
         self.panics = if is_calm { 1 } else { self.panics.saturating_add(1) };
         if self.panics == 1 || has_advanced {
             self.pauses = PAUSES;

@@ -25,6 +25,8 @@ enum Turn {
     Panic,
     /// Sends itself again, and then panics.
     Haunt,
+    /// Sends `Panic`, and two more messages.
+    Connect,
 }
 
 #[derive(Clone, Default)]
@@ -34,6 +36,7 @@ struct Player {
     next: Option<RemoteAddr<Player>>,
     /// With a node, the actor asks for its own address.
     node: Option<NodeHandle>,
+    connects: bool,
     me: Arc<Mutex<Option<RemoteAddr<Player>>>>,
 }
 takes!(Player: Turn = "turn");
@@ -76,6 +79,9 @@ impl Actor for Player {
     type Context = Context<Player>;
 
     fn started(&mut self, context: &mut Context<Player>) {
+        if self.connects {
+            context.address().do_send(Turn::Connect);
+        }
         if let Some(node) = &self.node {
             node.own_addr(context, |player, addr, _| *player.me.lock().unwrap() = addr.ok());
         }
@@ -90,6 +96,12 @@ impl Handler<Turn> for Player {
     type Result = ();
 
     fn handle(&mut self, turn: Turn, context: &mut Context<Player>) {
+        if matches!(turn, Turn::Connect) {
+            for turn in [Turn::Panic, Turn::Work(0, 0), Turn::Work(0, 0)] {
+                context.address().do_send(turn);
+            }
+            return;
+        }
         if matches!(turn, Turn::Haunt) {
             self.numbers.lock().unwrap().push(0);
             context.address().do_send(Turn::Haunt);
@@ -278,6 +290,9 @@ fn an_actor_that_sends_itself_the_cause_of_its_panic_is_replaced_ever_more_slowl
         players(&net, 0, "player").any().do_send(Turn::Haunt).unwrap();
         net.advance(10 * SECOND).await;
         assert!((10..20).contains(&player.numbers().len()));
+        let player = Player { connects: true, ..Player::default() };
+        player.offer(&net, 0, "connecting").await;
+        assert!((10..40).contains(&player.numbers().len()));
     });
 }
 
