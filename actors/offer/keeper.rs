@@ -11,7 +11,10 @@ use std::{
 
 use chinwag_protocol::{call::CallError, monitor::Down, value::Text};
 use futures_util::{StreamExt, stream::FuturesUnordered};
-use tokio::sync::mpsc;
+use tokio::{
+    sync::mpsc,
+    task::coop::{consume_budget, unconstrained},
+};
 
 use crate::{
     cluster::providers::{is_unlisted, keyed_key, offer_key, program_key},
@@ -114,13 +117,16 @@ pub(crate) async fn keep(wiring: Arc<NodeWiring>, mut posted: mpsc::UnboundedRec
     loop {
         tokio::select! {
             biased;
-            Some(()) = under_way.next() => {}
+            // Once the budget of the task is used up, each of thousands of futures would be polled again and again for nothing.
+            Some(()) = unconstrained(under_way.next()) => consume_budget().await,
             sending = posted.recv() => match sending {
                 Some(sending) => under_way.push(sending),
                 None => return,
             },
             () = &mut look, if !wiring.offers.is_empty() => {
-                for stopped in wiring.offers.stopped() {
+                // monitors learn from the farewell that the node is gone
+                let stopped = if wiring.stage.residents.are_ending() { Vec::new() } else { wiring.offers.stopped() };
+                for stopped in stopped {
                     withdraw_stopped(&wiring, stopped).await;
                 }
                 look = Box::pin(wiring.time.clock.sleep(POLL_INTERVAL));

@@ -57,7 +57,7 @@ impl Residents {
     }
 
     /// Returns whether the first residents have been dismissed. The others may still pass their goodbyes on.
-    pub(super) fn are_ending(&self) -> bool {
+    pub(crate) fn are_ending(&self) -> bool {
         self.are_ending.load(Ordering::Acquire)
     }
 }
