@@ -49,11 +49,18 @@ pub(crate) fn candidate_key(gid: &Gid, name: &str) -> String {
     format!("singleton/{gid}/{name}")
 }
 
+/// The key of its second fact. A node that is still starting states only this one, so that senders know of it as early as of its offers.
+pub(crate) fn incumbency_key(gid: &Gid, name: &str) -> String {
+    format!("incumbency/{gid}/{name}")
+}
+
 /// Returns whether a member that is not about to stop can run a singleton.
 pub(crate) fn has_candidate(known: &KnownFacts, members: &Group, gid: &Gid, name: &str) -> bool {
-    let key = candidate_key(gid, name);
+    let keys = [candidate_key(gid, name), incumbency_key(gid, name)];
     known.members.iter().any(|(nid, member)| {
-        member.entries.contains_key(key.as_str()) && !member.entries.contains_key(DRAINING) && members.contains(nid)
+        keys.iter().any(|key| member.entries.contains_key(key.as_str()))
+            && !member.entries.contains_key(DRAINING)
+            && members.contains(nid)
     })
 }
 

@@ -38,7 +38,7 @@ use crate::{
         calls::locked,
         facts::MemberFacts,
         offered::{Offered, Offers},
-        providers::{candidate_key, has_candidate},
+        providers::{candidate_key, has_candidate, incumbency_key},
     },
     lifecycle::{Part, PartReport, Progress},
     runtime::watch,
@@ -144,7 +144,7 @@ impl Candidate {
     ) -> Candidate {
         Candidate {
             key: candidate_key(&gid, offer.name()),
-            incumbency_key: format!("incumbency/{gid}/{}", offer.name()),
+            incumbency_key: incumbency_key(&gid, offer.name()),
             reported: ReportedTerms::of(&wiring).subscribe(offer.service()),
             machine: singleton::Singleton::new(wiring.me.key()),
             roll_call: RollCall::new(min_members),
@@ -184,6 +184,7 @@ impl Candidate {
         self.wiring.reports.note_idle(&self.offer.service(), None);
         // errors mean that the node has ended
         let _ = self.stand_down().await;
+        let _ = self.wiring.set_fact(&self.incumbency_key, None).await;
         let _ = self.wiring.actors.routes.deliver(RemoveOffer(candidacy.name.clone())).await;
     }
 
@@ -236,6 +237,9 @@ impl Candidate {
             None => return Ok(POLL_INTERVAL),
             Some(false) => {
                 self.stand_down().await?;
+                let is_coming = self.wiring.stage.phase() == Phase::Starting;
+                let incumbency = Value::from_serialize(&self.machine.incumbency())?;
+                self.wiring.set_fact(&self.incumbency_key, is_coming.then_some(incumbency)).await?;
                 return Ok(POLL_INTERVAL);
             }
         }
@@ -293,8 +297,7 @@ impl Candidate {
         if runs {
             withdraw(&self.wiring, self.offer.service()).await?;
         }
-        self.wiring.set_fact(&self.key, None).await?;
-        self.wiring.set_fact(&self.incumbency_key, None).await
+        self.wiring.set_fact(&self.key, None).await
     }
 }
 
