@@ -30,10 +30,26 @@ const MAX_BYTES: usize = 16 << 20;
 /// What the members of a part have answered, or will.
 type Kept = Shared<LocalBoxFuture<'static, Result<Gathered, CallError>>>;
 
-/// The answers that this node keeps, by the id of their call and the size of their part. Its own answer is that of a part of one.
+/// Names a kept answer.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct AnswerKey {
+    call: String,
+    /// The size of the part. The node's own answer is that of a part of one.
+    members: usize,
+    /// A reader that knows the id of another caller's call must neither get its answer nor supply it.
+    is_of_reader: bool,
+}
+
+impl AnswerKey {
+    fn new(caller: &Caller, call: &str, members: usize) -> AnswerKey {
+        AnswerKey { call: call.to_owned(), members, is_of_reader: !caller.rights().has(Rights::CALL) }
+    }
+}
+
+/// The answers that this node keeps.
 #[derive(Clone, Default)]
 pub(super) struct Relay {
-    answers: Rc<RefCell<BTreeMap<(String, usize), Kept>>>,
+    answers: Rc<RefCell<BTreeMap<AnswerKey, Kept>>>,
     repeats: Rc<RefCell<Repeats>>,
 }
 
@@ -52,7 +68,8 @@ impl Relay {
             // a read can be repeated, so its answer need not outlive this request
             task.lasts = task.lasts.min(caller.origin().time_left());
         }
-        let kept = self.answers.borrow().get(&(id.clone(), count)).cloned();
+        let key = AnswerKey::new(&caller, &id, count);
+        let kept = self.answers.borrow().get(&key).cloned();
         let kept = match (kept, work) {
             (None, None) => return value(Answer::Lacks.into_value()),
             (Some(kept), None) if kept.peek().is_none() => return value(Answer::Working.into_value()),
@@ -64,8 +81,8 @@ impl Relay {
                     return value(Answer::Differs.into_value());
                 };
                 let lasts = task.lasts;
-                let gathering = self.clone().gather(caller.clone(), id.clone(), task, members, is_repeated);
-                self.keep(&caller, (id, count), lasts, gathering)?
+                let gathering = self.clone().gather(caller.clone(), id, task, members, is_repeated);
+                self.keep(&caller, key, lasts, gathering)?
             }
         };
         value(Answer::Done(kept.await?).into_value())
@@ -81,7 +98,7 @@ impl Relay {
             clock: wiring.time.time_of_day(),
         };
         let is_new = self.repeats.borrow().check(&id, task.lasts, member);
-        let kept = self.keep(caller, (id.clone(), 1), task.lasts, async move {
+        let kept = self.keep(caller, AnswerKey::new(caller, &id, 1), task.lasts, async move {
             let reply = match is_new {
                 Ok(()) => call_here(&own, &task, &task.remote.method, task.arguments.clone()).await,
                 Err(why) => Err(why),
@@ -137,7 +154,7 @@ impl Relay {
     fn keep(
         &self,
         caller: &Caller,
-        key: (String, usize),
+        key: AnswerKey,
         lasts: Duration,
         work: impl Future<Output = Result<Gathered, CallError>> + 'static,
     ) -> Result<Kept, CallError> {

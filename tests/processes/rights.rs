@@ -167,3 +167,20 @@ async fn every_page_takes_exactly_its_callers_and_none_shows_a_reader_what_the_g
     }
     node.stop().await;
 }
+
+#[actix::test]
+async fn a_reader_does_not_get_the_answer_that_a_relay_keeps_for_a_tool() {
+    let folder = Folder::new("kept-answer");
+    let node = start(&folder).await;
+    let remote = serde_json::json!({"gid": "g", "service": "maps", "method": "get"});
+    let task =
+        serde_json::json!({"gid": "g", "remote": remote, "lasts": 30_000, "again": false, "hash": "0", "members": []});
+    let relay =
+        async |caller: usize, body: &str| page(&node, CALLERS[caller].0, "POST /local/comm/relay", body).await.1;
+    relay(1, &serde_json::json!(["an-id", 1, task, "m", TEXT]).to_string()).await;
+    for (caller, gets_it) in [(1, true), (2, false)] {
+        let answer = relay(caller, r#"["an-id", 1]"#).await;
+        assert_eq!(answer.contains(TEXT), gets_it, "{answer}");
+    }
+    node.stop().await;
+}
