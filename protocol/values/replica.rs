@@ -424,6 +424,10 @@ impl Replica {
         key.check_sizes(value.bytes().len())?;
         let dot = Dot { writer: self.writer, number: self.written + 1 };
         let entry = Entry { dot, stamp: time_of_day.max(self.earliest_stamp(now, &key)), value };
+        if self.entry(&key).is_some_and(|held| (held.stamp, held.dot) >= (entry.stamp, entry.dot)) {
+            let why = "a faulty member has given this key the highest possible time, so no write can replace it; use another key";
+            return Err(CallError::limit_exceeded(why));
+        }
         if let Err(mut why) = self.check_room(&key, &entry, 0) {
             why.message += &self.advice(now);
             return Err(why);

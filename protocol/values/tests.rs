@@ -76,6 +76,15 @@ fn a_deletion_drops_the_writes_of_earlier_eras_and_no_others() {
 }
 
 #[test]
+fn a_write_that_cannot_replace_the_highest_stamp_fails() {
+    let [mut faulty, mut member] = [2, 1].map(|writer| Replica::new(writer, None));
+    let (key, entry) = set(&mut faulty, u64::MAX, 0, Some(1));
+    member.merge(NOW, key, entry).unwrap();
+    assert!(member.set(NOW, 5, &map(), "0".into(), None).is_err());
+    set(&mut member, 5, 1, Some(2));
+}
+
+#[test]
 fn a_write_after_a_read_wins_although_the_clock_is_behind() {
     let [mut ahead, mut behind] = [1, 2].map(|writer| Replica::new(writer, None));
     set(&mut ahead, 1 << 60, 0, Some(1));
