@@ -147,7 +147,7 @@ async fn send(
         told.extend(
             failed
                 .iter()
-                .map(|(sid, why)| format!("\n{sid} has not: {}", plain(&format!("{}: {why}", why.kind.name())))),
+                .map(|(sid, why)| format!("\n{}", plain(&format!("{sid} has not: {}: {why}", why.kind.name())))),
         );
         print(&mid.map_or(told.clone(), |mid| format!("{told}\nchinwag trace {mid} shows its way")))?;
     }
