@@ -1,7 +1,7 @@
 //! The files of a node's state: reading, adding, and replacing.
 
 use std::{
-    fs::{File, OpenOptions},
+    fs::{File, Metadata, OpenOptions},
     io::{self, Read as _, Seek as _, SeekFrom, Write as _},
     path::{Path, PathBuf},
 };
@@ -49,8 +49,8 @@ pub enum DataError {
     InUse(PathBuf),
     /// The file cannot be read as the state of a node.
     #[error(
-        "the state of the node in {} cannot be read: {why}; put a copy of the file in its place, or move it away, and the node \
-         begins as a new one",
+        "the state of the node in {} cannot be read: {why}; move the file away, and the node begins as a new one; an \
+         older copy could make it perform rumors twice",
         file.display()
     )]
     Unreadable {
@@ -141,9 +141,19 @@ impl Folder {
         written
     }
 
-    /// Writes the file again if it was removed, as by a cleaner of old files.
+    /// Returns the open file if it is no longer the one in the folder.
+    fn displaced(&self) -> io::Result<Option<&File>> {
+        let Some(file) = &self.file else { return Ok(None) };
+        match self.state().metadata() {
+            Ok(found) => Ok((!is_same_file(&found, &file.metadata()?)).then_some(file)),
+            Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(Some(file)),
+            Err(why) => Err(why),
+        }
+    }
+
+    /// Writes the file again if it was removed or replaced, as by a cleaner of old files or a tool that synchronizes folders.
     pub(super) fn restore_if_removed(&mut self) -> io::Result<()> {
-        if self.state().try_exists()? { Ok(()) } else { self.rewrite(&[]) }
+        if self.displaced()?.is_none() { Ok(()) } else { self.rewrite(&[]) }
     }
 
     /// Restores a removed file while nothing is written. After a failure, the next write tries again, and reports its result.
@@ -159,20 +169,31 @@ impl Folder {
 
     /// Compacts the file: applies the changes, and writes only the latest value of each entry.
     fn rewrite(&mut self, changes: &[Change]) -> io::Result<()> {
-        let contents = match self.read() {
-            Err(why) if why.kind() == io::ErrorKind::NotFound => {
-                let mut file = self.file.as_ref().ok_or(why)?;
-                log::warn!(target: "chinwag::data", "{} was removed, and is written again", self.state().display());
+        let contents = match self.displaced()? {
+            Some(mut file) => {
+                log::warn!(target: "chinwag::data", "{} was removed or replaced, and is written again", self.state().display());
                 create_folder(&self.path)?;
                 let mut bytes = Vec::new();
                 file.rewind()?;
                 file.read_to_end(&mut bytes)?;
                 self.parse(&bytes)
             }
-            contents => contents?,
+            None => self.read()?,
         };
         let mut entries = contents.map_err(|why| io::Error::new(io::ErrorKind::InvalidData, why.to_string()))?.entries;
         durable::apply(changes, &mut entries);
         self.replace(&entries)
     }
+}
+
+#[cfg(unix)]
+fn is_same_file(one: &Metadata, other: &Metadata) -> bool {
+    use std::os::unix::fs::MetadataExt as _;
+    one.dev() == other.dev() && one.ino() == other.ino()
+}
+
+/// Stable Rust has no ids of files here. A copy shows once the node has appended to its own file.
+#[cfg(not(unix))]
+fn is_same_file(one: &Metadata, other: &Metadata) -> bool {
+    one.len() == other.len()
 }

@@ -238,3 +238,18 @@ async fn a_state_file_that_is_removed_under_its_node_is_written_again() {
     assert_eq!(node.group("town").map::<String, String>("notes").entries().unwrap().len(), 6);
     node.stop().await;
 }
+
+#[tokio::test]
+async fn a_state_file_that_is_replaced_by_its_copy_loses_no_later_write() {
+    let folder = Folder::new("replaced-state");
+    let port = free().port();
+    let start = || Node::builder().port(port).group("town").data_dir(&folder.0).start();
+    let node = start().await.unwrap();
+    fs::copy(folder.0.join("state"), folder.0.join("copy")).unwrap();
+    fs::rename(folder.0.join("copy"), folder.0.join("state")).unwrap();
+    node.group("town").map::<String, bool>("flags").set("dark", true).await.unwrap();
+    node.stop().await;
+    let node = start().await.unwrap();
+    assert_eq!(node.group("town").map::<String, bool>("flags").entries().unwrap().len(), 1);
+    node.stop().await;
+}
