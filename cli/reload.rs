@@ -76,6 +76,7 @@ async fn change(node: &Node, log: &Log, before: &Settings, now: &Settings) {
     if now.log != before.log {
         log.change(now.log);
     }
+    node.tags().note_configured(now.tags.clone());
     for (name, value) in now.tags.iter().filter(|(name, value)| before.tags.get(*name) != Some(*value)) {
         if let Err(why) = node.tags().set(name, value).await {
             log::error!(target: "chinwag::node", cause:% = why; "the tag {name} stays as it is: {why}");

@@ -48,6 +48,8 @@ pub(crate) struct Facts {
     has_zones: AtomicBool,
     /// The zones of a simulation whose nodes exchange no facts.
     given_zones: Option<Arc<Zones>>,
+    /// The tags of this node's settings, once it has read them again. The data directory keeps only other tags.
+    pub reloaded_tags: Mutex<Option<BTreeMap<String, Value>>>,
 }
 
 /// The facts of all members at one time, by the [`key`](NodeAddr::key) of the member. This node is one of them. Any other
@@ -122,6 +124,7 @@ impl Facts {
             loads: RwLock::default(),
             has_zones: false.into(),
             given_zones,
+            reloaded_tags: Mutex::default(),
         }
     }
 

@@ -1,6 +1,6 @@
 //! The members of the cluster and their tags, as this node knows them.
 
-use std::{fmt, sync::Arc};
+use std::{collections::BTreeMap, fmt, sync::Arc};
 
 #[cfg(doc)]
 use chinwag_protocol::call::ErrorKind;
@@ -124,6 +124,12 @@ pub struct Tags<'a>(&'a Caller);
 impl<'a> Tags<'a> {
     pub(super) fn new(caller: &'a Caller) -> Tags<'a> {
         Tags(caller)
+    }
+
+    /// Notes which tags the node's settings have now, so that these do not outlive their setting in the data directory.
+    #[doc(hidden)]
+    pub fn note_configured(&self, tags: BTreeMap<String, Value>) {
+        *crate::cluster::calls::locked(&self.0.wiring().cluster.facts.reloaded_tags) = Some(tags);
     }
 
     /// Sets a tag, in place of an earlier one of the same name.

@@ -14,6 +14,7 @@ use futures_util::future::OptionFuture;
 use tokio::sync::Notify;
 
 use crate::{
+    cluster::calls::locked,
     local::{
         gossip::{FormerGossip, GossipState},
         groups::arguments::usable_options,
@@ -141,7 +142,8 @@ pub(super) fn keep_saving(
             membership.borrow().record(recorder, &state);
         }
         if let Some(own) = wiring.cluster.facts.known().members.get(&state.nid) {
-            recorder.tags(own, &state.settings.membership.tags);
+            let reloaded = locked(&wiring.cluster.facts.reloaded_tags);
+            recorder.tags(own, reloaded.as_ref().unwrap_or(&state.settings.membership.tags));
         }
         gossip.record(recorder, &state);
     });

@@ -150,3 +150,26 @@ fn a_node_without_a_terminal_outlives_the_signal_of_a_renewed_certificate() {
     log.shows("the settings were read again");
     assert!(node.child.try_wait().unwrap().is_none());
 }
+
+#[test]
+fn a_tag_that_came_by_a_reload_ends_with_its_setting() {
+    if !has_programs(&["setsid"]) {
+        return;
+    }
+    let folder = Folder::new("reloaded-tag");
+    let settings = folder.0.join("node.toml");
+    let plain = format!("port = {}\ndata-dir = '{}'\n", crate::support::free().port(), folder.0.join("data").display());
+    let start = || {
+        fs::write(&settings, &plain).unwrap();
+        let mut command = Command::new("setsid");
+        Process::up(command.args([PROGRAM, "--json"]).env("CHINWAG_CONFIG_FILE", &settings).env_remove("NOTIFY_SOCKET"))
+    };
+    let tags = |node: &Process| typed(&format!("tags --connect http://{}/", node.node), 120).out;
+    let mut node = start();
+    fs::write(&settings, plain.clone() + "[tag]\ncanary = true\n").unwrap();
+    node.signal("-HUP");
+    wait_for(|| tags(&node).contains("canary").then_some(()).ok_or_else(|| "the tag".to_owned()));
+    node.signal("-TERM");
+    node.ended();
+    assert_eq!(tags(&start()).trim(), "{}");
+}
