@@ -14,15 +14,16 @@ const SHARE: f64 = 0.9;
 /// The ports that a node needs besides its links to members: its listener, and the links to and from this program.
 const FIXED_PORTS: f64 = 3.0;
 
-/// A node probes one member a second. If it keeps no link to that member, the port is taken for 20 s, and for 30 s more in TIME_WAIT.
-const PROBING_PORTS: f64 = 50.0;
+/// A node probes one member a second. If it keeps no link to that member, the port is taken for 20 s, and then stays in TIME_WAIT: for
+/// 30 s on macOS, and for at least 120 s on Windows.
+const PROBING_PORTS: f64 = if cfg!(windows) { 140.0 } else { 50.0 };
 
 /// The fewest links that a node keeps. A guess: with fewer, most rumors would wait for new connections.
 const MIN_KEPT_LINKS: usize = 16;
 
 /// Returns how many unused links each node keeps open. `ports` is the size of the range, if the user has stated it.
 ///
-/// A group that fits a laptop keeps the same links on every system.
+/// A group that fits a laptop with macOS keeps the same links on Linux.
 pub(super) fn kept_links(nodes: u16, ports: Option<u16>) -> Result<usize, String> {
     let is_bounded = ports.is_some() || cfg!(any(target_os = "macos", windows));
     let ports = ports.unwrap_or(LAPTOP_PORTS);
@@ -54,12 +55,21 @@ mod tests {
     use super::*;
 
     #[test]
+    #[cfg(windows)]
+    fn only_groups_with_links_between_all_members_fit_windows() {
+        assert_eq!(kept_links(120, None), Ok(KEPT_LINKS));
+        assert!(kept_links(121, None).unwrap_err().contains("at most 120"));
+    }
+
+    #[test]
+    #[cfg(not(windows))]
     fn larger_groups_keep_fewer_links() {
         let kept = [1, 100, 120, 140, 200].map(|nodes| kept_links(nodes, None).unwrap());
         assert_eq!(kept, [KEPT_LINKS, KEPT_LINKS, KEPT_LINKS, 81, 27]);
     }
 
     #[test]
+    #[cfg(not(windows))]
     fn a_group_that_cannot_fit_is_refused_with_the_largest_size() {
         let why = kept_links(226, Some(LAPTOP_PORTS)).unwrap_err();
         assert!(why.contains("16384 ports") && why.contains("at most 225"), "{why}");
