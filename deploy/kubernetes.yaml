@@ -18,6 +18,17 @@ spec:
   ports:
     - {name: http, port: 8080}
 ---
+apiVersion: v1
+kind: Service
+metadata:
+  name: chinwag-ready
+  labels: {app: chinwag}
+spec:
+  # Clients call this name. It leads only to pods that are ready, and so to none that starts or drains.
+  selector: {app: chinwag}
+  ports:
+    - {name: http, port: 8080}
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -56,7 +67,10 @@ spec:
             - "--ip=::"
             - --advertise=$(POD_NAME).chinwag:8080
             - --join=chinwag:8080
-            # the names of the Service
+            # More than half of the replicas. A name server can hide the first pods from each other, and each would be ready alone.
+            - --min-members=2
+            # the names of the Services
+            - --allow-host=chinwag-ready,chinwag-ready.$(NAMESPACE),chinwag-ready.$(NAMESPACE).svc,chinwag-ready.$(NAMESPACE).svc.cluster.local
             - --allow-host=chinwag,chinwag.$(NAMESPACE),chinwag.$(NAMESPACE).svc,chinwag.$(NAMESPACE).svc.cluster.local
             - --allow-host=$(POD_NAME).chinwag.$(NAMESPACE).svc,$(POD_NAME).chinwag.$(NAMESPACE).svc.cluster.local
             # the kubelet has no client certificate, so its probes work on this port also if you add TLS
