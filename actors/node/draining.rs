@@ -97,10 +97,13 @@ pub(super) async fn finish_calls(state: &NodeState, stage: &Stage, acknowledged:
 
 /// Waits for the handlers while there is time, and then refuses the program's sends.
 async fn finish_work(state: &NodeState, stage: &Stage, progress: &Progress) {
+    let end = state.clock.after(stage.borrow().time_left(state.now()).saturating_sub(DELIVERY_TIME));
+    if timeout_at(end, stage.residents.call_roll()).await.is_err() {
+        stage.note_cut_short();
+    }
     let has_work = || stage.residents.work.unfinished() > 0 || state.budgets.has_messages_in_inbox();
     if has_work() {
         progress.waits_for("handlers to finish their work");
-        let time = stage.borrow().time_left(state.now()).saturating_sub(DELIVERY_TIME);
         let conversations = async {
             stage.residents.work.split().until_idle().await;
             stage.earlier_in_inbox.until_idle().await;
@@ -118,7 +121,7 @@ async fn finish_work(state: &NodeState, stage: &Stage, progress: &Progress) {
             state.clock.sleep(LINGERING).await;
             until_idle(state, stage).await;
         };
-        if timeout_at(state.clock.after(time), finished).await.is_err() {
+        if timeout_at(end, finished).await.is_err() {
             stage.note_cut_short();
         }
     }

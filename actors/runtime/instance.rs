@@ -81,6 +81,7 @@ impl<A: Actor<Context = Context<A>>> ActorInstance<A> {
         let (actor, mailbox) = self.actor.as_mut().zip(self.mailbox.as_ref()).ok_or(Panic)?;
         let is_dismissed = mailbox.messages.borrow_mut().poll_dismissal(task);
         let _last_words = (is_dismissed || mailbox.messages.borrow().is_node_ending()).then(LastWords::begin);
+        let _roll_call = mailbox.messages.borrow().take_roll_call();
         if mailbox.is_replacement {
             mailbox.messages.borrow_mut().queue.gather(task);
         }

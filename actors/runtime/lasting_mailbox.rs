@@ -146,6 +146,11 @@ impl<A: Actor> LastingMailbox<A> {
         }
     }
 
+    /// Returns what a drain waits for until the end of this turn.
+    pub(super) fn take_roll_call(&self) -> Option<WorkToken> {
+        self.occupation.as_ref()?.resident.dismissal.replace_roll_call(None)
+    }
+
     pub(super) fn is_node_ending(&self) -> bool {
         self.occupation.as_ref().is_some_and(|occupation| occupation.resident.residents.are_ending())
     }

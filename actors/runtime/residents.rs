@@ -14,7 +14,7 @@ use std::{
 use futures_util::task::AtomicWaker;
 use tokio::sync::Notify;
 
-use super::work::SplitWork;
+use super::work::{SplitWork, Work, WorkToken};
 
 /// How an actor has come to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +45,16 @@ impl Residents {
 
     pub(crate) fn has_had_any(&self) -> bool {
         self.started.load(Ordering::Relaxed) > 0
+    }
+
+    /// Waits until each started actor has had a turn. Until then, its thread may not have noticed the messages in its mailbox.
+    pub(crate) async fn call_roll(&self) {
+        let unanswered = Work::default();
+        for dismissal in self.lock().values().filter(|dismissal| dismissal.residence == Residence::Started) {
+            dismissal.replace_roll_call(Some(unanswered.begin()));
+            dismissal.actor.wake();
+        }
+        unanswered.until_idle().await;
     }
 
     /// Begins the end of the residents, and returns them in its order. An actor usually says goodbye to one that was there before it.
@@ -80,6 +90,7 @@ impl Resident {
 impl Drop for Resident {
     fn drop(&mut self) {
         self.residents.lock().remove(&self.number);
+        self.dismissal.replace_roll_call(None);
         self.dismissal.has_ended.store(true, Ordering::SeqCst);
         self.dismissal.ended.notify_waiters();
     }
@@ -93,6 +104,7 @@ pub(crate) struct Dismissal {
     has_ended: AtomicBool,
     actor: AtomicWaker,
     ended: Notify,
+    roll_call: Mutex<Option<WorkToken>>,
 }
 
 impl Dismissal {
@@ -104,7 +116,12 @@ impl Dismissal {
             has_ended: false.into(),
             actor: AtomicWaker::new(),
             ended: Notify::new(),
+            roll_call: Mutex::default(),
         })
+    }
+
+    pub(super) fn replace_roll_call(&self, call: Option<WorkToken>) -> Option<WorkToken> {
+        std::mem::replace(&mut self.roll_call.lock().unwrap_or_else(PoisonError::into_inner), call)
     }
 
     pub(crate) fn request(&self) {

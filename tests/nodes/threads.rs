@@ -223,3 +223,22 @@ async fn an_actor_that_was_started_on_the_nodes_thread_has_stopped_when_the_drai
     Node::builder().port(0).offer(parent.handles::<Number>("take")).start().await.unwrap().drain().await;
     assert_eq!(stops.try_recv(), Ok(()));
 }
+
+#[actix::test]
+async fn a_drain_takes_replies_until_the_thread_of_a_started_actor_has_looked_at_its_mailbox() {
+    let Pair { sender: _sender, host, address, .. } = Pair::start(16).await;
+    let (unblock, blocked) = mpsc::channel::<()>();
+    let (say, started) = tokio::sync::oneshot::channel();
+    let node = host.handle().clone();
+    Arbiter::new().spawn_fn(move || {
+        say.send(node.start_actor(Numbers::default())).unwrap();
+        blocked.recv().unwrap_err();
+    });
+    started.await.unwrap().do_send(Number(0));
+    let reply = async {
+        until("the node refuses calls", async || host.handle().is_stopping()).await;
+        assert_eq!(address.send(Number(1)).await, Ok(Ok(())));
+        drop(unblock);
+    };
+    tokio::join!(host.drain(), reply);
+}
