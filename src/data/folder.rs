@@ -49,7 +49,7 @@ pub enum DataError {
     InUse(PathBuf),
     /// The file cannot be read as the state of a node.
     #[error(
-        "the state of the node in {} cannot be read: {why}; move the file away, and the node begins as a new one; an \
+        "the state of the node in {} cannot be read: {why}; move it away, and the node begins as a new one; an \
          older copy could make it perform rumors twice",
         file.display()
     )]
