@@ -357,9 +357,9 @@ pub(crate) struct Greet {
 pub(crate) struct Subscribe(pub Client);
 
 /// Asks whether a node that is not ready yet can still rely on its list of members. If it cannot, the node settles again, and the
-/// answer `false` comes after that.
+/// answer `false` comes after that. It fails if the node ends first.
 #[derive(Debug, Message)]
-#[rtype(result = "bool")]
+#[rtype(result = "Result<bool, CallError>")]
 pub(crate) struct ConfirmMembers;
 
 /// Makes the node leave, because it stops, and ends its subscriptions.

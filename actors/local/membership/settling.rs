@@ -52,9 +52,9 @@ impl Membership {
 }
 
 impl Handler<ConfirmMembers> for Membership {
-    type Result = ResponseFuture<bool>;
+    type Result = ResponseFuture<Result<bool, CallError>>;
 
-    fn handle(&mut self, _: ConfirmMembers, _: &mut Context<Membership>) -> ResponseFuture<bool> {
+    fn handle(&mut self, _: ConfirmMembers, _: &mut Context<Membership>) -> Self::Result {
         let has_joined = false;
         let rounds = self.rounds(has_joined);
         let membership = self.membership.clone();
@@ -66,14 +66,14 @@ impl Handler<ConfirmMembers> for Membership {
                 None => !rounds.is_new(),
             };
             if is_confirmed {
-                return true;
+                return Ok(true);
             }
             if rounds.tell(|joining, _| joining.lose_sponsor(began)) && !membership.borrow().ended {
                 log::info!(target: "chinwag::membership", "this node asks its seeds again: it has lost the member that it joined through");
                 rounds.spawn();
             }
             until(&membership, |membership| membership.joining.is_settled() || membership.ended).await;
-            false
+            if membership.borrow().ended { Err(CallError::stopping("the node has ended")) } else { Ok(false) }
         })
     }
 }

@@ -212,7 +212,7 @@ async fn run(mut view: View<Values>) {
 
 /// Returns whether the node can rely on its list of members.
 pub(super) async fn confirm_members(wiring: Arc<NodeWiring>) -> bool {
-    match wiring.actors.ask_membership(ConfirmMembers).await {
+    match wiring.actors.ask_membership(ConfirmMembers).await.flatten() {
         Ok(is_confirmed) => is_confirmed,
         // a node without membership is given its members
         Err(why) if why.kind == ErrorKind::Unsupported => true,
