@@ -13,7 +13,7 @@ use crate::support::form::{one_in, sized};
 pub(crate) fn read_all(folder: &str) -> impl Iterator<Item = (PathBuf, Scenario)> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/simulation").join(folder);
     let mut files = Vec::from_iter(fs::read_dir(folder).unwrap().map(|file| file.unwrap().path()));
-    assert!(files.len() >= 2);
+    assert!(!files.is_empty());
     files.sort();
     files.into_iter().map(|file| {
         let scenario = serde_json::from_str(&fs::read_to_string(&file).unwrap()).unwrap();

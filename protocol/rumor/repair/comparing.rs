@@ -181,6 +181,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if self.looks_for_rumors() {
             return;
         }
+        self.schedule.note_difference();
+        if !self.schedule.is_worth_an_offer() {
+            return;
+        }
         let own = self.store.youngest().filter(|id| id.origin() == Some(self.me));
         let mut ids = Vec::from_iter(own.take(self.config.batch.max(1)).cloned());
         ids.sort();
