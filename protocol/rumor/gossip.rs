@@ -20,9 +20,13 @@ use super::{
     micros,
     push::{
         arcs::Handover,
+        choice::following,
         traffic::{Queue, QueuedRumor, Traffic},
     },
-    repair::{schedule::ComparisonSchedule, wants::Discovery},
+    repair::{
+        schedule::ComparisonSchedule,
+        wants::{Discovery, MAX_OFFERERS},
+    },
     turn::Turn,
 };
 use crate::{life::MOST, path::Paths, pause::PAUSED, peer_id::PeerId};
@@ -522,6 +526,25 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             self.work(turn);
         }
         lacks
+    }
+
+    /// Asks the next members on the ring for a rumor that its origin cannot supply, one after the other. Comparisons draw their peers, and
+    /// can miss its only holder even in a small group.
+    #[doc(hidden)]
+    pub fn seek_among_members<V: View<P> + ?Sized>(
+        &mut self,
+        context: &mut Context<'_, V>,
+        id: &Id<P>,
+        out: &mut Vec<Output<P, M>>,
+    ) {
+        if !self.looks_for_rumors() {
+            return;
+        }
+        let turn = &mut context.turn(out);
+        let mut members = following(turn.view, self.me, MAX_OFFERERS, id.origin());
+        members.retain(|member| !turn.view.is_reference(*member));
+        self.note_all(turn, id, &members, Discovery::Compared);
+        self.work(turn);
     }
 
     pub(super) fn is_own(&self, id: &Id<P>) -> bool {

@@ -74,6 +74,11 @@ impl Gossip {
                 group.seek(entry, &self.state, &id, &mut outputs);
                 self.carry_out(gid, group, entry, outputs);
             }
+            FlowOutput::SeekAmongMembers(id) => {
+                let mut outputs = Vec::new();
+                group.seek_among_members(entry, &self.state, &id, &mut outputs);
+                self.carry_out(gid, group, entry, outputs);
+            }
             // the sender has not given up, because it runs on this thread
             FlowOutput::Start(own) => drop(own.start.send(self.start(group, entry, own.broadcast))),
             FlowOutput::Refuse(own) => drop(own.start.send(ready(Err(too_far_behind())))),

@@ -370,6 +370,16 @@ impl GroupGossip {
         self.with_machine(entry, state, |machine, context| machine.seek(context, id, out))
     }
 
+    pub(super) fn seek_among_members(
+        &mut self,
+        entry: &Entry,
+        state: &NodeState,
+        id: &RumorId,
+        out: &mut Vec<Output<Nid, Shared>>,
+    ) {
+        self.with_machine(entry, state, |machine, context| machine.seek_among_members(context, id, out));
+    }
+
     /// Returns the place after the last own rumor, unless that rumor is confirmed or too old.
     pub(super) fn unconfirmed(&self, now: Duration) -> Option<Place> {
         self.flow.mark(now, &self.options.config).filter(|mark| *mark != self.confirmed && mark.life == self.life)

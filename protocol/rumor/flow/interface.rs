@@ -91,6 +91,8 @@ pub enum Output<P, T, W> {
     Gap { origin: P, missed: u64 },
     /// Let the spreading [seek](Gossip::seek) this rumor.
     Seek(Id<P>),
+    /// Ask other members for this rumor, because its origin has ended.
+    SeekAmongMembers(Id<P>),
     /// Start this own rumor.
     Start(W),
     /// Refuse this own rumor, because too many wait.

@@ -209,7 +209,8 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         }
     }
 
-    /// Notes that an origin has not sent a missing rumor. Returns the question that tells where the coming gap begins.
+    /// Notes that an origin has not sent a missing rumor. Returns whom to ask instead, or the question that tells where the
+    /// coming gap begins.
     pub(super) fn denied<M: Content>(
         &mut self,
         context: &Context<'_, P, M, impl Host<P, T, W>>,
@@ -219,13 +220,14 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         let Id::Numbered { origin, incarnation, .. } = *id else { return None };
         let has_ended = is_refusal || context.host.has_ended(origin, incarnation);
         let since = context.now.saturating_sub(context.gossip.config.retained_age);
+        let is_first = !self.order.has_denied(origin);
         if has_ended && context.host.misses_another(origin, since) {
             self.order.denied_in_partition(id);
         } else {
             self.order.denied(id);
         }
         if has_ended {
-            return None;
+            return is_first.then(|| Output::SeekAmongMembers(id.clone()));
         }
         let age = context.gossip.length_of_stay(context.now)?;
         Some(Output::Ask { to: origin, question: Question::EarlierPositions { age } })

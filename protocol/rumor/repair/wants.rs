@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use crate::rumor::{message::Id, push::arcs::Handover};
 
 /// The number of offerers that are remembered per rumor: enough for one of them to be alive.
-const MAX_OFFERERS: usize = 8;
+pub(crate) const MAX_OFFERERS: usize = 8;
 
 /// The number of pulls for a rumor before the node waits for another offer or a comparison. At 30% loss per message a
 /// pull fails with probability 51%, so one node in 50,000 gives up. If each offerer were asked once, one in 200 would.
