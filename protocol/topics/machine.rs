@@ -154,6 +154,8 @@ struct Peer {
     offered: Option<u64>,
     /// Since when this node may lack statements of the member.
     unknown_since: Option<Duration>,
+    /// When its last request or answer came, unless a gap has reported its silence since.
+    last_heard: Option<Duration>,
     stated_bytes: usize,
     /// Whether any topic may refer to the member.
     has_traces: bool,
@@ -620,6 +622,7 @@ impl Topics {
         self.note_process(now, member, sender.process);
         let Some(peer) = self.peers.get_mut(&member) else { return };
         peer.feed.heard();
+        peer.last_heard = Some(now);
         if !sender.has_statements {
             peer.unknown_since = None;
         }

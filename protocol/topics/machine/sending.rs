@@ -7,7 +7,8 @@ use crate::{
     identity::Nid,
     topics::{
         directory::{Introduction, MOST_STATED_BYTES},
-        feed::Failure,
+        feed::{Failure, PATIENCE},
+        queue::Gap,
         wire::{Answer, FeedReply, ITEM_BYTES, Item, Request, Sender},
     },
 };
@@ -71,6 +72,20 @@ impl Topics {
         (requests, wake)
     }
 
+    /// Gives the subscribers of a publisher a gap if nothing has come from it for the stall time. The verdict of a node that is cut off
+    /// itself can take much longer.
+    fn report_if_silent(&mut self, now: Duration, member: Nid) {
+        let Some(peer) = self.peers.get_mut(&member) else { return };
+        let has_stalled = peer.last_heard.is_some_and(|heard| now.saturating_sub(heard) >= self.config.stall_time);
+        if !has_stalled || !peer.feed.is_silent(now, PATIENCE) {
+            return;
+        }
+        peer.last_heard = None;
+        for topic in self.directory.topics.values().filter(|topic| topic.publishers.contains(&member)) {
+            self.queues.push_gap(&topic.subscribers, Gap { publisher: Some(member), missed: None });
+        }
+    }
+
     /// Notes that a slow link still carries the request to a member, which therefore is not silent.
     pub fn moves(&mut self, now: Duration, member: &Nid) {
         if let Some(peer) = self.peers.get_mut(member) {
@@ -98,7 +113,10 @@ impl Topics {
             Ok(FeedReply::Opened(id)) => feed.opened(id, self.directory.version),
             Ok(FeedReply::Unknown) => feed.reopen(),
             Ok(FeedReply::Refused) => feed.failed(now, token, Failure::Silent),
-            Err(failure) => feed.failed(now, token, failure),
+            Err(failure) => {
+                feed.failed(now, token, failure);
+                self.report_if_silent(now, member);
+            }
             Ok(FeedReply::Taken(full)) => {
                 let batches = feed.taken(now, token, full, update);
                 let mut last = None;
