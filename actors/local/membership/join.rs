@@ -27,6 +27,7 @@ use chinwag_protocol::{
     value::Value,
 };
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
+use rand::seq::{IteratorRandom as _, SliceRandom as _};
 
 use super::{
     actor::{ActorHandle, Membership},
@@ -38,8 +39,14 @@ use super::{
 };
 use crate::{
     request::{Response, value},
+    settings::Seed,
     wiring::state::NodeState,
 };
+
+/// How many nodes of a long list a ready node tries in a round, and for how long it goes on past its sample. Both are guesses. Samples
+/// alone can miss the only seed that runs for minutes.
+const MAX_TRIED_SEEDS: usize = 128;
+const MAX_SEARCH_TIME: Duration = Duration::from_secs(5);
 
 impl Membership {
     /// Joins the cluster, once the groups that the node starts in are `created`.
@@ -183,16 +190,43 @@ impl JoinDriver {
     /// nodes.
     async fn join_through_seed(&self, place: usize) -> Result<usize, SeedError> {
         let state = &*self.state;
-        let membership = &self.membership;
-        let (seeds, listed) = sample(state, membership, place).await;
-        let mut outcome = Err(match listed {
+        let began = state.now();
+        let (sampled, listed) = sample(state, &self.membership, place).await;
+        let mut others = Vec::new();
+        let failure = match listed {
             Err(why) => SeedError::Failed(why),
             Ok(0) => SeedError::Failed(CallError::refused("it names no node")),
-            Ok(all) if all > seeds.len() => {
-                SeedError::Failed(CallError::other(format!("none of {} of its {all} nodes answers", seeds.len())))
+            Ok(all) if all > sampled.len() => {
+                others = self.unsampled(place, &sampled).await;
+                SeedError::Failed(CallError::other(format!("none of {} of its {all} nodes answers", sampled.len())))
             }
             Ok(_) => SeedError::IsSelf,
-        });
+        };
+        let mut outcome = self.join_through_any(&sampled, failure).await;
+        for seed in others.into_iter().take_while(|_| state.now() < began + MAX_SEARCH_TIME) {
+            let Err(failure) = outcome else { break };
+            outcome = self.join_through_any(&[seed], failure).await;
+        }
+        outcome
+    }
+
+    /// Draws further nodes of a list. Until this node is settled, its rounds ask all of them anyway.
+    async fn unsampled(&self, place: usize, sampled: &[Seed]) -> Vec<Seed> {
+        if !self.membership.borrow().joining.is_settled() {
+            return Vec::new();
+        }
+        let (nodes, _) = self.state.seeds.nodes_of(place).await;
+        let others = nodes.iter().map(|(_, seed)| seed).filter(|seed| !sampled.contains(seed));
+        let mut drawn = self.state.chance(|chance| others.sample(chance, MAX_TRIED_SEEDS - sampled.len()));
+        self.state.chance(|chance| drawn.shuffle(chance));
+        drawn.into_iter().cloned().collect()
+    }
+
+    /// Joins through the first of these seeds that answers. `failure` is the error unless they give a graver one.
+    async fn join_through_any(&self, seeds: &[Seed], failure: SeedError) -> Result<usize, SeedError> {
+        let state = &*self.state;
+        let membership = &self.membership;
+        let mut outcome = Err(failure);
         // one address that is silent makes the whole seed so
         let mut fail = |why: CallError| {
             if !matches!(&outcome, Err(SeedError::Failed(earlier)) if !earlier.is_refusal()) {
