@@ -191,6 +191,10 @@ pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckF
                         && !history.exempts(Exemption::WrongClockRate, is_newcomer && entered + misjudged >= told.at)
                         && !history.exempts(Exemption::WithinGap, is_unavailable && use_up(&mut gaps[node], &mut 1))
                         && !history.exempts(Exemption::SkippedInCrash, use_up(&mut skipped[node], &mut 1))
+                        && !history.exempts(
+                            Exemption::OwnRumorInCrash,
+                            node == told.node && net.state::<Chronicle>().has_crashed(node, told.at..told.at + SPREAD),
+                        )
                 });
                 if !without.is_empty()
                     && history.exempts(Exemption::ClustersMayHaveMerged, history.cluster_may_have_joined(net, start))

@@ -45,7 +45,9 @@ pub(super) fn silent_subscriptions<'a>(net: &'a Net, history: &'a History) -> Ch
             let publisher = timeline.lives.get(&entry.process)?;
             let faults = || timeline.faults(entry.start, due).map(|span| span.fault);
             let have_met = publisher.ready < since && timeline.faults(since, since).next().is_none();
-            let is_silent = publisher.ended <= due || timeline.are_apart(node, entry.process.0, entry.start, due);
+            let is_silent = publisher.ended <= due
+                || timeline.are_apart(node, entry.process.0, entry.start, due)
+                || timeline.are_severed(node, entry.process.0, entry.start, due);
             let is_exempt = history
                 .exempts(Exemption::NodeWasPaused, faults().any(|fault| fault == Fault::Pause(node)))
                 || history.exempts(Exemption::PublisherWasCutOff, last.is_none() && (!have_met || is_silent))

@@ -315,6 +315,17 @@ impl Timeline {
         })
     }
 
+    /// Whether cuts leave two nodes no way to each other during a time, in either direction, not even through a third node.
+    pub(crate) fn are_severed(&self, one: usize, other: usize, from: Duration, to: Duration) -> bool {
+        let is_cut = |one, other| {
+            [Fault::Cut(one, other), Fault::Cut(other, one)]
+                .iter()
+                .all(|cut| self.faults(from, to).any(|span| span.fault == *cut))
+        };
+        let mut running = self.lives.keys().map(|(node, _)| *node).filter(|node| self.runs_at(*node, from));
+        is_cut(one, other) && running.all(|third| is_cut(one, third) || is_cut(third, other))
+    }
+
     /// Whether nothing is wrong during a time, except that nodes drain and restart.
     pub(crate) fn has_only_drains(&self, from: Duration, to: Duration) -> bool {
         self.faults(from, to).all(|span| matches!(span.fault, Fault::Drain(_)))

@@ -108,6 +108,13 @@ impl Chronicle {
         self.0.borrow().iter().any(|(at, what)| *at >= since && is_meant(what))
     }
 
+    /// Whether a node was killed during a time.
+    pub(crate) fn has_crashed(&self, node: usize, time: Range<Duration>) -> bool {
+        let is_meant =
+            |what: &Occurrence| matches!(what, Occurrence::End { node: ended, is_clean: false } if *ended == node);
+        self.0.borrow().iter().any(|(at, what)| time.contains(at) && is_meant(what))
+    }
+
     /// Whether an edit that began at one time has not answered by another.
     pub(crate) fn is_editing(&self, began: Duration, time: Duration) -> bool {
         self.edits().iter().any(|(at, call)| *at == began && call.ended >= Some(time))
