@@ -170,7 +170,10 @@ impl<M: RemoteMessage, F: Form> Performs<F> for LocalAddress<M> {
     fn perform(&self, form: F, call: &mut Invocation<'_>) -> Result<Response<F::Answer>, CallError> {
         let name = call.name.clone();
         let ferry = call.seat.as_ref().and_then(|seat| seat.ferry(call.request));
-        if let (Some(ferry), LocalAddress::Plain(receiver), Some(message)) = (ferry, self, form.packed()) {
+        if let Some(ferry) = ferry
+            && let LocalAddress::Plain(receiver) = self
+            && let Some(message) = form.packed()
+        {
             let carried = ferry.carry(send_later(receiver.clone(), message.clone(), call));
             let mut seat = call.seat.take();
             return Ok(Response::Later(Box::pin(carried.map(move |result| {

@@ -123,7 +123,7 @@ impl Vacancy {
         let (room, is_first) =
             self.waiting.with(OF_NODE, |queue| (queue.room(pacing), queue.push(Item::Letter(outgoing))));
         if is_first {
-            self.wiring.clone().post(Box::pin(Backlog(Some(self)).pass_on()))?;
+            self.wiring.clone().post(Box::pin(WaitingLetters(Some(self)).pass_on()))?;
         }
         Ok(room)
     }
@@ -205,9 +205,9 @@ impl<'a> InstanceSearch<'a> {
 }
 
 /// The task that passes on the messages of a vacancy, until it has. If it ends with its node before, it releases their senders.
-struct Backlog(Option<Vacancy>);
+struct WaitingLetters(Option<Vacancy>);
 
-impl Backlog {
+impl WaitingLetters {
     async fn pass_on(mut self) {
         while let Some(vacancy) = &self.0 {
             let Vacancy { wiring, waiting, .. } = vacancy;
@@ -227,7 +227,7 @@ impl Backlog {
     }
 }
 
-impl Drop for Backlog {
+impl Drop for WaitingLetters {
     fn drop(&mut self) {
         if let Some(vacancy) = &self.0 {
             drop(vacancy.waiting.with(OF_NODE, Queue::rest));
