@@ -16,6 +16,9 @@ pub const STRANGER: &str = "Stranger";
 /// How the refusal of a clock ends. Nodes of earlier releases mark that error in no other way.
 const CLOCK_ERROR_SUFFIX: &str = "at most an hour is accepted";
 
+/// How the error of a failed call back ends, in every release.
+const CALL_BACK_SUFFIX: &str = "--advertise must name an address that other nodes reach";
+
 /// The node through which another one wants to join.
 #[derive(Clone, Copy, Debug)]
 pub struct Host<'a> {
@@ -88,6 +91,18 @@ pub fn other_name(me: &NodeAddr, own: &str, name: &str) -> CallError {
 /// Returns the error for a node whose cluster has another id than that of `me`.
 pub fn other_cluster(me: &NodeAddr) -> CallError {
     stranger(format!("{me} belongs to another cluster, and no merge was requested; --join or groups.put requests one"))
+}
+
+/// Returns the error for a newcomer that does not answer at the address that it states.
+#[doc(hidden)]
+pub fn failed_call_back(newcomer: &NodeAddr, why: &CallError) -> CallError {
+    let message =
+        format!("no node answers at {newcomer}, the address that this node states ({why}); {CALL_BACK_SUFFIX}");
+    CallError::new(ErrorKind::Unreachable, message)
+}
+
+pub(super) fn is_failed_call_back(error: &CallError) -> bool {
+    error.kind == ErrorKind::Unreachable && error.message.ends_with(CALL_BACK_SUFFIX)
 }
 
 /// Returns whether a newcomer was refused because its clock is ahead.

@@ -7,6 +7,7 @@ use rand::seq::SliceRandom as _;
 use super::{
     Finding, Join, LINGER, Lead, Outcome, Reason, Report, SAMPLE, SeedRow, SeedState, Settling, SponsorCheck, Stage,
     Start, Step,
+    admission::is_failed_call_back,
     table::{Row, Table},
 };
 use crate::{
@@ -44,6 +45,10 @@ struct Round {
     leads: usize,
     /// The names whose lookups have failed.
     failed: BTreeSet<String>,
+    /// A node of the same cluster that has answered, and is not settled.
+    unsettled_member: Option<NodeAddr>,
+    /// The member that has failed to call this node back, and why.
+    failed_call_back: Option<String>,
 }
 
 /// What matters until a node is settled.
@@ -293,6 +298,13 @@ impl Joining {
         me: (&NodeAddr, &str),
     ) -> Heard {
         let is_new = self.settling.stage() == Stage::New;
+        if let (Ok(report), Lead::Address(node, _) | Lead::Member(node)) = (&report, lead)
+            && matches!(report.stage, Stage::New | Stage::Returning)
+            && report.name == me.1
+            && report.from.parse().is_ok_and(|from: NodeAddr| !from.is_same_node(me.0))
+        {
+            self.unsettled.round.unsettled_member = Some(node.clone());
+        }
         let is_mute = report.as_ref().is_err_and(|why| !why.is_answer() && !why.is_refusal());
         let (state, details, seeds) = match report {
             Err(why) if why.lacks_method() => (SeedState::Settled, String::new(), Vec::new()),
@@ -343,6 +355,9 @@ impl Joining {
         (lead, node): (&Lead, &NodeAddr),
         outcome: Result<(), CallError>,
     ) -> bool {
+        if let Err(why) = &outcome {
+            self.note_failed_join(node, why);
+        }
         let (state, why) = match outcome {
             Ok(()) => {
                 if self.steps.tries_seeds() {
@@ -359,6 +374,34 @@ impl Joining {
         };
         self.table.row(now, lead).set(state, format!(", through which it cannot join: {why}"));
         false
+    }
+
+    /// Returns an unsettled member through which a returning node has to join before its round ends, if nobody has reached it yet.
+    #[doc(hidden)]
+    pub fn member_to_call_back(&self) -> Option<NodeAddr> {
+        let round = &self.unsettled.round;
+        round
+            .unsettled_member
+            .clone()
+            .filter(|_| self.settling.stage() == Stage::Returning && round.failed_call_back.is_none())
+    }
+
+    /// Notes why joining through a node has failed in this round.
+    #[doc(hidden)]
+    pub fn note_failed_join(&mut self, node: &NodeAddr, why: &CallError) {
+        if self.settling.stage() == Stage::Returning && is_failed_call_back(why) {
+            self.unsettled.round.failed_call_back = Some(format!("a call back from {node}: {why}"));
+        }
+    }
+
+    /// Like [`end_round`](Self::end_round), for a node that no probe has reached. It is not settled if a member has tried in vain.
+    #[doc(hidden)]
+    pub fn end_round_unreached(&mut self, now: Duration, has_company: bool) -> Option<Duration> {
+        let Some(failure) = self.unsettled.round.failed_call_back.take() else {
+            return self.end_round(now, has_company);
+        };
+        self.unsettled.waits_for = Some(failure);
+        self.settling.end_round(now, self.unsettled.round.began, Finding::Refused)
     }
 
     /// Ends a round. Returns the pause until the next one, or `None` if the node is settled.

@@ -12,6 +12,7 @@
 //! | the node | the round | the node is settled |
 //! |---|---|---|
 //! | any | a settled member has refused it for its clock | no |
+//! | remembers members, and no probe has reached it | a member has failed to call it back | no |
 //! | remembers members | | yes |
 //! | is new | some node is silent, or is about to remember | no |
 //! | is new | every seed is the node itself | yes |
@@ -92,7 +93,7 @@ pub enum Finding {
     New,
     /// There may be a member, and there was no useful answer.
     Silent,
-    /// A settled member that does not accept the node's clock.
+    /// A member that does not accept the node's clock, or cannot call it back.
     Refused,
 }
 

@@ -358,7 +358,7 @@ impl<P: PeerId> Swim<P> {
         let believed = if answers {
             incarnation.life <= limits.stated || incarnation.life == life
         } else {
-            self.believes(now, &update)
+            self.believes(now, &update) && !self.needs_call_back(&update)
         };
         if !believed && incarnation > self.members[at].incarnation {
             if answers {

@@ -3,12 +3,15 @@
 //! A machine whose address has changed still reaches its members, and learns from their answers that they accuse it. If it contradicted
 //! them, they would list a member on which every call times out. It therefore holds its refutation back until a probe reaches it.
 //! Accusers probe and tell the accused directly, so a node that can be reached does not wait for long.
+//!
+//! A new process at the address of a removed member may be out of reach from its start, as while a name server still has its former IP
+//! address. Its own requests therefore only make a member call it back, and its answer makes it a member again.
 
 use std::time::Duration;
 
 use super::interface::Output;
 use super::machine::Swim;
-use super::standing::{Claim, Update};
+use super::standing::{Claim, Status, Update};
 use crate::peer_id::PeerId;
 
 /// For how many periods a probe shows that this node can be reached. A guess: its neighbours probe it several times in that time, and
@@ -32,6 +35,21 @@ impl<P: PeerId> Swim<P> {
     #[doc(hidden)]
     pub fn is_out_of_reach(&self, now: Duration) -> bool {
         self.reachability.unrefuted.is_some_and(|(since, _)| now > since + self.config.probe_interval * REACHED_FOR)
+    }
+
+    /// Returns whether any probe has reached this process.
+    #[doc(hidden)]
+    pub fn was_reached(&self) -> bool {
+        self.asking.first_probed.is_some()
+    }
+
+    /// Returns whether a peer that says this of itself in a request has to answer a probe before it is listed.
+    pub(super) fn needs_call_back(&self, update: &Update<P>) -> bool {
+        let has_restarted = self.find(&update.peer).is_some_and(|member| {
+            matches!(member.status(), Status::Failed | Status::Left)
+                && update.incarnation.life > member.incarnation.life
+        });
+        has_restarted && update.claim == Claim::Alive && self.reachability.reached.is_some()
     }
 
     /// Keeps an accusation of this node for later if no probe has reached it lately. Returns whether it has kept it.

@@ -86,7 +86,9 @@ impl<P: PeerId> Swim<P> {
             return Err(SyncError::Entries(sync.news.len()));
         }
         let is_other_cluster = false;
-        self.take_view(now, from, &sync.news, is_other_cluster, chance);
+        let mut news = sync.news.clone();
+        news.retain(|update| update.peer != from || !self.needs_call_back(update));
+        self.take_view(now, from, &news, is_other_cluster, chance);
         let mut page = Page { differing: Vec::new(), entries: Vec::new(), next: None, parts: self.parts() };
         if page.parts > parts && sync.first < parts {
             page.next = Some(0);

@@ -570,3 +570,27 @@ fn a_service_that_is_put_permanently_is_there_after_a_restart_unless_it_was_remo
         assert_eq!(crate::support::kind(refused), ErrorKind::Unsupported);
     });
 }
+
+#[test]
+fn a_returning_node_is_neither_ready_nor_listed_until_a_member_has_reached_it() {
+    for is_member_ready in [true, false] {
+        in_virtual_time(async |network| {
+            let mut cluster = Cluster::of(network, 2).await;
+            cluster.stop(1).await;
+            sleep(Duration::from_secs(2)).await;
+            if !is_member_ready {
+                cluster.nodes[0] = cluster.start(0);
+            }
+            cluster.nodes[1] = cluster.start(1);
+            cluster.network.unroute(&at(2));
+            for _ in 0..200 {
+                sleep(Duration::from_millis(100)).await;
+                assert_ne!(cluster.nodes[1].phase(), chinwag::Phase::Ready, "{is_member_ready}");
+                assert!(!sees(&cluster.nodes[0], "web", at(2).nid()).await, "{is_member_ready}");
+            }
+            cluster.network.route(&at(2), &at(2));
+            cluster.nodes[1].ready().await.unwrap();
+            assert!(sees(&cluster.nodes[0], "web", at(2).nid()).await);
+        });
+    }
+}

@@ -404,9 +404,7 @@ fn check_dial_back(newcomer: &NodeAddr, life: u64, reply: &peer::Reply) -> Resul
         (_, Err(why)) if why.kind == ErrorKind::Unauthorized => Err(unreachable(format!(
             "{newcomer} refuses the call of the node through which it joins ({why}); all nodes of a cluster need the same secret"
         ))),
-        (_, Err(why)) => Err(unreachable(format!(
-            "no node answers at {newcomer}, the address that this node states ({why}); --advertise must name an address that other nodes reach"
-        ))),
+        (_, Err(why)) => Err(join::failed_call_back(newcomer, why)),
         (_, Ok(_)) => Err(unreachable(format!("the program that answers at {newcomer} is not a node that can join"))),
     }
 }

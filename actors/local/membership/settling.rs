@@ -192,10 +192,26 @@ impl Rounds {
                     return Some(node);
                 }
             }
-            let has_company = self.state.has_company();
-            let pause = self.tell(|joining, now| joining.end_round(now, has_company))?;
+            let pause = self.end_round().await?;
             self.state.clock.sleep(pause).await;
         }
+    }
+
+    /// Returns the pause until the next round, or `None` if the node is settled.
+    async fn end_round(&self) -> Option<Duration> {
+        let member = self.membership.borrow().joining.member_to_call_back();
+        if let Some(member) = member.filter(|_| !self.was_reached())
+            && let Err(why) = join_through_member(&self.state, &self.handle, &member, Through::Member).await
+        {
+            self.tell(|joining, _| joining.note_failed_join(&member, &why));
+        }
+        let end = if self.was_reached() { Joining::end_round } else { Joining::end_round_unreached };
+        let has_company = self.state.has_company();
+        self.tell(|joining, now| end(joining, now, has_company))
+    }
+
+    fn was_reached(&self) -> bool {
+        self.membership.borrow().swim.was_reached()
     }
 
     fn is_new(&self) -> bool {
