@@ -1,8 +1,12 @@
 //! [`GroupConfig`]: the name of a group and its options.
 
-use crate::call::{CallError, ErrorKind};
+use crate::call::{CallError, ErrorKind, Rights};
 use crate::identity::{Gid, NameError};
 use crate::value::{Object, Value};
+
+/// The option that holds the rights of the author of the functions among the options, if they are fewer than a tool's. As an option,
+/// it passes through disks and earlier releases.
+const AUTHOR_RIGHTS: &str = "$rights";
 
 /// The name of a group, and options for its services, such as the fan-out.
 ///
@@ -35,6 +39,24 @@ impl GroupConfig {
     pub fn with(mut self, key: &str, value: impl Into<Value>) -> GroupConfig {
         self.options.insert(key, value.into());
         self
+    }
+
+    /// Returns the most rights with which the functions among the options run.
+    #[doc(hidden)]
+    pub fn author_rights(&self) -> Rights {
+        self.options
+            .get(AUTHOR_RIGHTS)
+            .and_then(Value::as_f64)
+            .map_or(Rights::TOOL, |bits| Rights::from_bits(bits as u8))
+    }
+
+    /// Notes that a caller with these rights has given the options.
+    #[doc(hidden)]
+    pub fn limit_to(&mut self, rights: Rights) {
+        let has_function = self.options.values().any(|option| matches!(option, Value::Function(_)));
+        if has_function && !rights.has(self.author_rights()) {
+            self.options.insert(AUTHOR_RIGHTS, f64::from(self.author_rights().and(rights).bits()));
+        }
     }
 
     /// Returns the form on the wire: the name alone, or an object if there are options.

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     declarations::Declaration,
-    layer::Layer,
+    layer::{Layer, Put},
     layers::{Roster, Side},
     machine::Rosters,
     stamp::Stamp,
@@ -89,10 +89,20 @@ impl Snapshot {
         Ok(())
     }
 
+    /// Changes the options that were put, also for the nodes to which this one passes them on.
+    pub fn change_options(&mut self, change: impl Fn(&mut GroupConfig)) {
+        for put in self.puts_mut() {
+            change(Arc::make_mut(&mut put.config));
+        }
+    }
+
+    fn puts_mut(&mut self) -> impl Iterator<Item = &mut Put> {
+        [&mut self.shared.base, &mut self.private.base].into_iter().flatten().filter_map(|base| base.put.as_mut())
+    }
+
     /// Lets this node use other options than those that were put. It passes the latter on.
     pub fn restrict(&mut self, usable: impl Fn(&GroupConfig) -> GroupConfig) {
-        let bases = [&mut self.shared.base, &mut self.private.base];
-        for put in bases.into_iter().flatten().filter_map(|base| base.put.as_mut()) {
+        for put in self.puts_mut() {
             let config = Arc::new(usable(&put.config));
             if config.options.len() == put.config.options.len() {
                 put.config = config;

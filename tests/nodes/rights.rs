@@ -1,13 +1,17 @@
 //! Nobody gains a right by leaving something on a node that the node, or another caller, performs later.
 
+use std::time::UNIX_EPOCH;
+
 use chinwag::{
     Call, ErrorKind, Gid, GroupConfig, Node, Remote, Settings, Value,
     actors::stub,
     protocol::{
         call::{CallContext, GroupReply, Reply, Rights},
         value::Function,
+        wire,
     },
 };
+use serde_json::json;
 
 use crate::support::{folder::Folder, *};
 
@@ -50,6 +54,66 @@ async fn the_fanout_function_of_a_group_has_the_rights_of_a_remote_tool() {
         assert_eq!(kind(sent), ErrorKind::Forbidden);
     }
     node.stop().await;
+}
+
+fn with_subset(subset: Function) -> Value {
+    GroupConfig::new(Gid::new("g").unwrap()).with("subset", subset).to_value()
+}
+
+#[tokio::test]
+async fn the_options_of_a_group_have_no_more_rights_than_their_author() {
+    let nodes = nodes(2).await;
+    group(&nodes, "pair").await;
+    let members = nodes[0].group("pair").members().await.unwrap().to_value();
+    let put = |gid, subset| Call::new(gid, "groups", "put", vec![with_subset(subset), members.clone()]);
+    let stopping = stub::function(nodes[1].addr(), "status", "stop");
+    assert_eq!(kind(limited(&nodes[0], Rights::CALL, put(Gid::local(), stopping.clone())).await), ErrorKind::Forbidden);
+
+    // the owner's service stops a node for those callers that may do so
+    limited(&nodes[0], Rights::ALL, put_service(stopping, "stopper".into())).await.unwrap();
+    let indirect = stub::function(nodes[0].addr(), "stopper", "run");
+    limited(&nodes[0], Rights::CALL, put(Gid::new("pair").unwrap(), indirect)).await.unwrap();
+    for node in &nodes {
+        let sent = node.group("g").gossip().send(("sid",), &Remote::new("status", "get")).await;
+        assert_eq!(kind(sent), ErrorKind::Forbidden);
+    }
+    stop(nodes).await;
+}
+
+#[tokio::test]
+async fn a_received_roster_loses_the_options_that_its_sender_could_not_put() {
+    let nodes = nodes(2).await;
+    group(&nodes, "g").await;
+    let set = Vec::from_iter(nodes.iter().map(|node| [node.sid().to_string(), node.addr().to_string()]));
+    let traps = [stub::function(nodes[1].addr(), "status", "stop"), Function::new("() => { throw new Error('ran'); }")];
+    for (trap, later) in traps.into_iter().zip([1, 2]) {
+        let config = wire::encode_within(&with_subset(trap), usize::MAX).unwrap();
+        let stamp = (UNIX_EPOCH.elapsed().unwrap().as_secs() + later) * 1_000_000;
+        let base = json!({"stamp": [stamp, 1], "put": {"config": config, "set": set}});
+        let roster = json!({"gid": "g", "shared": {"base": base}}).to_string();
+        let receive = Call::new(Gid::local(), "groups", "receive", vec!["{}".into(), roster.into()]);
+        limited(&nodes[0], Rights::CALL, receive).await.unwrap();
+
+        let newcomer = Node::builder().port(0).join(nodes[0].addr().to_string()).group("g").start().await.unwrap();
+        newcomer.ready().await.unwrap();
+        for node in [&nodes[0], &newcomer] {
+            // either trap would fail this call
+            let _answers = node.group("g").gossip().send(("sid",), &Remote::new("status", "get")).await.unwrap();
+        }
+        newcomer.stop().await;
+    }
+    stop(nodes).await;
+}
+
+#[tokio::test]
+async fn a_data_directory_contains_no_secret() {
+    let folder = Folder::new("no-secret");
+    let secret = "c0ffee00c0ffee00c0ffee00";
+    let node = Node::builder().port(0).secret(secret).group("pantry").data_dir(&folder.0).start().await.unwrap();
+    node.stop().await;
+    let files = std::fs::read_dir(&folder.0).unwrap().map(|file| std::fs::read(file.unwrap().path()).unwrap());
+    let stored = process::text(&Vec::from_iter(files.flatten()));
+    assert!(stored.contains("pantry") && !stored.contains(secret), "{stored}");
 }
 
 #[tokio::test]

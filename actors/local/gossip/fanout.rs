@@ -20,8 +20,11 @@ pub(crate) async fn compute_fanout(caller: &Caller, gid: &Gid) -> Result<(), Cal
     let FanoutOption::Computed(function) = Options::read(&entry.config)?.fanout else { return Ok(()) };
     let sids: Vec<Value> = entry.members.iter().map(|(sid, _)| Value::from(sid.as_str())).collect();
     let members = sids.len();
-    let answer =
-        caller.limited_to(wiring.settings.fanout_rights).apply(function, vec![Value::from(sids)]).await?.into_value();
+    let answer = caller
+        .limited_to(wiring.settings.fanout_rights.and(entry.config.author_rights()))
+        .apply(function, vec![Value::from(sids)])
+        .await?
+        .into_value();
     let bad = || {
         let shown = answer.as_f64().map_or_else(|| answer.type_name().to_owned(), |number| number.to_string());
         CallError::new(ErrorKind::BadAnswer, format!("the group's subset answered {shown}, not a number of peers"))

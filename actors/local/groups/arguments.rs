@@ -1,14 +1,16 @@
 //! Reads the arguments of `groups`, and the options that other nodes pass on.
 
 use chinwag_protocol::{
-    call::CallError,
+    call::{Call, CallError, ErrorKind, Rights},
     group::{Group, GroupConfig},
     identity::{Gid, NodeAddr},
     roster::{Edit, NodeSet},
     value::Value,
 };
 
-use crate::{dispatch::rights::is_code, local::gossip::Options, runtime::errors::unknown_method, scripts::keep};
+use crate::{
+    dispatch::rights::is_code, local::gossip::Options, request::stub, runtime::errors::unknown_method, scripts::keep,
+};
 
 /// Reads the edit that a method and its arguments stand for.
 pub(crate) fn read_edit(method: &str, arguments: &[Value]) -> Result<Edit, CallError> {
@@ -35,6 +37,41 @@ pub(crate) fn read_edit(method: &str, arguments: &[Value]) -> Result<Edit, CallE
         "del" => Ok(Edit::Del(read_gid("del", argument(0))?)),
         other => Err(unknown_method("groups", other)),
     }
+}
+
+/// Like [`read_edit`], for the edit that this node applies for a caller with these rights.
+pub(super) fn read_edit_by(rights: Rights, method: &str, arguments: &[Value]) -> Result<Edit, CallError> {
+    let mut edit = read_edit(method, arguments)?;
+    if let Edit::Put(config, _) = &mut edit {
+        if let Some((option, _)) = config.options.iter().find(|(_, value)| exceeds(value, rights)) {
+            let why = format!("the option {option:?} of {} makes a call that its caller may not make", config.gid);
+            return Err(CallError::new(ErrorKind::Forbidden, why));
+        }
+        config.limit_to(rights);
+    }
+    Ok(edit)
+}
+
+/// Drops the options of a roster that its sender could not have put. Other members would take them for this node's word.
+pub(super) fn limit_to_sender(config: &mut GroupConfig, rights: Rights) {
+    for (option, _) in config.options.clone().iter().filter(|(_, value)| exceeds(value, rights)) {
+        log::warn!(
+            target: "chinwag::groups",
+            "this node takes the group {} without its option {option:?}, which needs more rights than its caller has", config.gid
+        );
+        config.options.remove(option);
+    }
+    config.limit_to(rights);
+}
+
+/// Returns whether an option is code or a callback that needs more than these rights.
+fn exceeds(option: &Value, rights: Rights) -> bool {
+    if let Value::Function(function) = option
+        && let Some(remote) = stub::remote(function)
+    {
+        return !rights.has(Call::new(remote.gid, remote.service, remote.method, Vec::new()).needs());
+    }
+    !rights.has(Rights::CODE) && is_code(option)
 }
 
 /// Reads the name of a group from a string, or from an object with a `gid`.

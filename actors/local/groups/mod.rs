@@ -29,7 +29,7 @@ use std::{rc::Rc, sync::Arc};
 
 use actix::{Actor, Context, Handler, MessageResult, ResponseFuture};
 use chinwag_protocol::{
-    call::{Call, CallError, Rights},
+    call::{Call, CallError},
     group::{Entry, Group},
     identity::{Gid, Nid},
     roster::{Audience, Order, Snapshot},
@@ -40,7 +40,7 @@ use futures_util::FutureExt as _;
 use rand::RngExt as _;
 
 use self::{
-    arguments::{read_edit, read_gid, usable_options},
+    arguments::{limit_to_sender, read_edit_by, read_gid, usable_options},
     map::{GroupMap, follow},
 };
 use super::membership::PublishedMembership;
@@ -106,7 +106,8 @@ impl Groups {
             "receive" => {
                 self.read_order(argument(0))?;
                 let mut roster = Snapshot::from_value(argument(1), clock)?;
-                let is_vouched = call.context.rights.has(Rights::CODE) && !roster.is_restricted;
+                roster.change_options(|config| limit_to_sender(config, call.context.rights));
+                let is_vouched = !roster.is_restricted;
                 roster.restrict(|config| usable_options(config, is_vouched));
                 gid = roster.gid.clone();
                 self.map.change(|rosters, views| rosters.receive(roster, views).and_then(|()| views.get(&gid)))
@@ -114,12 +115,12 @@ impl Groups {
             "edit" => {
                 let order = self.read_order(argument(0))?;
                 method = argument(1).as_str().unwrap_or_default();
-                let edit = read_edit(method, call.arguments.get(2..).unwrap_or_default())?;
+                let edit = read_edit_by(call.context.rights, method, call.arguments.get(2..).unwrap_or_default())?;
                 gid = edit.gid().clone();
                 self.map.change(|rosters, views| rosters.edit(edit, &order, clock, views))
             }
             _ => {
-                let edit = read_edit(method, &call.arguments)?;
+                let edit = read_edit_by(call.context.rights, method, &call.arguments)?;
                 let is_relayed = self.is_relayed(call);
                 gid = edit.gid().clone();
                 self.map.change(|rosters, views| rosters.edit_locally(edit, is_relayed, clock, views))
