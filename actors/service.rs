@@ -402,11 +402,14 @@ fn reply_of<R: Serialize, E: Into<CallError>>(result: Result<R, E>) -> Reply {
 /// ```
 #[must_use = "a service runs only if a node gets it"]
 #[derive(Clone)]
-pub struct AnyService(Arc<dyn Definition>);
+pub struct AnyService {
+    definition: Arc<dyn Definition>,
+    is_for_readers: bool,
+}
 
 impl fmt::Debug for AnyService {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Service {}", self.0.name())
+        write!(f, "Service {}", self.definition.name())
     }
 }
 
@@ -424,7 +427,7 @@ impl AnyService {
     /// assert_eq!(AnyService::from(Service::new("counter", |_| 0_u64)).name(), "counter");
     /// ```
     pub fn name(&self) -> &str {
-        self.0.name()
+        self.definition.name()
     }
 
     /// The names of the methods.
@@ -436,20 +439,31 @@ impl AnyService {
     /// assert_eq!(AnyService::from(counter).methods(), ["count"]);
     /// ```
     pub fn methods(&self) -> Vec<String> {
-        self.0.methods()
+        self.definition.methods()
+    }
+
+    /// Makes this the service that readers get under its name, even while another one has replaced it.
+    #[doc(hidden)]
+    pub fn for_readers(self) -> AnyService {
+        AnyService { is_for_readers: true, ..self }
     }
 
     /// A message that starts an instance in this scope.
     pub(crate) fn prepare(self, scope: Scope) -> Install {
         let name = self.name().to_owned();
         let methods = self.methods().into_iter().map(Text::from).collect();
-        Install { name, methods, start: Box::new(move || self.0.start(scope)) }
+        Install {
+            name,
+            methods,
+            is_for_readers: self.is_for_readers,
+            start: Box::new(move || self.definition.start(scope)),
+        }
     }
 }
 
 impl<S: 'static> From<Service<S>> for AnyService {
     fn from(service: Service<S>) -> AnyService {
-        AnyService(Arc::new(service))
+        AnyService { definition: Arc::new(service), is_for_readers: false }
     }
 }
 

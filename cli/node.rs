@@ -21,6 +21,7 @@ use chinwag::{
     Call, CallError, Config, DashboardMode, ErrorKind, HttpTransport, Node, NodeAddr, Output, StartError, Value,
     actors::{
         scripts::{self, Console, ConsoleLevel},
+        service::AnyService,
         stub,
         transport::Transport,
     },
@@ -219,8 +220,10 @@ async fn stdin_ended() -> Result<(), oneshot::error::RecvError> {
 /// A builder of a node that spawns others with this program. If the program cannot find itself, the library looks for
 /// `chinwag`.
 pub(super) fn builder(config: Config, outputs: &Outputs) -> chinwag::Builder {
-    let builder =
-        Node::builder().config(config).child_output(outputs.err.clone()).service(outputs.log.lines().service());
+    let builder = Node::builder()
+        .config(config)
+        .child_output(outputs.err.clone())
+        .service(AnyService::from(outputs.log.lines().service()).for_readers());
     // spawned nodes write their logs to the same output
     let builder = outputs.log.args().arguments().into_iter().fold(builder, chinwag::Builder::child_argument);
     match std::env::current_exe() {

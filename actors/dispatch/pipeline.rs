@@ -8,7 +8,7 @@ use std::{
 };
 
 use chinwag_protocol::{
-    call::{Call, CallError, ErrorKind, MAX_DEADLINE, Performed},
+    call::{Call, CallError, ErrorKind, MAX_DEADLINE, Performed, Rights},
     identity::Gid,
     packed::Packed,
     peer,
@@ -131,8 +131,10 @@ impl Pipeline {
     fn route(&self, call: &Call) -> Result<Routed, CallError> {
         let table = self.table.borrow();
         let route = match table.find(&call.gid, &call.service) {
-            Ok(route) => route,
-            Err(unknown) if call.gid.is_local() => return Err(unknown),
+            Ok(route) if call.context.rights.has(Rights::CALL) || matches!(route.kind, Kind::BuiltIn) => route,
+            // a reader's right is for the node's own service, and not for whatever has taken its name
+            Ok(_) => table.fallback(&call.gid, &call.service).ok_or_else(|| not_for_readers(call))?,
+            Err(unknown) if call.gid.is_local() => table.fallback(&call.gid, &call.service).ok_or(unknown)?,
             Err(_) if self.is_unstarted(&call.gid) => return Ok(Routed::Unstarted),
             Err(unknown) if is_offered(&self.caller.wiring().cluster.facts.known(), &call.gid, &call.service) => {
                 return Ok(Routed::Member(unknown));
@@ -343,6 +345,13 @@ impl Pipeline {
             Err(why) => Response::Now(Err(why)),
         }
     }
+}
+
+fn not_for_readers(call: &Call) -> CallError {
+    CallError::new(
+        ErrorKind::Forbidden,
+        format!("{call} is refused: the caller has the rights of a reader, and this is a service of the application"),
+    )
 }
 
 /// Tells a caller whose time has run out that the node grants no more.

@@ -29,7 +29,7 @@ impl Supervisor {
     /// Starts the services and the fallbacks of a group.
     pub(crate) fn new([services, fallbacks]: [Arc<[AnyService]>; 2], scope: Scope) -> Supervisor {
         let start = |(index, service): (usize, &AnyService)| {
-            let Install { name, methods, start } = service.clone().prepare(scope.clone());
+            let Install { name, methods, start, .. } = service.clone().prepare(scope.clone());
             let (instance, close) = start();
             GroupService { name, methods, instance, close, is_fallback: index >= services.len() }
         };

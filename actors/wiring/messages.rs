@@ -139,6 +139,7 @@ pub(crate) struct ScriptsIdle;
 pub(crate) struct Install {
     pub name: String,
     pub methods: Vec<Text>,
+    pub is_for_readers: bool,
     pub start: StartInstance,
 }
 

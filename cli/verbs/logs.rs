@@ -4,6 +4,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use chinwag::{
     Call, Gid, Value,
+    protocol::call::Rights,
     protocol::value::{Array, Object},
 };
 use clap::Args;
@@ -55,7 +56,9 @@ pub(crate) struct LogsArgs {
 pub(super) async fn run(args: LogsArgs) -> Result<(), Failure> {
     let LogsArgs { follow, level, tail, connect } = args;
     let json = connect.json;
-    let client = Client::new(connect)?;
+    let mut client = Client::new(connect)?;
+    // a reader gets the node's log even if a user's service has taken its name
+    client.rights = Rights::READ;
     let wait = client.timeout.mul_f64(WAIT_SHARE).as_millis() as f64;
     let call = |after: f64, wait: f64| {
         let mut asked = Object::from_iter([("after", after), ("wait", wait)]);

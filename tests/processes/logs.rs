@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 use crate::{
     support::{
         process::{PROGRAM, Process, StreamReader, node_command, run, text},
-        until,
+        until, wait_for,
     },
     verbs::typed,
 };
@@ -78,4 +78,32 @@ fn a_level_of_the_command_line_is_that_of_the_own_lines() {
     assert!(printed.out.contains("local.groups.get from 127.0.0.1"), "{}{}", printed.out, printed.err);
     let refused = run(&["--log-level", "loud"]);
     assert_eq!(refused.status.code(), Some(2), "{}", text(&refused.stderr));
+}
+
+#[test]
+#[cfg(feature = "scripts")]
+fn a_service_named_log_hides_the_log_from_no_reader_and_gives_them_nothing() {
+    let folder = crate::support::folder::Folder::new("own-log");
+    let [key, reader] = ["key", "reader"].map(|name| folder.0.join(name).to_str().unwrap().to_owned());
+    for file in [&key, &reader] {
+        assert!(run(&["keys", "generate", file]).status.success());
+    }
+    let node = Process::start(&["--port", "0", "--secret-file", &key, "--reader-secret-file", &reader]);
+    let _other = Process::start(&["--port", "0", "--secret-file", &key, "--join", &node.node.to_string()]);
+    let by =
+        |secret: &str, command: &str| typed(&format!("{command} --connect {} --secret-file {secret}", node.node), 120);
+    let shows_log = |secret: &str| {
+        wait_for(|| {
+            let printed = by(secret, "logs");
+            if printed.out.contains("joined") { Ok(()) } else { Err(printed.err) }
+        });
+    };
+
+    assert_eq!(by(&key, r#"routes put log 'read=() => "a payment"'"#).code, Some(0));
+    assert!(by(&key, "call local log read").out.contains("a payment"));
+    assert!(!by(&reader, "call local log read").out.contains("a payment"));
+    shows_log(&key);
+    shows_log(&reader);
+    assert_eq!(by(&key, "routes rem log").code, Some(0));
+    shows_log(&key);
 }

@@ -23,14 +23,20 @@ impl RouteMethods {
     ///
     /// # Errors
     /// [`ErrorKind::Reserved`](chinwag_protocol::call::ErrorKind::Reserved) if a built-in service has the name.
-    pub(crate) fn install(&self, Install { name, methods, start }: Install) -> Result<(), CallError> {
+    pub(crate) fn install(&self, Install { name, methods, is_for_readers, start }: Install) -> Result<(), CallError> {
         self.table.borrow().check_free(&Gid::local(), &name)?;
         self.end(&name);
         // only nodes may call this service, so a tool must not replace it
         let kind = if name == "keyring" { Kind::BuiltIn } else { Kind::Installed };
         let (instance, close) = start();
-        self.table.borrow_mut().insert(&Gid::local(), &name, kind, methods, instance);
-        self.closers.borrow_mut().insert(name, close);
+        let mut table = self.table.borrow_mut();
+        if is_for_readers {
+            table.insert_fallback(&Gid::local(), &name, methods.clone(), instance.clone());
+        }
+        table.insert(&Gid::local(), &name, kind, methods, instance);
+        // a fallback runs until the node ends, so its key is no valid name
+        let key = if is_for_readers { format!("\0{name}") } else { name };
+        self.closers.borrow_mut().insert(key, close);
         Ok(())
     }
 
