@@ -5,6 +5,8 @@
 
 use chinwag_actors::link::KEPT_LINKS;
 
+use crate::system::ending::note;
+
 /// The size of that range by default: 49152 to 65535.
 const LAPTOP_PORTS: u16 = 16_384;
 
@@ -16,7 +18,8 @@ const FIXED_PORTS: f64 = 3.0;
 
 /// A node probes one member a second. If it keeps no link to that member, the port is taken for 20 s, and then stays in TIME_WAIT: for
 /// 30 s on macOS, and for at least 120 s on Windows.
-const PROBING_PORTS: f64 = if cfg!(windows) { 140.0 } else { 50.0 };
+const PROBING_PORTS_OF_MACOS: f64 = 50.0;
+const PROBING_PORTS: f64 = if cfg!(windows) { 140.0 } else { PROBING_PORTS_OF_MACOS };
 
 /// The fewest links that a node keeps. A guess: with fewer, most rumors would wait for new connections.
 const MIN_KEPT_LINKS: usize = 16;
@@ -27,11 +30,22 @@ const MIN_KEPT_LINKS: usize = 16;
 pub(super) fn kept_links(nodes: u16, ports: Option<u16>) -> Result<usize, String> {
     let is_bounded = ports.is_some() || cfg!(any(target_os = "macos", windows));
     let ports = ports.unwrap_or(LAPTOP_PORTS);
-    match fitting_links(nodes, ports) {
-        Some(links) => Ok(links),
+    if let Some(links) = fitting_links(nodes, ports, PROBING_PORTS) {
+        return Ok(links);
+    }
+    match fitting_links(nodes, ports, PROBING_PORTS_OF_MACOS) {
+        // the ports last for a short run
+        Some(links) => {
+            note(&format_args!(
+                "{nodes} nodes may use up the {ports} ports for outgoing connections after a minute; start fewer, or widen the system's \
+                 range and state its size with --outgoing-ports"
+            ));
+            Ok(links)
+        }
         None if !is_bounded => Ok(KEPT_LINKS),
         None => {
-            let most = (1..nodes).rfind(|nodes| fitting_links(*nodes, ports).is_some()).unwrap_or(0);
+            let most =
+                (1..nodes).rfind(|nodes| fitting_links(*nodes, ports, PROBING_PORTS_OF_MACOS).is_some()).unwrap_or(0);
             Err(format!(
                 "{nodes} nodes need more than the {ports} ports that this machine has for outgoing connections; start at most {most}, \
                  use `chinwag simulate`, or widen the system's range and state its size with --outgoing-ports"
@@ -41,12 +55,12 @@ pub(super) fn kept_links(nodes: u16, ports: Option<u16>) -> Result<usize, String
 }
 
 /// Returns the most links that each node can keep within these ports, unless they are too few.
-fn fitting_links(nodes: u16, ports: u16) -> Option<usize> {
+fn fitting_links(nodes: u16, ports: u16, probing_ports: f64) -> Option<usize> {
     let peers = f64::from(nodes.saturating_sub(1).max(1));
     let available = SHARE * f64::from(ports) / f64::from(nodes);
     (MIN_KEPT_LINKS..=KEPT_LINKS).rfind(|links| {
         let linked = peers.min(*links as f64);
-        FIXED_PORTS + linked + PROBING_PORTS * (1.0 - linked / peers) <= available
+        FIXED_PORTS + linked + probing_ports * (1.0 - linked / peers) <= available
     })
 }
 
@@ -55,21 +69,17 @@ mod tests {
     use super::*;
 
     #[test]
-    #[cfg(windows)]
     fn only_groups_with_links_between_all_members_fit_windows() {
-        assert_eq!(kept_links(120, None), Ok(KEPT_LINKS));
-        assert!(kept_links(121, None).unwrap_err().contains("at most 120"));
+        assert_eq!([120, 121].map(|nodes| fitting_links(nodes, LAPTOP_PORTS, 140.0)), [Some(KEPT_LINKS), None]);
     }
 
     #[test]
-    #[cfg(not(windows))]
     fn larger_groups_keep_fewer_links() {
         let kept = [1, 100, 120, 140, 200].map(|nodes| kept_links(nodes, None).unwrap());
         assert_eq!(kept, [KEPT_LINKS, KEPT_LINKS, KEPT_LINKS, 81, 27]);
     }
 
     #[test]
-    #[cfg(not(windows))]
     fn a_group_that_cannot_fit_is_refused_with_the_largest_size() {
         let why = kept_links(226, Some(LAPTOP_PORTS)).unwrap_err();
         assert!(why.contains("16384 ports") && why.contains("at most 225"), "{why}");
