@@ -311,7 +311,7 @@ async fn run_group(
     }
     // This node would go on comparing rumors with the members. Only `all` cannot be deleted.
     let _ = asking.groups().del(gid).await;
-    if let Some(node) = spawned.first() {
+    if let Some(node) = spawned.first().filter(|_| !args.once) {
         let scheme = if args.access.tls.files().is_some() { "https" } else { "http" };
         let page = format!("{scheme}://{node}/");
         if args.ui

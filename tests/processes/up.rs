@@ -46,6 +46,7 @@ fn up_prints_json_for_programs_and_ends_at_its_timeout() {
 fn up_with_zones_shows_where_the_rumor_has_crossed_between_them() {
     let output = run(&["up", "6", "--once", "--zones", "3", "--fanout", "3"]);
     let shown = text(&output.stdout);
+    assert!(!shown.contains("to try next"), "the nodes have ended: {shown}");
     assert!(shown.contains("6 of 6 have heard"), "{shown} {}", text(&output.stderr));
     // a relay that a busy machine delays is replaced, and another node may then tell a zone
     assert!(
