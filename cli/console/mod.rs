@@ -15,6 +15,7 @@ mod asking;
 mod commands;
 mod errors;
 mod keyboard;
+mod modules;
 mod names;
 mod piped;
 mod prompt;
@@ -142,13 +143,13 @@ fn patient(node: &Node) -> chinwag::actors::handle::NodeHandle {
     node.with_deadline(MAX_DEADLINE)
 }
 
-/// Reads a file, or standard input under the name that Node.js gives it.
-fn read_script(file: &std::path::Path) -> Result<Script, String> {
+/// Returns the name and the text of a file, or of standard input under the name that Node.js gives it.
+fn read_script(file: &std::path::Path) -> Result<(String, String), String> {
     if file.as_os_str() != "-" {
-        return Ok(Script::named(file.display().to_string(), files::text(file)?));
+        return Ok((file.display().to_string(), files::text(file)?));
     }
     let source = files::standard_input().map_err(|why| format!("cannot read the script from standard input: {why}"))?;
-    Ok(Script::named("[stdin]", source))
+    Ok(("[stdin]".to_owned(), source))
 }
 
 /// Runs a script until nothing is pending, or until its node is stopped.
@@ -158,7 +159,7 @@ pub(super) async fn run(mut args: RunArgs, settings: &[Setting], outputs: &Outpu
     if args.file.as_os_str() == "-" && args.node.config.as_deref() == Some("-") {
         return fail(&"the script is read from standard input; pass --config as text").into();
     }
-    let script = match read_script(&args.file) {
+    let (name, source) = match read_script(&args.file) {
         Ok(script) => script,
         Err(why) => return fail(&why).into(),
     };
@@ -179,7 +180,8 @@ pub(super) async fn run(mut args: RunArgs, settings: &[Setting], outputs: &Outpu
         Err(why) => return fail(&why).into(),
     };
     let whole = async {
-        patient(&node).evaluate(script).await?;
+        modules::provide(&patient(&node), &args.file, &source).await?;
+        patient(&node).evaluate(Script::named(name, source)).await?;
         node.handle().scripts_done().await
     };
     let (outcome, cause) = tokio::select! {

@@ -243,6 +243,38 @@ fn the_module_can_be_called_or_used_as_it_is() {
 }
 
 #[test]
+fn a_script_requires_its_own_files_and_shipped_functions_cannot() {
+    let folder = crate::support::folder::Folder::new("require");
+    std::fs::create_dir(folder.0.join("lib")).unwrap();
+    let main = "const lib = require('./lib');
+        console.log(lib.size, lib.other.first === lib, lib === require('./lib/index.js'), lib.config.util === distribution.util);
+        for (const load of [() => require('./broken'), () => require('./missing'), lib.other.fail]) {
+            try { load(); } catch (error) { console.log(error.code ?? `${error} ${error.stack}`.match(/(broken|other).js:\\d/)[0]); }
+        }
+        const shipped = {run: () => require('./lib')};
+        local.comm.send([shipped, 'shipped'], {node: OTHER, service: 'routes', method: 'put'}, () =>
+            local.comm.send([], {node: OTHER, service: 'shipped', method: 'run'}, (error) => console.log(error.message.slice(0, 18))));";
+    let other = Process::start(&["--port", "0"]);
+    let files = [
+        ("main.js", &*main.replace("OTHER", &format!("{{ip: '127.0.0.1', port: {}}}", other.node.port()))),
+        ("config.js", "#!/usr/bin/env node\nmodule.exports = require('./distribution.js'); // the library"),
+        ("sizes.json", "\u{feff}{\"size\": 3}"),
+        ("broken.js", "\n\nlet = ;"),
+        (
+            "lib/index.js",
+            "Object.assign(exports, require('../sizes'), {other: require(\"./other\"), config: require(`../config`)})",
+        ),
+        ("lib/other.js", "exports.first = require('.');\nexports.fail = () => { throw new Error('no'); };"),
+    ];
+    for (name, source) in files {
+        std::fs::write(folder.0.join(name), source).unwrap();
+    }
+    let output = run(&["run", folder.0.join("main.js").to_str().unwrap(), "--port", "0"]);
+    let expected = "3 true true true\nbroken.js:3\nMODULE_NOT_FOUND\nother.js:2\nCannot find module\n";
+    assert_eq!(text(&output.stdout), expected, "{output:?}");
+}
+
+#[test]
 fn closing_the_server_stops_the_node_after_what_follows_unless_that_starts_it() {
     let script = "const call = () => new Promise((done) => local.status.get('ip', (error, ip) => done(error ?? ip)));
                   const pause = () => new Promise((done) => setTimeout(done, 20));
