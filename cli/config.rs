@@ -1,14 +1,17 @@
 //! `chinwag config`: the settings with which a node would start, and where each comes from.
 
-use chinwag::{ConfigError, StartError};
+use chinwag::{Builder, ConfigError, Node, StartError};
 use clap::Args;
 
 use crate::{
+    node::{ConfigInput, configuration, read_config},
     options::{args::NodeArgs, mistakes, settings::Setting},
     output::{
         escape::plain,
         listing::{Listing, Tone, print_json},
+        log_lines::Lines,
     },
+    outside,
     verbs::client::Failure,
 };
 
@@ -17,19 +20,22 @@ use crate::{
   chinwag config
   chinwag config --config-file /etc/chinwag/config.toml --port 8081
 
-Give it the same arguments as the node. It starts nothing, and fails if a setting is not valid.")]
+  chinwag config --check --config-file /etc/chinwag/config.toml
+Give it the same arguments as the node. It fails if a setting is not valid; only --check also reads the files that the settings name.")]
 pub(super) struct ConfigArgs {
     #[command(flatten)]
     node: NodeArgs,
+    /// Also make the checks of a start on this machine; this writes nothing, and passes beside the running node
+    #[arg(long)]
+    check: bool,
 }
 
-pub(super) fn run(ConfigArgs { mut node }: ConfigArgs, settings: &[Setting]) -> Result<(), Failure> {
+pub(super) fn run(ConfigArgs { node, check }: ConfigArgs, settings: &[Setting]) -> Result<(), Failure> {
     let is_json = node.json;
-    node.config = node.config.filter(|text| text != "-");
-    match crate::node::configuration(node) {
-        // the settings may be meant for a machine with other interfaces
-        Ok(_) | Err(StartError::Config(ConfigError::NoAddress(_))) => {}
-        Err(why) => return Err(Failure::Misuse(mistakes::of_start(&why, settings))),
+    if check {
+        check_start(node, settings)?;
+    } else {
+        check_values(node, settings)?;
     }
     let mut listing = Listing::new(&[("SETTING", 0), ("VALUE", 0), ("FROM", 0)]);
     for Setting { name, value, source, .. } in settings.iter().filter(|setting| setting.name != "json") {
@@ -41,4 +47,24 @@ pub(super) fn run(ConfigArgs { mut node }: ConfigArgs, settings: &[Setting]) -> 
         }
     }
     if is_json { Ok(()) } else { listing.print() }
+}
+
+fn check_values(mut node: NodeArgs, settings: &[Setting]) -> Result<(), Failure> {
+    node.config = node.config.filter(|text| text != "-");
+    match configuration(node) {
+        // the settings may be meant for a machine with other interfaces
+        Ok(_) | Err(StartError::Config(ConfigError::NoAddress(_))) => Ok(()),
+        Err(why) => Err(Failure::Misuse(mistakes::of_start(&why, settings))),
+    }
+}
+
+fn check_start(mut node: NodeArgs, settings: &[Setting]) -> Result<(), Failure> {
+    let refused = |why| Failure::Misuse(mistakes::of_start(&why, settings));
+    read_config(&mut node, ConfigInput::Whole).map_err(Failure::Misuse)?;
+    let offers =
+        outside::offers(&node.offer).map_err(|why| Failure::Misuse(mistakes::of_options(why, &["offer"], settings)))?;
+    let builder = Node::builder().config(configuration(node).map_err(refused)?).service(Lines::default().service());
+    let builder = offers.into_iter().fold(builder, Builder::offer);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(StartError::Thread).and_then(|runtime| runtime.block_on(builder.check())).map_err(refused)
 }

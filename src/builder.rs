@@ -1,6 +1,7 @@
 //! How an application configures and starts a node: [`Builder`].
 
 mod access;
+mod check;
 mod children;
 mod start;
 

@@ -45,6 +45,26 @@ pub(crate) fn create_folder(folder: &Path) -> io::Result<()> {
     missing.into_iter().try_for_each(sync_folder)
 }
 
+/// Checks without a change that this process can create a folder, or write into it if it exists.
+pub(crate) fn check_folder(folder: &Path) -> io::Result<()> {
+    let existing = folder.ancestors().find(|folder| folder.symlink_metadata().is_ok()).unwrap_or(Path::new("."));
+    if !existing.metadata()?.is_dir() {
+        return Err(io::ErrorKind::NotADirectory.into());
+    }
+    #[cfg(any(target_os = "linux", target_os = "macos"))]
+    check_access(existing)?;
+    Ok(())
+}
+
+#[cfg(any(target_os = "linux", target_os = "macos"))]
+#[allow(unsafe_code, reason = "the standard library cannot tell whether this user may write")]
+fn check_access(folder: &Path) -> io::Result<()> {
+    let path = std::ffi::CString::new(folder.as_os_str().as_encoded_bytes())?;
+    // SAFETY: the call only reads the path, which ends with a zero.
+    let status = unsafe { libc::access(path.as_ptr(), libc::W_OK | libc::X_OK) };
+    if status == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+}
+
 /// Brings the names in the folder of a file to the disk.
 fn sync_folder(file: &Path) -> io::Result<()> {
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));

@@ -260,7 +260,7 @@ pub(crate) async fn start(mut setup: Setup) -> Result<Node, StartError> {
 }
 
 /// Says why a node cannot listen at an address.
-fn not_bound(address: SocketAddr, why: io::Error) -> StartError {
+pub(crate) fn not_bound(address: SocketAddr, why: io::Error) -> StartError {
     match why.kind() {
         io::ErrorKind::AddrInUse => StartError::PortTaken(address),
         io::ErrorKind::AddrNotAvailable => StartError::NotOurs(address.ip()),

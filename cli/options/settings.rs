@@ -50,8 +50,8 @@ const IN_CONFIG: [(&str, &str); 9] = [
 ];
 
 /// The options that are neither in the environment nor in a file.
-const COMMAND_LINE_ONLY: [&str; 6] =
-    ["help", "version", "config-file", "beneath-config", "kept-links", "end-with-stdin"];
+const COMMAND_LINE_ONLY: [&str; 7] =
+    ["check", "help", "version", "config-file", "beneath-config", "kept-links", "end-with-stdin"];
 
 /// An option, its value in effect, and where that comes from.
 #[derive(Clone, Debug, PartialEq)]

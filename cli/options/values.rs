@@ -23,6 +23,9 @@ use crate::system::ending::note;
 /// From 2^53 on, a whole number in a tag stays text, as earlier releases state it.
 const MAX_EXACT: f64 = 9_007_199_254_740_994.0;
 
+/// A longer time counts as this one, a century, so that no sum or multiple of it overflows.
+const MAX_TIME: Duration = Duration::from_secs(36_500 * 86_400);
+
 /// The values in one argument. The alias keeps clap from taking the vector for repetitions of the argument.
 pub(crate) type List<T> = Vec<T>;
 
@@ -59,7 +62,11 @@ pub(crate) const TIMEOUT: Time = Time { obvious: MAX_DEADLINE };
 impl Time {
     fn read(text: &str) -> Result<Duration, String> {
         let time = duration(text, Some(Duration::from_secs(1)))?;
-        if time.is_zero() { Err("expected a time that is not zero, such as 500ms or 10s".to_owned()) } else { Ok(time) }
+        if time.is_zero() {
+            Err("expected a time that is not zero, such as 500ms or 10s".to_owned())
+        } else {
+            Ok(time.min(MAX_TIME))
+        }
     }
 
     /// Says how a time without a unit was read, if that is in doubt.

@@ -19,4 +19,4 @@ mod folder;
 mod writer;
 
 pub use folder::DataError;
-pub(crate) use writer::open;
+pub(crate) use writer::{check, open};

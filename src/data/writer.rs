@@ -11,14 +11,15 @@ use std::{
 
 use chinwag_actors::durable::{Durable, Storage, StorageFuture, StoredHistory};
 use chinwag_protocol::{
-    durable::{Change, LeftRumor, Memory, read_rosters, read_rumors, read_values},
+    durable::{Change, Entries, LeftRumor, Memory, read_rosters, read_rumors, read_values},
     identity::{Gid, NodeAddr},
+    roster::StoredRoster,
     values::Saved,
 };
 use tokio::sync::oneshot;
 
 use super::folder::{DataError, Folder};
-use crate::replace::create_folder;
+use crate::replace::{check_folder, create_folder};
 
 /// The stack of the thread, in bytes. Reading a state nests as deeply as a message may.
 const STACK: usize = 2 << 20;
@@ -149,19 +150,42 @@ struct Found {
     life: u64,
 }
 
-/// Reads the state, and reserves the life of the process that begins.
-fn begin(path: &Path, me: &NodeAddr, now: u64) -> Result<(Folder, Found), DataError> {
-    let (mut folder, mut entries) = Folder::open(path)?;
+/// The parts of a state file.
+struct StoredState {
+    memory: Memory,
+    values: BTreeMap<Gid, Saved>,
+    rosters: BTreeMap<Gid, StoredRoster>,
+    rumors: Vec<LeftRumor>,
+}
+
+fn read_state(folder: &Folder, entries: &Entries, me: &NodeAddr) -> Result<StoredState, DataError> {
     let unreadable = |why| DataError::Unreadable { file: folder.state(), why };
-    let mut memory = Memory::read(&entries).map_err(unreadable)?;
-    let values = read_values(&entries).map_err(unreadable)?;
-    let rosters = read_rosters(&entries).map_err(unreadable)?;
-    let rumors = read_rumors(&entries).map_err(unreadable)?;
+    let memory = Memory::read(entries).map_err(unreadable)?;
+    let values = read_values(entries).map_err(unreadable)?;
+    let rosters = read_rosters(entries).map_err(unreadable)?;
+    let rumors = read_rumors(entries).map_err(unreadable)?;
     if let Some(owner) = memory.node.as_ref().filter(|owner| !owner.is_same_node(me)) {
         let owner = Box::new(owner.clone());
         let me = Box::new(me.bare());
         return Err(DataError::OfAnother { file: folder.state(), owner, me });
     }
+    Ok(StoredState { memory, values, rosters, rumors })
+}
+
+/// Makes the checks of [`open`] without the lock, and writes nothing.
+pub(crate) fn check(path: &Path, me: &NodeAddr) -> Result<(), DataError> {
+    let (folder, entries) = Folder::open(path)?;
+    // a node that has a state also starts on a disk that takes no changes
+    if read_state(&folder, &entries, me)?.memory.node.is_none() {
+        check_folder(path).map_err(|why| DataError::Folder { folder: path.to_owned(), why })?;
+    }
+    Ok(())
+}
+
+/// Reads the state, and reserves the life of the process that begins.
+fn begin(path: &Path, me: &NodeAddr, now: u64) -> Result<(Folder, Found), DataError> {
+    let (mut folder, mut entries) = Folder::open(path)?;
+    let StoredState { mut memory, values, rosters, rumors } = read_state(&folder, &entries, me)?;
     let written_at = modification_time(&folder.state());
     let is_new = memory.node.is_none();
     let reserved = memory.life;

@@ -32,6 +32,7 @@ mod restarts;
 #[cfg(unix)]
 mod rights;
 mod screens;
+mod settings;
 mod sharing;
 mod shop;
 mod stored;

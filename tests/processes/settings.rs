@@ -1,0 +1,113 @@
+//! A node works with each value of its settings, or refuses to start and says why. `chinwag config --check` knows that in advance.
+
+use std::{
+    fs,
+    io::{BufRead as _, BufReader},
+    process::Stdio,
+};
+
+use crate::support::{
+    folder::Folder,
+    free,
+    process::{OwnedChild, Process, StreamReader, node_command, run, text},
+    wait_for,
+};
+
+#[test]
+fn the_check_refuses_what_a_start_refuses_and_names_the_cause() {
+    let folder = Folder::new("check");
+    let path = |name: &str| folder.0.join(name).to_str().unwrap().to_owned();
+    fs::write(path("short"), "word").unwrap();
+    fs::create_dir(path("damaged")).unwrap();
+    fs::write(path("damaged/state"), "no state\n").unwrap();
+    let cases: [(&[&str], &str); 7] = [
+        (&["--secret-file", &path("missing")], "missing"),
+        (&["--secret-file", &path("short")], "16 bytes"),
+        (&["--tls-cert", &path("short"), "--tls-key", &path("short"), "--tls-ca", &path("short")], "short"),
+        (&["--data-dir", &path("damaged")], "damaged"),
+        (&["--data-dir", &path("short")], "short"),
+        (&["--store", &path("short")], "short"),
+        (&["--ip", "0.0.0.0", "--advertise", "127.0.0.1:1"], "--insecure"),
+    ];
+    let port = free().port().to_string();
+    for (arguments, cause) in cases {
+        for command in [&["config", "--check"][..], &["node"]] {
+            let output = run(&[command, &["--port", &port], arguments].concat());
+            assert!(
+                !output.status.success() && text(&output.stderr).contains(cause),
+                "{command:?} {arguments:?}: {output:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn the_check_writes_nothing_and_passes_beside_the_running_node() {
+    let folder = Folder::new("beside");
+    let [data, store] = ["data", "store"].map(|name| folder.0.join(name).to_str().unwrap().to_owned());
+    let [port, health] = [free(), free()].map(|address| address.port().to_string());
+    let arguments = ["--port", &port, "--health-port", &health, "--data-dir", &data, "--store", &store];
+    let check = || {
+        let output = run(&[&["config", "--check"], &arguments[..]].concat());
+        assert!(output.status.success(), "{output:?}");
+    };
+    check();
+    assert_eq!(fs::read_dir(&folder.0).unwrap().count(), 0);
+    let _node = Process::start(&arguments);
+    check();
+}
+
+/// Returns each numeric option of a node, with the values at both ends of its type.
+fn extremes() -> Vec<(String, &'static str)> {
+    let help = text(&run(&["node", "--help"]).stdout);
+    let mut cases = Vec::new();
+    for line in help.lines().map(str::trim).filter(|line| line.starts_with("--")) {
+        let words = Vec::from_iter(line.split_whitespace());
+        let values: &[&str] = match words.get(1).copied() {
+            Some("<N>" | "<BYTES>") => &["0", "1", "4294967295", "18446744073709551615"],
+            Some("<TIME>") => &["0s", "1ms", "18446744073709551615s"],
+            Some("<PORT>") => &["65536"],
+            _ => &[],
+        };
+        cases.extend(values.iter().map(|value| (words[0].to_owned(), *value)));
+    }
+    cases
+}
+
+/// Starts a node with one option beside a seed. It has to answer and gossip, or to name the option and its range.
+fn try_option(option: &str, value: &str) -> Result<(), String> {
+    let seed = Process::start(&["--port", "0", "--group", "g"]);
+    let seed = seed.node.to_string();
+    let address = free();
+    let mut command = node_command(&["--group", "g", "--join", &seed, option, value]);
+    let mut child = command.env("CHINWAG_PORT", address.port().to_string()).stderr(Stdio::piped()).spawn().unwrap();
+    let log = StreamReader::start(child.stderr.take().unwrap());
+    let listens = BufReader::new(child.stdout.take().unwrap()).lines().next().is_some();
+    let _child = OwnedChild::from(child);
+    if !listens {
+        let said = log.text_at_end();
+        let names_range = ["at least", "at most", "from ", "..", "not zero"].iter().any(|words| said.contains(words));
+        return if said.contains(option) && names_range && !said.contains("panicked") { Ok(()) } else { Err(said) };
+    }
+    wait_for(|| {
+        let members = text(&run(&["groups", "get", "g", "--connect", &seed]).stdout);
+        if members.contains(address.sid().as_str()) { Ok(()) } else { Err(format!("{option} {value}: {}", log.text())) }
+    });
+    run(&["gossip", "send", "g", "status", "get", "sid", "--connect", &seed, "--timeout", "2s"]);
+    let answer = run(&["call", "local", "status", "get", "sid", "--connect", &address.to_string()]);
+    // a limit can be too low for any call, whose error then names it
+    let works = answer.status.success() || text(&answer.stderr).contains(option);
+    if works && !log.text().contains("panicked") { Ok(()) } else { Err(format!("{answer:?} {}", log.text())) }
+}
+
+#[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
+fn each_numeric_option_works_at_its_extremes_or_names_its_range() {
+    let cases = extremes();
+    assert!(cases.len() > 150, "{cases:?}");
+    let failed = cases
+        .iter()
+        .filter_map(|(option, value)| Some(format!("{option} {value}: {}", try_option(option, value).err()?)));
+    let failed = Vec::from_iter(failed);
+    assert!(failed.is_empty(), "{}", failed.join("\n"));
+}
