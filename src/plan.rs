@@ -66,7 +66,8 @@ pub(crate) struct Plan {
 impl Plan {
     /// Starts the actors on the current thread.
     pub(crate) fn start(self) -> NodeHandle {
-        let Plan { me, limits, tls, settings, services, distributed, children, seed, durable, stop, .. } = self;
+        let Plan { me, limits, tls, mut settings, services, distributed, children, seed, durable, stop, .. } = self;
+        settings.fit_limits(&limits);
         let reachable = self.reachable;
         let lost = self.lost;
         let keys = self.keys;

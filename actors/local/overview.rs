@@ -48,7 +48,8 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
     }
     let heap = (state.heap)();
     let mut part_counts = BTreeMap::new();
-    let mut troubles = BTreeMap::new();
+    let failing = sources.wiring.reports.transfers.trouble();
+    let mut troubles = BTreeMap::from_iter(failing.map(|what| ("a transfer".to_owned(), what)));
     let mut part_calls = BTreeMap::new();
     for (part, report) in sources.reports() {
         part_counts.extend(report.counts.into_iter().map(|(name, count)| (format!("{part}.{name}"), count)));

@@ -174,6 +174,7 @@ pub fn start(environment: Environment) -> NodeHandle {
             fanout_rights: state.settings.rumors.and(Rights::TOOL),
             most_direct: state.settings.most_direct,
             tree_width: state.settings.tree_width,
+            transfer_bytes: state.settings.transfer_bytes,
             has_threads: environment.threads,
             joins_at_start: !has_joined || state.returning.is_some() || state.settings.membership.min_members > 1,
             memory: state.settings.memory,

@@ -334,14 +334,16 @@ impl<M: RemoteMessage> GroupActor<M> {
         wiring.check_inside(self.0.gid()?)?;
         if !offering.takes_bundles(&wiring.time) {
             let message = Value::from_serialize(&message).map_err(unsendable)?;
-            self.rumor_of(message.clone()).size()?;
+            self.rumor_of(message.clone()).size_within(wiring.settings.transfer_bytes)?;
             return Ok(RumorForm::Value(message));
         }
         let message = Packed::write(&message).map_err(unsendable)?;
         // such a letter is a bundle of its own, and any bundle of shorter ones fits
         if message.len() > MOST_BYTES {
             let letters = vec![self.letter_of(message.clone())];
-            peer::Bundle { actor: self.0.name.clone(), letters, options: self.options() }.into_message().size()?;
+            peer::Bundle { actor: self.0.name.clone(), letters, options: self.options() }
+                .into_message()
+                .size_within(wiring.settings.transfer_bytes)?;
         }
         Ok(RumorForm::Letter(message))
     }

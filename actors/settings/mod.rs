@@ -13,6 +13,7 @@ use chinwag_protocol::{
     rumor::GossipConfig,
     tree::MOST_DIRECT,
     values,
+    wire::Limits,
 };
 
 use self::scripts::ScriptSettings;
@@ -60,6 +61,8 @@ pub struct Settings {
     /// The most relays that a node asks in such a call. The simulator lowers it, so that small groups have deep trees.
     #[doc(hidden)]
     pub tree_width: usize,
+    /// The longest transfer that the node reads and writes. It is set from the node's limits at the start.
+    pub(crate) transfer_bytes: usize,
     /// The tiny bounds of a simulated node.
     #[doc(hidden)]
     pub bounds: Bounds,
@@ -103,6 +106,13 @@ pub struct Settings {
 }
 
 impl Settings {
+    /// Lets rumors be as long as a transport with these limits carries.
+    #[doc(hidden)]
+    pub fn fit_limits(&mut self, limits: &Limits) {
+        let Limits { bytes, written, .. } = limits.for_transfers();
+        self.transfer_bytes = bytes.min(written);
+    }
+
     /// Shrinks the bounds in bytes and the number of connections, all by one factor, so that these bounds take half of this memory. From
     /// 4.4 GiB on, they have their full sizes. Shared values get an eighth. The rest is for the program, its connections, its calls, and what
     /// it knows of groups and members.
@@ -168,6 +178,7 @@ impl Default for Settings {
             stall_time: defaults::STALL_TIME,
             most_direct: MOST_DIRECT,
             tree_width: chinwag_protocol::tree::WIDTH,
+            transfer_bytes: Limits::default().written,
             bounds: Bounds::default(),
             longest_deadline: MAX_DEADLINE,
             drain_delay: Duration::ZERO,

@@ -3,3 +3,4 @@
 pub mod meters;
 pub mod metrics;
 pub(crate) mod reports;
+mod transfers;

@@ -13,7 +13,7 @@ use chinwag_protocol::{
 };
 use tokio::time::Instant;
 
-use super::metrics::MessageFailures;
+use super::{metrics::MessageFailures, transfers::FailingTransfers};
 
 /// The least time between two warnings about one method.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
@@ -46,6 +46,7 @@ impl MessageKind {
 /// The reports of one node, from any thread.
 #[derive(Default)]
 pub(crate) struct Reports {
+    pub transfers: FailingTransfers,
     failures: Mutex<BTreeMap<(MessageKind, &'static str), u64>>,
     /// When each subject had its last warning.
     warned: Mutex<BTreeMap<(&'static str, String), Instant>>,

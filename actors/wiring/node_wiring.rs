@@ -155,6 +155,7 @@ pub(crate) struct SharedSettings {
     /// The largest group whose members the node calls itself.
     pub most_direct: usize,
     pub tree_width: usize,
+    pub transfer_bytes: usize,
     /// Whether actors can have threads of their own. They cannot in a simulation.
     pub has_threads: bool,
     /// Whether the node looks for members when it starts. Any other is a cluster of its own at once.

@@ -37,7 +37,7 @@ pub(crate) struct LimitArgs {
     /// Longest time that a client can allow a call, up to 10m; a longer one is shortened [default: 10m]
     #[arg(long, value_name = "TIME", value_parser = values::TIME, help_heading = HEADING)]
     longest_deadline: Option<Duration>,
-    /// Longest message that the node reads or writes; give all nodes the same [default: 8MiB]
+    /// Longest call or answer; values above the default also allow longer rumors; give all nodes the same [default: 8MiB]
     #[arg(long, value_name = "BYTES", value_parser = bytes, help_heading = HEADING)]
     max_message: Option<usize>,
     /// Rumors of each group that the node retains for members that lack them; give all nodes the same [default: 4096]

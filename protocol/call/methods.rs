@@ -14,6 +14,7 @@
 //! not, because it performs whatever its arguments name; nor is any service that is not built in.
 
 use super::{Call, CallError, ErrorKind, Rights};
+use crate::value::Limits;
 
 /// The methods of `local.gossip` that gossip and membership use, and that every release answers. [`Call::is_protocol`] knows the later
 /// ones, too.
@@ -49,6 +50,25 @@ impl Call {
     pub(crate) fn is_transfer(&self) -> bool {
         self.is_protocol()
             || self.gid.is_local() && self.service == "comm" && matches!(&*self.method, "compare" | "feed" | "post")
+    }
+
+    /// Returns the limits on this call and its answer as a plain request, on a node that has these `limits`.
+    #[doc(hidden)]
+    pub fn limits_of_request(&self, limits: &Limits) -> Limits {
+        if self.is_transfer() { limits.for_transfers() } else { limits.clone() }
+    }
+
+    /// Returns the same for a call that a node makes. What a node has accepted grows when it is wrapped, or batched with more.
+    #[doc(hidden)]
+    pub fn limits_between_nodes(&self, limits: &Limits) -> Limits {
+        let passes_on = match (self.service.as_str(), self.method.as_str()) {
+            ("comm", "merge" | "relay" | "send")
+            | ("groups", "describe" | "edit" | "receive")
+            | ("membership", "defer") => true,
+            // the hosts of a keyed offer exchange batches
+            (service, _) => service.split('@').next().is_some_and(|name| name.ends_with(".host")),
+        };
+        if passes_on { limits.for_transfers() } else { self.limits_of_request(limits) }
     }
 
     /// The rights that the call needs, beside those for what its arguments name. `log.read` is a method of the program `chinwag`.

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     identity::{Gid, Nid, NodeAddr},
-    peer::{Shared, read_whole, write_whole},
+    peer::{Message, Shared, read_whole, write_whole},
     rumor::Rumor,
     wire::{self, EncodeError, Limits},
 };
@@ -63,7 +63,7 @@ pub(super) fn change(
     me: &NodeAddr,
     LeftRumor { number, gid, rumor, purpose }: &LeftRumor,
 ) -> Result<Change, EncodeError> {
-    let rumor = wire::encode_within(&write_whole(gid, me, rumor), Limits::default().written)?;
+    let rumor = wire::encode_within(&write_whole(gid, me, rumor), Message::MAX_TRANSFER_BYTES)?;
     let value = match purpose {
         Purpose::Perform { begun } => format!("perform {begun} {rumor}"),
         Purpose::Spread { at } => format!("spread {at} {rumor}"),
@@ -94,7 +94,7 @@ fn read(number: &str, value: &str) -> Option<LeftRumor> {
     };
     let message = Limits::default();
     // a node can be set to take more values than usual
-    let limits = Limits { values: message.values + value.len(), ..message };
+    let limits = Limits { bytes: Message::MAX_TRANSFER_BYTES, values: message.values + value.len(), ..message };
     let whole = wire::decode(parts.next()?.as_bytes(), &limits).ok()?;
     let gid = Gid::new(whole.get("gid")?.as_str()?).ok()?;
     let number = number.parse().ok().filter(|number| *number <= crate::life::MOST)?;

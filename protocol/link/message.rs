@@ -100,6 +100,23 @@ impl Parcel {
     }
 }
 
+impl Parcel {
+    /// Checks the length of a call that has arrived at a node with these limits. Its link only refuses what is too long for any call.
+    #[doc(hidden)]
+    pub fn check_length(&self, limits: &Limits) -> Result<(), CallError> {
+        let length = self.body.len();
+        if length <= limits.bytes || length <= self.call.limits_between_nodes(limits).bytes {
+            Ok(())
+        } else {
+            Err(too_long())
+        }
+    }
+}
+
+fn too_long() -> CallError {
+    CallError::new(ErrorKind::BadCall, "the message is larger than the called node reads (--max-message)")
+}
+
 /// What a caller asks for.
 #[derive(Clone, Debug, PartialEq)]
 #[allow(clippy::large_enum_variant, reason = "nearly all requests are calls, and none is stored")]
@@ -138,7 +155,7 @@ pub fn read_request(Received { bytes, is_too_long }: &Received, longest: Duratio
             let parcel = || {
                 let bad = |why: String| CallError::new(ErrorKind::BadCall, why);
                 if *is_too_long {
-                    return Err(bad("the message is larger than the called node reads (--max-message)".to_owned()));
+                    return Err(too_long());
                 }
                 let gid =
                     if gid == "local" { Gid::local() } else { Gid::new(gid).map_err(|why| bad(why.to_string()))? };

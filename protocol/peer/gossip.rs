@@ -231,7 +231,21 @@ impl Message {
     /// it, because references are absolute on the wire and longer there; or if it takes more memory than a node holds of
     /// messages by default ([`GossipConfig::queue_bytes`]).
     pub fn size(&self) -> Result<Size, CallError> {
-        let most = Message::most_bytes();
+        self.size_within(Limits::default().written)
+    }
+
+    /// Returns the size of a message that has arrived. Its node may write longer requests than the default.
+    pub(crate) fn size_as_read(&self) -> Result<Size, CallError> {
+        self.size_within(Message::MAX_TRANSFER_BYTES)
+    }
+
+    /// The longest request that carries a rumor, at any setting.
+    pub(crate) const MAX_TRANSFER_BYTES: usize = 32 << 20;
+
+    /// Like [`size`](Message::size), on a node whose transfers can be so long.
+    #[doc(hidden)]
+    pub fn size_within(&self, transfer_bytes: usize) -> Result<Size, CallError> {
+        let most = transfer_bytes.min(Message::MAX_TRANSFER_BYTES).saturating_sub(ENVELOPE_BYTES);
         let too_large = |_| bad(format!("a message of gossip has at most {most} bytes on the wire, and this one more"));
         // a peer without links gets the letters as Base64
         let letters = self.letters.as_ref().map_or(0, |letters| letters.len().div_ceil(3) * 4);
@@ -508,7 +522,7 @@ fn rumor(value: &Value, ours: Ours) -> Result<Rumor<Nid, Shared>, CallError> {
     let place = ours.place.and_then(|place| place.parse().ok());
     let message = Message { mid, rights, place, pause: ours.pause.unwrap_or(0), ..Message::new(arguments, remote) };
     let message = message.with_stated_replayed(ours.replayed, ours.replay);
-    let size = message.size()?;
+    let size = message.size_as_read()?;
     Ok(Rumor {
         id,
         hop: ours.hop.unwrap_or(1.0).clamp(1.0, f64::from(u32::MAX)) as u32,

@@ -67,7 +67,7 @@ impl RumorForm<String> {
         let message = message.with_rights(Rights::from_bits(rights)).at(place.and_then(|place| place.parse().ok()));
         let hop = hop.max(1);
         let age = Duration::from_micros(age);
-        let size = message.size()?;
+        let size = message.size_as_read()?;
         Ok(Rumor {
             id,
             hop,

@@ -29,6 +29,16 @@ pub struct Limits {
     pub values: usize,
 }
 
+impl Limits {
+    /// Returns the limits for what nodes transfer among themselves. Their pages and batches are made to fit the defaults.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_transfers(&self) -> Limits {
+        let least = Limits::default();
+        Limits { bytes: self.bytes.max(least.bytes), written: self.written.max(least.written), ..*self }
+    }
+}
+
 impl Default for Limits {
     fn default() -> Self {
         Self { bytes: 8 << 20, written: 8 << 20, depth: 128, values: 1_000_000 }

@@ -50,6 +50,7 @@ impl Server {
     }
 
     fn begin(&self, node: &NodeHandle, parcel: Parcel) -> Result<Response<Packed>, CallError> {
+        parcel.check_length(&self.limits)?;
         let Parcel { mut call, body, is_packed } = parcel;
         if self.is_closed.get() {
             return Err(CallError::stopping("the node is stopping"));
@@ -57,8 +58,8 @@ impl Server {
         node.check_admits(&call)?;
         let crossing = Crossing::new(node);
         if !is_packed {
-            call.arguments = read_arguments(&body, &self.limits)?;
-            let limits = self.limits.clone();
+            let limits = call.limits_between_nodes(&self.limits);
+            call.arguments = read_arguments(&body, &limits)?;
             return Ok(crossing.dispatch(call).map(move |reply| Ok(write_reply(reply, &limits).into())));
         }
         let answer = if call.is_protocol() {

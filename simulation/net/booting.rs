@@ -130,6 +130,7 @@ impl Net {
         let Blueprint { mut settings, limits, services, distributed, parts, offers, .. } =
             guest::run(|| self.blueprint(index));
         self.0.building.set(None);
+        settings.fit_limits(&limits);
         settings.scripts.inline.get_or_insert(SHIPPED);
         let own_groups = settings.membership.first_groups().to_vec();
         let skew = self.skew(index);

@@ -10,8 +10,8 @@ use chinwag_protocol::{
 
 /// Returns a call whose arguments are bytes.
 pub(crate) fn write_call(call: &Call, limits: &Limits) -> Result<Parcel, CallError> {
-    let body =
-        wire::encode_arguments(&call.arguments, limits).map_err(|why| CallError::unwritten_arguments(call, &why))?;
+    let body = wire::encode_arguments(&call.arguments, &call.limits_between_nodes(limits))
+        .map_err(|why| CallError::unwritten_arguments(call, &why))?;
     Ok(Parcel::of_values(call, body.into()))
 }
 

@@ -188,7 +188,7 @@ impl Host for Called {
 impl Called {
     /// It takes a box, because its future would otherwise hold the end twice.
     async fn serve(mut self: Box<Self>) {
-        let mut serving = Serving::new(self.1.limits.bytes, MAX_DEADLINE, self.1.callers.clone());
+        let mut serving = Serving::new(self.1.limits.for_transfers().bytes, MAX_DEADLINE, self.1.callers.clone());
         while let Some(batch) = poll_fn(|task| serving.poll(&mut *self, task)).await {
             self.0.write(Some(batch));
             poll_fn(|task| self.0.poll_room(task)).await;

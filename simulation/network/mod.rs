@@ -438,7 +438,7 @@ impl NodeTransport {
     /// Returns the links of a node that makes its plain requests with this.
     pub(super) fn into_links(self) -> Links<NodeTransport> {
         let id = (self.index as u64) << 32 | u64::from(self.life);
-        let longest = self.limits.bytes;
+        let longest = self.limits.for_transfers().bytes;
         Links::new(self, longest, id, (KEPT_LINKS, Duration::MAX))
     }
 

@@ -98,7 +98,7 @@ impl Outbound {
             recorder.count(|counts| counts.bytes += parcel.body.len() as u64);
             let reply = server.perform(&node, parcel).reply().await?;
             recorder.count(|counts| counts.bytes += reply.bytes().len() as u64);
-            read_reply(reply.bytes(), &server.limits)
+            read_reply(reply.bytes(), &call.limits_between_nodes(&server.limits))
         };
         match self {
             Outbound::Call(call) => serve(&call).await.map(Answer::Performed),

@@ -95,10 +95,13 @@ impl RealisticTransport {
             Outbound::Request(request, _) if is_packed => {
                 request.request().method().read_packed_reply(answer.map(Into::into))
             }
-            Outbound::Request(request, _) => {
-                request.request().method().read_reply(answer.and_then(|answer| read_reply(&answer, limits)))
-            }
-            Outbound::Call(_) => answer.and_then(|answer| read_reply(&answer, limits)).map(peer::Answer::Performed),
+            Outbound::Request(request, _) => request
+                .request()
+                .method()
+                .read_reply(answer.and_then(|answer| read_reply(&answer, &limits.for_transfers()))),
+            Outbound::Call(call) => answer
+                .and_then(|answer| read_reply(&answer, &call.limits_between_nodes(limits)))
+                .map(peer::Answer::Performed),
         };
         self.plain().network.count_crossings(sender, receiver, || reply.as_ref().map_or(0, rumors_in));
         if let Ok(peer::Answer::Gossip(rumor::Answer::Rumors { rumors, .. })) = &mut reply {
@@ -149,7 +152,7 @@ impl Transport for RealisticTransport {
             return replier.reply(Err(CallError::stopping("the node has stopped")));
         }
         let length = typed.message.bytes().len();
-        let most = self.plain().limits.written;
+        let most = typed.call.limits_between_nodes(&self.plain().limits).written;
         if length > most {
             let why =
                 format!("{} of {to}: the message has {length} bytes, and a node writes at most {most}", typed.call);

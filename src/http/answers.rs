@@ -10,7 +10,7 @@ use std::{
 use actix_web::{error::PayloadError, web::Bytes};
 use chinwag_protocol::{
     PeerId as _,
-    call::{CallError, Client, ErrorKind},
+    call::{Call, CallError, Client, ErrorKind},
     identity::NodeAddr,
     value::Value,
     wire::{self, Limits},
@@ -31,6 +31,11 @@ pub(super) struct PeerBounds {
 }
 
 impl PeerBounds {
+    /// Returns the bounds on the answer to a call.
+    pub(super) fn of(&self, call: &Call) -> PeerBounds {
+        PeerBounds { limits: call.limits_between_nodes(&self.limits), memory: self.memory.clone() }
+    }
+
     /// Begins to count the memory of a message to or from a peer.
     pub(super) fn charge(&self, peer: &NodeAddr) -> Charge {
         self.memory.charge(Client::origin(peer.key().bits()))
@@ -101,6 +106,7 @@ impl AnswerBytes {
     /// Reads the error and the value in a complete answer.
     pub(super) async fn decode(self, from: &NodeAddr, bounds: &PeerBounds) -> Result<(Value, Value), CallError> {
         let AnswerBytes { bytes, charge } = self;
+        check_length(bytes.len(), bounds)?;
         let decoded = match decode_short(&bytes, &bounds.limits, wire::decode_pair) {
             Some(decoded) => decoded,
             None => {

@@ -248,7 +248,7 @@ impl HttpTransport {
             // the connections that the node accepts may take three quarters of the files
             let files = crate::files::most_open().unwrap_or(usize::MAX);
             let kept = (self.kept_links.min(files / 8), self.kept_life);
-            Links::new(self.requests.clone(), self.requests.bounds.limits.bytes, rand::random(), kept)
+            Links::new(self.requests.clone(), self.requests.bounds.limits.for_transfers().bytes, rand::random(), kept)
                 .limited_to(files / 6)
         })
     }
@@ -420,7 +420,7 @@ impl Transport for HttpTransport {
 
     fn send(&self, to: &NodeAddr, typed: Typed, replier: Replier) {
         let length = typed.message.bytes().len();
-        let most = self.requests.bounds.limits.written;
+        let most = typed.call.limits_between_nodes(&self.requests.bounds.limits).written;
         if length > most {
             let why = format!(
                 "{} of {to}: the message has {length} bytes, and a node writes at most {most} (--max-message)",

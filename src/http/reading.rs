@@ -15,7 +15,7 @@ use chinwag_actors::{
 };
 use chinwag_protocol::{
     auth::{BodyHasher, Challenge},
-    call::{Call, CallContext, CallError, Client, DEFAULT_DEADLINE, ErrorKind, TraceState},
+    call::{Call, CallContext, CallError, DEFAULT_DEADLINE, ErrorKind, TraceState},
     identity::Gid,
     value::{Text, memory_bytes},
     wire::{self, Arguments, DecodeError, Form, Limits},
@@ -106,14 +106,15 @@ pub(super) fn call_of(
     context.rights = admitted.rights;
     context.peer = request.peer_addr();
     context.identity = request.proven();
-    if let Some(length) = stated.length.number().filter(|length: &u64| *length > state.limits.bytes as u64) {
-        return Err(too_large(state, &length).into());
+    let limits = call.limits_of_request(&state.limits);
+    if let Some(length) = stated.length.number().filter(|length: &u64| *length > limits.bytes as u64) {
+        return Err(too_large(&limits, &length).into());
     }
     Ok(call.within(context))
 }
 
-fn too_large(state: &ServerState, length: &dyn std::fmt::Display) -> Refusal {
-    let message = format!("a body has at most {} bytes (--max-message), and this one has {length}", state.limits.bytes);
+fn too_large(limits: &Limits, length: &dyn std::fmt::Display) -> Refusal {
+    let message = format!("a body has at most {} bytes (--max-message), and this one has {length}", limits.bytes);
     Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, message)
 }
 
@@ -125,7 +126,7 @@ pub(super) async fn read(
     state: &ServerState,
 ) -> Result<Asked, Box<Refusal>> {
     let mut hasher = admitted.is_signed().then(Box::<BodyHasher>::default);
-    let arrived = whole(body, state, &call.context, &mut hasher).await;
+    let arrived = whole(body, state, call, &mut hasher).await;
     // the rest is another function, because what a function keeps while it waits takes room in the future of each call
     match take(call, admitted, arrived, hasher, state)? {
         Taken::Now(asked) => Ok(asked),
@@ -148,6 +149,7 @@ fn take<'a>(
     state: &'a ServerState,
 ) -> Result<Taken<'a>, Box<Refusal>> {
     let bad = |message: String| Refusal::new(StatusCode::BAD_REQUEST, message);
+    let limits = call.limits_of_request(&state.limits);
     let (body, charge) = match arrived {
         Err(Unread::Late) => {
             return Err(Refusal::new(
@@ -156,7 +158,7 @@ fn take<'a>(
             )
             .into());
         }
-        Err(Unread::TooLarge) => return Err(too_large(state, &"more").into()),
+        Err(Unread::TooLarge) => return Err(too_large(&limits, &"more").into()),
         Err(Unread::Busy) => return Err(no_room(None).into()),
         Err(Unread::BrokeOff(why)) => return Err(bad(format!("the body broke off: {why}")).into()),
         Ok(body) => body,
@@ -167,7 +169,7 @@ fn take<'a>(
     state.name_request(&mut call.context);
     let client = call.context.client();
     let charge = move || charge.unwrap_or_else(|| state.slow.charge(client));
-    if let Some(decoded) = decode_short(&body, &state.limits, decode) {
+    if let Some(decoded) = decode_short(&body, &limits, decode) {
         let Arguments { form, values } = decoded.map_err(|why| malformed(&body, &why))?;
         // Small arguments are bounded by the number of calls under way. But a short text can stand for megabytes of values.
         let bytes = memory_bytes(&values);
@@ -179,7 +181,7 @@ fn take<'a>(
         return Ok(Taken::Now(Asked { form, large: false, charge }));
     }
     Ok(Taken::Later(Box::pin(async move {
-        let (arguments, charge) = decode_elsewhere(body, charge(), state.limits.clone()).await?;
+        let (arguments, charge) = decode_elsewhere(body, charge(), limits).await?;
         call.arguments = arguments.values;
         Ok(Asked { form: arguments.form, large: true, charge: Some(charge) })
     })))
@@ -242,10 +244,11 @@ enum Unread {
 async fn whole(
     mut body: Payload,
     state: &ServerState,
-    context: &CallContext,
+    call: &Call,
     hasher: &mut Option<Box<BodyHasher>>,
 ) -> Result<(Bytes, Option<Charge>), Unread> {
-    let most = state.limits.bytes;
+    let context = &call.context;
+    let most = call.limits_of_request(&state.limits).bytes;
     let first =
         in_time(TimeLimit::After(context.time_left.min(BODY_TIMEOUT)), body.next()).await.ok_or(Unread::Late)?;
     let Some(first) = taken(first, hasher)? else { return Ok((Bytes::new(), None)) };
@@ -261,7 +264,7 @@ async fn whole(
         return Ok((first, None));
     }
     // in a box, because most bodies do not need the memory
-    let rest = gather(first, second, body, state, context.client(), hasher);
+    let rest = gather(first, second, body, state, call, hasher);
     Box::pin(in_time(TimeLimit::After(context.time_left), rest)).await.unwrap_or(Err(Unread::Late))
 }
 
@@ -287,11 +290,11 @@ async fn gather(
     second: Poll<Option<Bytes>>,
     mut body: Payload,
     state: &ServerState,
-    client: Client,
+    call: &Call,
     hasher: &mut Option<Box<BodyHasher>>,
 ) -> Result<(Bytes, Option<Charge>), Unread> {
-    let most = state.limits.bytes;
-    let charge = state.slow.charge(client);
+    let most = call.limits_of_request(&state.limits).bytes;
+    let charge = state.slow.charge(call.context.client());
     let hold = |bytes| charge.set(bytes).map_err(|_| Unread::Busy);
     hold(first.len())?;
     let mut next = async || {

@@ -187,9 +187,14 @@ impl Requests {
         let headers = || headers(call, deadline);
         let sending = signer::send(signer, exchange, to, head, headers, body, self.bounds.limits.bytes);
         let mut response = sending.await.map_err(|why| refused(to, &why))?;
+        if matches!(response.status().as_u16(), 502..=504) && !response.headers().contains_key(&VERSION) {
+            // the proxy may have passed the request on before it lost the node
+            let why = format!("a proxy has answered for {to}: {}", response.status());
+            return Err(CallError::new(ErrorKind::Interrupted, why));
+        }
         *is_chinwag = response.status().is_success() && response.headers().contains_key(&VERSION);
         let announced = response.headers().get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
-        let answer = AnswerBytes::read(&mut response, announced, to, &self.bounds).await?;
+        let answer = AnswerBytes::read(&mut response, announced, to, &self.bounds.of(call)).await?;
         exchange.complete(response.headers());
         let (error, value) = self.read(to, call, answer, exchange.identity().as_ref()).await.map_err(|mut error| {
             if !response.status().is_success() {
@@ -207,7 +212,7 @@ impl Requests {
 
     /// Returns the arguments of a call as bytes. A large request of gossip is charged to its peer, because no caller is charged for it.
     pub(super) fn body(&self, to: &NodeAddr, call: &Call) -> Result<(Bytes, Option<Charge>), CallError> {
-        let body = wire::encode_arguments(&call.arguments, &self.bounds.limits)
+        let body = wire::encode_arguments(&call.arguments, &call.limits_between_nodes(&self.bounds.limits))
             .map_err(|why| CallError::unwritten_arguments(format_args!("{call} of {to}"), &why))?;
         let bytes = if call.is_protocol() { body.len().max(memory_bytes(&call.arguments)) } else { 0 };
         let charge = (bytes > LARGE).then(|| self.bounds.charge(to));
@@ -227,7 +232,7 @@ impl Requests {
         answer: AnswerBytes,
         identity: Option<&Identity>,
     ) -> Result<(Value, Value), CallError> {
-        let (error, value) = answer.decode(to, &self.bounds).await?;
+        let (error, value) = answer.decode(to, &self.bounds.of(call)).await?;
         if let Some(identity) = identity {
             check_answerer(identity, call, &value)
                 .map_err(|why| CallError::new(ErrorKind::BadAnswer, format!("{to}: {why}")))?;
@@ -319,6 +324,9 @@ pub(super) fn refused(to: &NodeAddr, why: &SendRequestError) -> CallError {
     match why {
         SendRequestError::Connect(ConnectError::Io(why)) if why.kind() == io::ErrorKind::ConnectionRefused => {
             CallError::refused(format!("{to}: connection refused"))
+        }
+        SendRequestError::Response(ParseError::Version) => {
+            CallError::new(kind, format!("{to}: it does not answer in HTTP, and may speak only TLS"))
         }
         why => CallError::new(kind, format!("{to}: {why}")),
     }

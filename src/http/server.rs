@@ -47,7 +47,7 @@ use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Performed as Ran, Reply, Rights},
     identity::NodeAddr,
     lifecycle::Phase,
-    wire::Form,
+    wire::{Form, Limits},
 };
 use futures_util::{FutureExt as _, future::LocalBoxFuture};
 
@@ -176,7 +176,8 @@ pub(super) async fn answer_call<'a>(request: Head<'_>, body: Payload, prefix: &s
     if let Err(refused) = check_arrived(request, &call, node, form) {
         return Answer::Now(*refused);
     }
-    let performed = Performed { keeper: keeper(&call), form, large, _held: (under_way, asking, charge) };
+    let limits = call.limits_of_request(&state.limits);
+    let performed = Performed { keeper: keeper(&call), form, limits, large, _held: (under_way, asking, charge) };
     match perform(&served.crossing, call) {
         Response::Now(reply) => {
             // The answers to requests that arrived together leave together. A client on this machine is then woken once for several
@@ -239,6 +240,7 @@ pub(super) struct Performed<'a> {
     /// The peer that keeps the connection open.
     keeper: Option<NodeAddr>,
     form: Form,
+    limits: Limits,
     /// Whether the request's body was large. The connection is then closed after the answer.
     large: bool,
     /// Dropped when the call is answered.
@@ -261,7 +263,7 @@ impl Performed<'_> {
         }
         let is_unknown = |why: &CallError| matches!(why.kind, ErrorKind::UnknownGroup | ErrorKind::UnknownService);
         let is_unrouted = reply.as_ref().is_err_and(|why| is_unknown(why) && why.performed() == Ran::No);
-        let mut response = respond(StatusCode::OK, reply, self.form, &served.state.limits);
+        let mut response = respond(StatusCode::OK, reply, self.form, &self.limits);
         if is_unrouted {
             response.extensions_mut().insert(Unrouted);
         }

@@ -62,7 +62,11 @@ impl SlowClients {
     /// Bounds the memory of all slow clients together, within the node's memory in `settings`. The longest message fits in any case.
     pub(crate) fn fitted(limits: &Limits, settings: &Settings) -> Arc<SlowClients> {
         let longest = limits.bytes.max(limits.written);
-        SlowClients::new(settings.fitted(BODIES.saturating_mul(longest)).max(FEWEST_BODIES.saturating_mul(longest)))
+        SlowClients::new(
+            settings
+                .fitted(BODIES.saturating_mul(longest))
+                .max(FEWEST_BODIES.saturating_mul(longest.max(limits.for_transfers().bytes))),
+        )
     }
 
     /// Lets slow clients take `most` bytes together.

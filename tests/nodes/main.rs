@@ -18,6 +18,7 @@ mod scripts;
 mod seeds;
 mod services;
 mod shipping;
+mod sidecars;
 mod sizes;
 mod store;
 
@@ -28,6 +29,7 @@ mod sink;
 mod support;
 mod threads;
 mod tls;
+mod transfers;
 mod upgrades;
 
 #[test]

@@ -409,6 +409,31 @@ async fn the_log_the_metrics_and_the_doctor_warn_of_a_certificate_that_expires()
 }
 
 #[tokio::test]
+async fn the_doctor_names_tls_on_both_sides_of_a_cluster_that_it_has_split() {
+    let authority = Authority::new();
+    let plain = Node::builder().port(0).start().await.unwrap();
+    let port = free().port();
+    let second = || Node::builder().port(port).data_dir(authority.file("data")).join(plain.addr().to_string());
+    let before = second().start().await.unwrap();
+    before.ready().await.unwrap();
+    before.stop().await;
+    let secure = second().tls(authority.signs("node", &["127.0.0.1"])).start().await.unwrap();
+    for (node, files) in [(&secure, authority.arguments("node")), (&plain, Vec::new())] {
+        let address = node.addr().to_string();
+        off_thread(move || {
+            let files: Vec<&str> = files.iter().map(String::as_str).collect();
+            crate::support::wait_for(|| {
+                let said = text(&run(&[&["doctor", "--json", "--connect", &address], &files[..]].concat()).stdout);
+                if said.contains("Nodes with TLS and nodes without it") { Ok(()) } else { Err(said) }
+            });
+        })
+        .await;
+    }
+    secure.stop().await;
+    plain.stop().await;
+}
+
+#[tokio::test]
 async fn a_node_answers_under_an_allowed_name_and_tells_its_health_without_a_certificate() {
     let (authority, checks) = (Authority::new(), SocketAddr::from(([127, 0, 0, 1], free().port())));
     let node = at("127.0.0.1", authority.signs("node", &["127.0.0.1"])).allow_host("Town.default.svc");

@@ -553,7 +553,7 @@ impl GroupGossip {
         manner: Manner,
         out: &mut Vec<Output<Nid, Shared>>,
     ) -> Result<(RumorId, BroadcastReplies), CallError> {
-        let size = message.size()?;
+        let size = message.size_within(state.settings.transfer_bytes)?;
         let (broadcast, replies) = PendingBroadcast::new(message.is_bundle());
         let started = self
             .with_machine(entry, state, |machine, context| machine.broadcast_as(manner, context, message, size, out));

@@ -1,7 +1,7 @@
 //! Answers the requests of peers.
 //!
 //! ```text
-//! read -> check_sender -> date -> check_standing -> hand_to_machine -> respond
+//! read -> check_sender -> check_size -> date -> check_standing -> hand_to_machine -> respond
 //! ```
 
 use std::{sync::Arc, time::Duration};
@@ -98,10 +98,20 @@ impl Gossip {
     fn receive(&self, request: FromPeer) -> Result<Response<peer::Answer>, CallError> {
         let mut incoming = Incoming::read(request, self.state.now())?;
         self.liveness.check_sender(&self.state, incoming.sender(), &incoming.statement, &incoming.cluster_name)?;
+        self.check_size(&incoming)?;
         self.date(&mut incoming)?;
         self.check_standing(&incoming)?;
         let handled = self.hand_to_machine(incoming)?;
         Ok(self.respond(handled))
+    }
+
+    /// Refuses a rumor that this node could not pass on, because it is longer in an answer than in its push.
+    fn check_size(&self, incoming: &Incoming) -> Result<(), CallError> {
+        let most = self.state.settings.transfer_bytes;
+        match incoming.pushed() {
+            Some(rumor) if rumor.size.wire > most / 4 => rumor.message.size_within(most).map(drop),
+            _ => Ok(()),
+        }
     }
 
     /// Adds the time under way to the age of a pushed rumor, and takes the request as a sign of life.

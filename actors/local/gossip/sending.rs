@@ -192,6 +192,9 @@ impl Gossip {
             self.liveness.note_round_trip(self.state.now().saturating_sub(at));
         }
         self.liveness.reply_received(to, &reply);
+        if method == Method::Pull {
+            self.caller.wiring().reports.transfers.note("rumors", &gid, to, &reply);
+        }
         let outcome = Outcome::of(&reply);
         // a member may not listen yet when a newcomer first asks it
         if is_direct && (method, outcome) != (Method::Enter, Outcome::Silent) {

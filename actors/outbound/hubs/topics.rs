@@ -63,9 +63,11 @@ async fn run(mut view: View<Topics>) {
                 (request.target.clone(), send(&view.wiring, request, moves))
             });
             let wiring = view.wiring.clone();
+            let gid = view.hub.gid.clone();
             under_way.push(async move {
                 let Some((target, sent)) = sent else { return (to, token, Err(Failure::Silent)) };
                 let answer = sent.await.and_then(|text| read_answer(&text, is_direct(&wiring, to, &target.node)));
+                wiring.reports.transfers.note("topics", &gid, to, &answer);
                 (to, token, answer.map_err(failure))
             });
         }

@@ -284,7 +284,9 @@ async fn compare(
     has_substitute: bool,
 ) -> Option<Outcome> {
     let Some(target) = target else { return Some(Outcome::Absent) };
-    let why = match pull(wiring, hub, peer, &target, has_substitute).await {
+    let pulled = pull(wiring, hub, peer, &target, has_substitute).await;
+    wiring.reports.transfers.note("values", &hub.gid, peer, &pulled);
+    let why = match pulled {
         Ok(outcome) => return outcome,
         Err(why) => why,
     };

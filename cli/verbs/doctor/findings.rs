@@ -47,6 +47,10 @@ pub(super) fn remedy_for_access(why: &CallError) -> Option<&'static str> {
         ErrorKind::Unreachable if why.message.contains("certificate") => {
             Some("Renew or correct the certificate. The node reads the new files by itself.")
         }
+        _ if why.message.contains("does not speak TLS") || why.message.contains("may speak only TLS") => Some(
+            "Nodes with TLS and nodes without it cannot call each other. Undo the change on the restarted nodes, and then change all \
+             nodes at once, as docs/secrets.md describes.",
+        ),
         _ => None,
     }
 }

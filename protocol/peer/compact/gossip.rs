@@ -167,7 +167,7 @@ impl<'a> RumorForm<'a> {
             urgency: if is_calm { Urgency::Calm } else { Urgency::Normal },
             replay,
             former: former.map(|former| exact(former.into())).transpose()?.map(Into::into),
-            size: message.size()?,
+            size: message.size_as_read()?,
             message: Arc::new(message),
         })
     }

@@ -73,6 +73,7 @@ impl Caller {
 
     /// Begins a call that has arrived in a batch with these rights.
     pub(super) fn perform(self: &Rc<Caller>, parcel: Parcel, rights: Rights) -> Result<Response<Packed>, CallError> {
+        parcel.check_length(&self.state.limits)?;
         let Parcel { mut call, body, is_packed } = parcel;
         self.admit(&mut call, rights)?;
         if !is_packed {
@@ -137,12 +138,12 @@ impl Caller {
     /// Performs a call whose arguments are values. Long ones are decoded on another thread.
     fn perform_values(self: &Rc<Caller>, call: Call, body: Bytes) -> Result<Response<Packed>, CallError> {
         let decode = |body: &[u8], limits: &_| wire::decode_arguments(body, limits).map(|arguments| arguments.values);
-        if let Some(arguments) = decode_short(&body, &self.state.limits, decode) {
+        let limits = call.limits_between_nodes(&self.state.limits);
+        if let Some(arguments) = decode_short(&body, &limits, decode) {
             return self.perform_decoded(call, arguments);
         }
         let caller = self.clone();
         let charge = self.state.slow.charge(self.client);
-        let limits = self.state.limits.clone();
         charge.settle(bytes_while_waiting(body.len(), &limits)).map_err(|_| no_room())?;
         Ok(Response::Later(Box::pin(async move {
             let arguments = charge.decode(move |_held| decode(&body, &limits)).await.ok_or_else(no_room)?;
@@ -160,11 +161,11 @@ impl Caller {
         if let Some(identity) = &self.identity {
             check_sender(identity, &call).map_err(|why| CallError::new(ErrorKind::BadCall, why))?;
         }
-        let caller = self.clone();
+        let limits = call.limits_between_nodes(&self.state.limits);
         let watcher = keeper(&call);
         Ok(self.keep_for(watcher, perform(&self.crossing, call)).map(move |reply| {
             drop(held);
-            Ok(Bytes::from(encode(reply, Form::Typed, &caller.state.limits)).into())
+            Ok(Bytes::from(encode(reply, Form::Typed, &limits)).into())
         }))
     }
 }

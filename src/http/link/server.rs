@@ -92,7 +92,7 @@ impl Link {
             batches: 0,
             close: Some(CloseCode::Protocol.into()),
         };
-        let serving = Serving::new(state.limits.bytes, state.longest, state.callers.clone());
+        let serving = Serving::new(state.limits.for_transfers().bytes, state.longest, state.callers.clone());
         Ok((Link { serving, socket, idle: Idle::new(), held: None, asking, is_busy: false, is_over: false }, response))
     }
 
