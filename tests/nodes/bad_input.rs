@@ -312,3 +312,12 @@ fn an_invalid_answer_is_an_error_of_the_caller() {
         server.join().unwrap();
     });
 }
+
+#[tokio::test]
+async fn a_node_does_not_speak_http_2() {
+    let node = node().await;
+    let address = node.server().address();
+    let answer = off_thread(move || raw(address, b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")).await;
+    assert!(answer.starts_with("HTTP/1.1 400"), "{answer}");
+    node.stop().await;
+}

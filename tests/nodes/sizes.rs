@@ -211,3 +211,26 @@ mod shipped {
         node.stop().await;
     }
 }
+
+#[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
+async fn a_put_on_a_group_carries_140_000_members() {
+    let mut nodes = Vec::new();
+    for _ in 0..2 {
+        // nobody dials the members
+        let mut membership = chinwag::membership::Settings::default();
+        membership.on = false;
+        nodes.push(Node::builder().port(0).membership(membership).start().await.unwrap());
+    }
+    crate::support::group(&nodes, "pair").await;
+    let members = (0..140_000_u32).map(|number| {
+        let address = std::net::Ipv4Addr::from_bits(0x7f01_0000 + number);
+        (format!("{number:05x}"), chinwag::NodeAddr::new(address.to_string(), 8080).to_value())
+    });
+    let set = Group::from_value(&Value::Object(members.collect())).unwrap();
+    let patient = nodes[0].with_deadline(std::time::Duration::from_secs(300));
+    let replies = patient.group("pair").groups().put("crowd", set).await.unwrap();
+    assert!(replies.errors.is_empty(), "{:?}", replies.errors);
+    assert_eq!(nodes[1].group("crowd").members().await.unwrap().len(), 140_000);
+    crate::support::stop(nodes).await;
+}

@@ -1,10 +1,10 @@
 //! Topics, presence and shared values among simulated nodes. The swarm checks them under random failures.
 
-use std::time::Duration;
+use std::{cell::RefCell, rc::Rc, time::Duration};
 
-use actix::{Actor as _, Recipient};
+use actix::{Actor, Context, Handler, Recipient};
 use chinwag::{
-    AnyOffer, ErrorKind, Gid, Group, MapChange, Named, NodeHandle, PresenceChange, Service, Settings, Value,
+    AnyOffer, ErrorKind, Gap, Gid, Group, MapChange, Named, NodeHandle, PresenceChange, Service, Settings, Value,
     protocol::call::Performed,
 };
 use chinwag_simulation::{Disk, GROUP, Latency, Net, Simulation, Swarm, kinds::Kind};
@@ -283,4 +283,46 @@ fn routine_comparisons_with_a_silent_member_make_no_calls_on_third_nodes() {
         called.iter().any(|method| method == "compare") && !called.iter().any(|method| method == "send"),
         "{called:?}"
     );
+}
+
+/// Writes down messages and gaps in the order of their arrival.
+struct Diary(Rc<RefCell<Vec<String>>>);
+
+impl Actor for Diary {
+    type Context = Context<Self>;
+}
+
+impl Handler<Note> for Diary {
+    type Result = usize;
+
+    fn handle(&mut self, Note(number, _): Note, _: &mut Context<Self>) -> usize {
+        self.0.borrow_mut().push(number.to_string());
+        number
+    }
+}
+
+impl Handler<Gap> for Diary {
+    type Result = ();
+
+    fn handle(&mut self, gap: Gap, _: &mut Context<Self>) {
+        self.0.borrow_mut().push(format!("gap of {:?}", gap.missed));
+    }
+}
+
+#[test]
+fn an_actor_that_subscribes_with_gaps_gets_each_in_its_place() {
+    run(Simulation::new(1), 2, async |net| {
+        let entries = Rc::new(RefCell::new(Vec::new()));
+        let diary = Diary(entries.clone()).start();
+        let room = |node| town(&net, node).topic::<Note>("room");
+        let subscription = room(1).subscribe_with_gaps(diary.clone().recipient(), diary.recipient()).await.unwrap();
+        room(0).publish(Note(1, Vec::new())).await.unwrap();
+        town(&net, 0).topic::<bool>("room").publish(true).await.unwrap();
+        room(0).publish(Note(2, Vec::new())).await.unwrap();
+        assert!(net.until(MINUTE, |_| entries.borrow().len() == 3).await);
+        net.crash(0);
+        assert!(net.until(MINUTE, |_| entries.borrow().len() == 4).await);
+        assert_eq!(*entries.borrow(), ["1", "gap of Some(1)", "2", "gap of None"]);
+        assert_eq!(subscription.gaps(), 2);
+    });
 }
