@@ -71,7 +71,7 @@ fn every_test_that_a_document_names_exists() {
             }
         }
     }
-    for document in ["SECURITY.md", "docs/semantics.md", "docs/limits.md"] {
+    for (document, fewest) in [("README.md", 7), ("SECURITY.md", 21), ("docs/semantics.md", 21), ("docs/limits.md", 21)] {
         let text = read(document);
         // between backticks, with or without the file in front
         let named = text.split('`').skip(1).step_by(2);
@@ -80,7 +80,7 @@ fn every_test_that_a_document_names_exists() {
             name.matches('_').count() > 2 && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
         };
         let named: BTreeSet<&str> = named.filter(is_test).collect();
-        assert!(named.len() > 20, "{document} names {} tests", named.len());
+        assert!(named.len() >= fewest, "{document} names {} tests", named.len());
         let missing: Vec<_> = named.into_iter().filter(|name| !tests.contains(*name)).collect();
         assert!(missing.is_empty(), "{document} names tests that do not exist, or not in this file: {missing:#?}");
     }
@@ -89,6 +89,25 @@ fn every_test_that_a_document_names_exists() {
 /// The lines of a text without their indentation.
 pub(crate) fn unindented(text: &str) -> String {
     text.lines().map(|line| line.trim_start().to_owned() + "\n").collect()
+}
+
+/// Returns the numbers of a text, without the commas between thousands.
+fn numbers(text: &str) -> Vec<f64> {
+    text.replace(',', "").split([' ', '/', '|']).filter_map(|word| word.parse().ok()).collect()
+}
+
+#[test]
+fn each_figure_of_the_readme_is_in_a_row_of_the_benchmarks_with_its_peer() {
+    let measured = Vec::from_iter(read("BENCHMARKS.md").lines().map(numbers));
+    let readme = read("README.md");
+    let table = readme.lines().skip_while(|line| !line.starts_with("| what | chinwag")).skip(2);
+    let rows = Vec::from_iter(table.take_while(|line| line.starts_with('|')));
+    assert!(rows.len() > 5, "{rows:?}");
+    for row in rows {
+        let figures = numbers(row.splitn(3, '|').last().unwrap());
+        assert_eq!(figures.len(), 2, "{row}");
+        assert!(measured.iter().any(|line| figures.iter().all(|figure| line.contains(figure))), "{row}");
+    }
 }
 
 #[test]
