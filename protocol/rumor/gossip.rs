@@ -398,8 +398,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let awaits_sponsor = self.awaits_sponsor(turn);
         self.note_addressed(turn.now, from, &request);
         if from.is_some_and(|from| from != self.me) {
-            // the sender may be the first known member of the group
-            self.begin_inquiry(turn, from);
+            // The sender may be the first known member of the group. A newcomer has nothing to tell a node that has entered.
+            let is_newer = matches!(request, Request::Enter { .. }) && self.has_entered();
+            self.begin_inquiry(turn, from.filter(|_| !is_newer));
         }
         let handed = arc.and_then(|arc| match &request {
             Request::Push(rumor) => Some((rumor.id.clone(), arc)),

@@ -30,6 +30,9 @@ use crate::{
 /// The number of peers that a newcomer asks first. One that has entered is enough; the others are for the case of loss.
 const PEERS_ASKED_FIRST: usize = 3;
 
+/// The same over links, which lose nothing. The second peer is for the case that the first is silent.
+const LINKED_PEERS_ASKED_FIRST: usize = 2;
+
 /// The most peers that a newcomer asks, besides the one through which it enters.
 const MAX_PEERS_ASKED: usize = 8;
 
@@ -40,6 +43,10 @@ const ROUNDS: u32 = 3;
 /// The number of ids in a page of history, in pages of a comparison. It is large, because an operator waits for the
 /// entry.
 const PAGES: usize = 4;
+
+fn has_links<P: PeerId, M>(turn: &Turn<'_, P, M>) -> bool {
+    turn.view.ring().is_some_and(|ring| ring.linked.is_some())
+}
 
 impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Returns whether the age of a push may leave out a wait, so that only the sponsor can tell whether it is old. One of an earlier release
@@ -106,7 +113,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             history: Cursors::default(),
         }));
         turn.out.push(Output::Timer { after: self.entry_round(), timer: Timer::Entry });
-        self.ask_candidates(PEERS_ASKED_FIRST, turn.out);
+        self.ask_candidates(if has_links(turn) { LINKED_PEERS_ASKED_FIRST } else { PEERS_ASKED_FIRST }, turn.out);
     }
 
     /// A node that is still joining is about to learn of members, and so is one whose driver has made no [promise](Self::promise).
@@ -220,7 +227,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             return self.finish_entry(turn);
         }
         // a link loses nothing, so a second request would only wait behind the first
-        let has_links = turn.view.ring().is_some_and(|ring| ring.linked.is_some());
+        let has_links = has_links(turn);
         let is_under_way = |at| has_links && inquiry.open.iter().any(|open| open.to == at);
         let silent =
             Vec::from_iter((0..inquiry.asked).filter(|at| !inquiry.candidates[*at].done && !is_under_way(*at)));
