@@ -315,12 +315,10 @@ impl Timeline {
         })
     }
 
-    /// Whether cuts leave two nodes no way to each other during a time, in either direction, not even through a third node.
+    /// Whether cuts leave two nodes no way to each other during a time, not even through a third node.
     pub(crate) fn are_severed(&self, one: usize, other: usize, from: Duration, to: Duration) -> bool {
-        let is_cut = |one, other| {
-            [Fault::Cut(one, other), Fault::Cut(other, one)]
-                .iter()
-                .all(|cut| self.faults(from, to).any(|span| span.fault == *cut))
+        let is_cut = |one: usize, other: usize| {
+            self.faults(from, to).any(|span| span.fault == Fault::Cut(one.min(other), one.max(other)))
         };
         let mut running = self.lives.keys().map(|(node, _)| *node).filter(|node| self.runs_at(*node, from));
         is_cut(one, other) && running.all(|third| is_cut(one, third) || is_cut(third, other))

@@ -76,8 +76,11 @@ impl Topics {
     /// itself can take much longer.
     fn report_if_silent(&mut self, now: Duration, member: Nid) {
         let Some(peer) = self.peers.get_mut(&member) else { return };
-        let has_stalled = peer.last_heard.is_some_and(|heard| now.saturating_sub(heard) >= self.config.stall_time);
-        if !has_stalled || !peer.feed.is_silent(now, PATIENCE) {
+        let Some(silence) = peer.last_heard.map(|heard| now.saturating_sub(heard)) else { return };
+        let is_silent = silence >= PATIENCE && peer.feed.is_silent(now, PATIENCE);
+        // one late batch does not end the stall of a publisher that answers nothing
+        let has_stalled = silence >= self.config.stall_time || peer.feed.is_silent(now, self.config.stall_time);
+        if !is_silent || !has_stalled {
             return;
         }
         peer.last_heard = None;
