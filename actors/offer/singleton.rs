@@ -41,6 +41,7 @@ use crate::{
 /// };
 /// # shop.singleton("scheduler", Scheduler).start().await?;
 /// # let own = Term { number: 1, by };
+/// assert_eq!(write(own), Err(Term { number: 7, by }));
 /// // in a handler of the singleton
 /// if let Err(higher) = write(own) {
 ///     shop.report_term("scheduler", higher)?;

@@ -3,7 +3,7 @@
 use std::{net::IpAddr, num::NonZeroU16, path::PathBuf, time::Duration};
 
 use chinwag::Value;
-use clap::Args;
+use clap::{Args, builder::TypedValueParser as _};
 
 use crate::{
     options::{
@@ -49,7 +49,7 @@ pub(crate) struct NodeArgs {
     #[allow(rustdoc::bare_urls, reason = "this is the text of --help")]
     pub(crate) allow_origin: Vec<List<String>>,
     /// Also answer /healthz and /readyz on this port, without TLS, for watchers that have no certificate
-    #[arg(long, value_name = "PORT")]
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..).try_map(NonZeroU16::try_from))]
     pub(crate) health_port: Option<NonZeroU16>,
     /// Join the cluster of this node, which has the same port if none is given, or of those in dnssrv+NAME; may be repeated, the first node that answers is used
     #[arg(long, value_name = "HOST:PORT", value_parser = values::words::<String>)]

@@ -36,7 +36,15 @@ pub(crate) fn of_arguments(error: &clap::Error, settings: &[Setting]) -> String 
 /// Returns why a node did not start.
 pub(crate) fn of_start(why: &StartError, settings: &[Setting]) -> String {
     let options = options_of(why);
-    of_options(typed::explained(why), &Vec::from_iter(options.iter().map(String::as_str)), settings)
+    let mut text = typed::explained(why);
+    if let StartError::Config(ConfigError::Membership(why)) = why
+        && let SwimConfigError::Time { knob, .. } | SwimConfigError::Count { knob, .. } = why
+        && let [option] = &options[..]
+    {
+        // the library names its field
+        text = why.to_string().replacen(knob, &format!("--{option}"), 1);
+    }
+    of_options(text, &Vec::from_iter(options.iter().map(String::as_str)), settings)
 }
 
 /// Adds the places of these options to an error. If the error quotes the values of some, only those are meant.

@@ -422,7 +422,7 @@ async fn the_doctor_names_tls_on_both_sides_of_a_cluster_that_it_has_split() {
         let address = node.addr().to_string();
         off_thread(move || {
             let files: Vec<&str> = files.iter().map(String::as_str).collect();
-            crate::support::wait_for(|| {
+            wait_for(|| {
                 let said = text(&run(&[&["doctor", "--json", "--connect", &address], &files[..]].concat()).stdout);
                 if said.contains("Nodes with TLS and nodes without it") { Ok(()) } else { Err(said) }
             });

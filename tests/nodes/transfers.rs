@@ -52,7 +52,8 @@ async fn a_member_catches_up_on_more_than_its_longest_message() {
     }
 
     let second = joined(second(), &first).await;
-    assert_eq!(second.group("g").map::<String, String>("texts").len(), 40);
+    let texts = second.group("g").map::<String, String>("texts");
+    assert!((0..40).all(|number: u32| texts.get(number.to_string()).unwrap().is_some()));
     until_heard(&second, 40 * text.len()).await;
     let room = second.group("g").topic::<()>("room");
     until("all entries are present", async || room.present::<String>().len() == 40).await;

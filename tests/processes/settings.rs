@@ -86,8 +86,15 @@ fn try_option(option: &str, value: &str) -> Result<(), String> {
     let _child = OwnedChild::from(child);
     if !listens {
         let said = log.text_at_end();
-        let names_range = ["at least", "at most", "from ", "..", "not zero"].iter().any(|words| said.contains(words));
-        return if said.contains(option) && names_range && !said.contains("panicked") { Ok(()) } else { Err(said) };
+        let names_range =
+            ["at least", "at most", "from ", "between", "..", "not zero"].iter().any(|words| said.contains(words));
+        // the case of 4294967295 covers an option of 32 bits
+        let exceeds_type = value == u64::MAX.to_string() && said.contains("too large to fit");
+        return if said.contains(option) && (names_range || exceeds_type) && !said.contains("panicked") {
+            Ok(())
+        } else {
+            Err(said)
+        };
     }
     wait_for(|| {
         let members = text(&run(&["groups", "get", "g", "--connect", &seed]).stdout);
