@@ -21,10 +21,7 @@ use chinwag_protocol::{
 };
 use futures_util::future::LocalBoxFuture;
 
-use crate::{
-    form::{one_in, sized},
-    interpreter,
-};
+use crate::{form::sized, interpreter};
 
 /// A host that records every call, and answers it with the name of its method.
 #[derive(Default)]
@@ -354,7 +351,7 @@ fn a_function_that_runs_out_of_memory_fails_with_an_error_in_words() {
             "() => 'x'.repeat(1e7).split('')",
             "(cb) => { try { new ArrayBuffer(2 ** 30); } catch (error) { cb(error); } }",
         ];
-        for source in one_in(3, sources) {
+        for source in sources {
             let error = call(&scripts, source).await.unwrap_err();
             let told = (error.kind.name(), &*error.message);
             assert!(

@@ -551,7 +551,7 @@ mod tests {
         let pairs =
             (0..sources.len()).flat_map(|one| sources[one + 1..].iter().map(move |lower| (sources[one], *lower)));
         for (upper, lower) in pairs.filter(|pair| *pair != (Config, FedConfig)) {
-            for (name, value, other) in crate::form::one_in(3, table) {
+            for (name, value, other) in table {
                 let can_set = |source| {
                     ![Config, FedConfig].contains(&source) || IN_CONFIG.iter().any(|(option, _)| *option == name)
                 };

@@ -14,7 +14,6 @@ use super::{
 use crate::{
     Latency, Simulation,
     checks::history::{History, Told},
-    form::is_long,
     scenario::Demand,
 };
 
@@ -39,11 +38,7 @@ fn probes_for_others_are_unfinished_only_until_each_node_was_without_one() {
         let new = || History::new(8, &[], true, BTreeSet::new());
         let (history, mut found) = (new(), Vec::new());
         net.advance(Duration::from_secs(10)).await;
-        let ends_early = !is_long();
         for _ in 0..200 {
-            if ends_early && found.last() == Some(&false) {
-                break;
-            }
             net.advance(Duration::from_millis(100)).await;
             if unfinished_relays(&net, &new()).is_some() {
                 found.push(unfinished_relays(&net, &history).is_some());

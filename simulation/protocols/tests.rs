@@ -3,7 +3,7 @@
 use super::*;
 use crate::{
     Overlay,
-    form::{one_in, sized},
+    form::sized,
     spread::{Run, Spread},
     theory,
 };
@@ -26,7 +26,7 @@ fn push_to_ln_n_plus_c_peers_reaches_everybody_with_the_probability_of_kermarrec
 /// Pittel's constant is about 1.18 (Doerr and Künnemann, 2014). The interval is three standard deviations of a mean of 20 runs.
 #[test]
 fn push_to_one_peer_a_round_takes_the_rounds_of_pittel() {
-    for nodes in one_in(2, [128, 1_024]) {
+    for nodes in [128, 1_024] {
         let rounds =
             |run| spread(nodes, 1).run_protocol(&PushInRounds, run).unwrap().convergence.unwrap().as_millis() / 2 + 1;
         let mean = (0..20).map(rounds).sum::<u128>() as f64 / 20.0;
@@ -78,9 +78,7 @@ fn assert_near(measured: f64, published: f64, interval: f64) {
 /// A blind node that loses interest with the probability 1/k sends k copies on average, as one with a fan-out of k does.
 #[test]
 fn push_has_the_residue_and_the_traffic_of_table_2_of_demers() {
-    for (fanout, residue, traffic) in
-        one_in(4, [(2, 0.205, 1.59), (3, 0.060, 2.82), (4, 0.021, 3.91), (5, 0.008, 4.95)])
-    {
+    for (fanout, residue, traffic) in [(2, 0.205, 1.59), (3, 0.060, 2.82), (4, 0.021, 3.91), (5, 0.008, 4.95)] {
         let measured = means(&Push, fanout);
         assert_near(measured.residue, residue, 0.01);
         assert_near(measured.traffic, traffic, 0.03);
@@ -96,7 +94,7 @@ fn mean_rounds_of_pushing(nodes: f64) -> f64 {
 #[test]
 fn mongering_has_the_figures_of_table_1_of_demers() {
     for (counter, residue, traffic, last_round) in
-        one_in(3, [(1, 0.176, 1.74, 16.8), (2, 0.037, 3.30, 16.9), (3, 0.011, 4.53, 17.4)])
+        [(1, 0.176, 1.74, 16.8), (2, 0.037, 3.30, 16.9), (3, 0.011, 4.53, 17.4)]
     {
         let measured = means(&Mongering::default(), counter);
         assert_near(measured.residue, residue, 0.01);

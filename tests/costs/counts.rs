@@ -20,7 +20,7 @@ use chinwag_simulation::{Net, Simulation};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
-use crate::form::{one_in, sized};
+use crate::form::sized;
 
 static ALLOCATIONS: AtomicU64 = AtomicU64::new(0);
 static WRITES: AtomicU64 = AtomicU64::new(0);
@@ -165,7 +165,7 @@ async fn send_by(way: &str, one: &RemoteRecipient<Note>, all: &GroupActor<Note>,
 // one test, because the counts are those of the process
 #[test]
 fn messages_and_rumors_take_few_system_calls_and_allocations() {
-    for size in one_in(2, [4, 8]) {
+    for size in [4, 8] {
         Simulation::realistic(1).nodes(size).with_membership().run(in_the_simulator).unwrap();
     }
     actix::System::new().block_on(on_real_nodes());

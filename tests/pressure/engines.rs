@@ -12,7 +12,7 @@ use std::{
 
 use crate::support::{
     PATIENCE,
-    form::{one_in, sized},
+    form::sized,
     free,
     hostile::{HOSTILE, Outcome},
     longest_wait, object,
@@ -147,7 +147,7 @@ async fn every_hostile_function_ends_while_another_caller_is_answered_as_ever() 
     assert_eq!(other.call("good", "call", vec![0.into()]).await, Ok(untouched(&process.node, 0)));
     let start = engines_time(&process);
     let (mut waits, mut work, mut calls, mut stopped) = (Vec::new(), Vec::new(), 0, 0);
-    let functions = Vec::from_iter(one_in(4, HOSTILE));
+    let functions = Vec::from_iter(HOSTILE);
     for (name, source, _) in &functions {
         let misbehaving = async {
             let strict = source.replacen("() => {", "() => { 'use strict';", 1);

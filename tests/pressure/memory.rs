@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use crate::support::{form::one_in, process::Process, *};
+use crate::support::{process::Process, *};
 
 /// Makes a call on a connection, reads the whole answer, and returns whether the server keeps the connection.
 fn call(connection: &mut TcpStream, request: &[u8]) -> bool {
@@ -59,7 +59,7 @@ async fn resident_memory_shrinks_after_a_peak() {
         (0..8_000).map(|i| serde_json::json!({"number": i, "text": "longer than is inline"})).collect();
     let values = serde_json::json!([objects]).to_string();
     // one large value, and many small values
-    for (what, body) in one_in(2, [("text", &text), ("values", &values)]) {
+    for (what, body) in [("text", &text), ("values", &values)] {
         let process = Process::start(&["--port", "0"]);
         let sid = put("/status/get", r#"["sid"]"#);
         assert!(raw(process.node.authority().parse().unwrap(), &sid).contains(process.node.sid().as_str()));

@@ -1,10 +1,7 @@
 //! The later milestones of the course: scripts ship `mem`, `store` and `mr` to nodes, and use them as the course's suites do.
 #![cfg(feature = "scripts")]
 
-use crate::support::{
-    form::one_in,
-    process::{run, text},
-};
+use crate::support::process::{run, text};
 
 /// What ships the services, and the suites that use them.
 const SCRIPT: &str = concat!(include_str!("course/services.js"), include_str!("course/suites.js"));
@@ -19,7 +16,7 @@ fn the_suites_of_later_milestones_pass_on_three_nodes_with_each_hash_function() 
     std::fs::create_dir_all(&folder).unwrap();
     let (file, values) = (folder.join("suites.js"), folder.join("values"));
     std::fs::write(&file, SCRIPT).unwrap();
-    for store in one_in(2, [&["--store", values.to_str().unwrap()][..], &[]]) {
+    for store in [&["--store", values.to_str().unwrap()][..], &[]] {
         let output = run(&[&["run", file.to_str().unwrap(), "--port", "0"], store].concat());
         let (shown, said) = (text(&output.stdout), text(&output.stderr));
         assert!(output.status.success(), "{store:?}: {shown}{said}");

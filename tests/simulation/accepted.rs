@@ -19,7 +19,7 @@ use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-use crate::support::form::{one_in, sized};
+use crate::support::form::sized;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -99,7 +99,7 @@ fn failing(kind: ErrorKind, runs: &Worker) -> Service<Worker> {
 #[test]
 fn a_rumor_whose_handler_passes_on_a_refusal_runs_once_and_is_counted() {
     let kinds = [ErrorKind::Busy, ErrorKind::UnknownService, ErrorKind::NoOffer, ErrorKind::Stopping, ErrorKind::Stale];
-    for kind in one_in(5, kinds) {
+    for kind in kinds {
         on_three_nodes(async |net| {
             let runs = [(); 3].map(|()| Worker::default());
             for (node, runs) in runs.iter().enumerate() {

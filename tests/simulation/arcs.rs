@@ -9,7 +9,7 @@ use chinwag_simulation::{Latency, Net, Simulation};
 use faults::Fault;
 
 use super::simulator::ms;
-use crate::support::form::{one_in, sized};
+use crate::support::form::sized;
 
 #[test]
 fn silent_members_and_loss_delay_a_rumor_by_few_latencies() {
@@ -20,8 +20,8 @@ fn silent_members_and_loss_delay_a_rumor_by_few_latencies() {
         (realistic, Fault::Silent(10), 15.0, [5, 20]),
         (plain, Fault::Silent(30), 45.0, [10, 10]),
     ];
-    for (network, fault, most, runs) in one_in(3, cases) {
-        for (bytes, runs) in one_in(2, [200, 4_096].into_iter().zip(runs)) {
+    for (network, fault, most, runs) in cases {
+        for (bytes, runs) in [200, 4_096].into_iter().zip(runs) {
             let latencies = faults::latencies(network, fault, bytes, sized(1, runs));
             // nine of ten runs
             assert!(

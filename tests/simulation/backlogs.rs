@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use crate::{
     distance::with_sinks,
     sink::{Note, Sink, failures, metrics},
-    support::form::{one_in, sized},
+    support::form::sized,
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -156,7 +156,7 @@ fn a_drain_beside_a_slow_member_gives_the_others_all_and_ends_the_call_that_wait
 
 #[test]
 fn calls_that_are_pending_end_with_their_node_and_say_whether_they_have_left() {
-    for end in one_in(2, [Net::stop, Net::crash]) {
+    for end in [Net::stop, Net::crash] {
         with_sinks(with_short_windows(), 2, async |net, sinks| {
             sinks[1].pause(3_600_000);
             let (all, far) = (actors(net, "sink"), actors(net, "sink").on(&net.addr(1)));

@@ -18,7 +18,7 @@ use chinwag_actors::durable::{Durable, Storage, StorageFuture, StoredHistory};
 use chinwag_protocol::durable::{self, Change, Entries, Memory};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::support::form::{one_in, sized};
+use crate::support::form::sized;
 use crate::testbed::*;
 
 const MINUTE: i64 = 60;
@@ -185,9 +185,7 @@ async fn are_whole(machines: &[Machine], case: &str) {
 fn with_wrong_clocks(offsets: &[i64], test: impl AsyncFn(&Testbed, i64, bool, bool, &str)) {
     let setups = [(true, true), (false, false), (false, true), (true, false)];
     // the short form has each offset in another setup
-    for (ahead, (has_disks, restarts)) in
-        one_in(5, offsets.iter().flat_map(|ahead| setups.map(|setup| (*ahead, setup))))
-    {
+    for (ahead, (has_disks, restarts)) in offsets.iter().flat_map(|ahead| setups.map(|setup| (*ahead, setup))) {
         let case = format!("{ahead} s ahead, disks: {has_disks}, restart: {restarts}");
         in_virtual_time(async |network| test(&network, ahead, has_disks, restarts, &case).await);
     }
@@ -292,7 +290,7 @@ fn clocks_that_jump_on_running_nodes_change_no_life() {
         };
         are_whole(&machines, "at first").await;
         let before = lives().await;
-        for jumps in one_in(3, [[DAY, 0, 0, 0], [-DAY, 20, 0, 0], [-DAY, -DAY, -DAY, DAY], [-DAY; 4], [0; 4]]) {
+        for jumps in [[DAY, 0, 0, 0], [-DAY, 20, 0, 0], [-DAY, -DAY, -DAY, DAY], [-DAY; 4], [0; 4]] {
             machines.iter().zip(jumps).for_each(|(machine, ahead)| machine.set_clock(ahead));
             sleep(Duration::from_secs(10)).await;
             are_whole(&machines, &format!("{jumps:?}")).await;

@@ -12,11 +12,7 @@ use chinwag::{
 use futures_util::FutureExt as _;
 use tokio::time::{Instant, sleep};
 
-use crate::{
-    support::form::{one_in, sized},
-    support::until,
-    testbed::*,
-};
+use crate::{support::form::sized, support::until, testbed::*};
 
 fn joining(seed: &NodeAddr) -> Settings {
     let mut settings = Settings::default();
@@ -92,7 +88,7 @@ fn members_that_only_one_node_reports_are_dropped_and_have_no_vote() {
 
 #[test]
 fn a_node_killed_at_any_time_after_a_put_is_removed_by_all() {
-    for after in one_in(2, [0, 50, 200, 500, 1_000, 2_000]) {
+    for after in [0, 50, 200, 500, 1_000, 2_000] {
         in_virtual_time(async |network| {
             let all: Vec<NodeAddr> = (1..=6).map(at).collect();
             let nodes: Vec<NodeHandle> = all.iter().map(|at| network.start_life(at, 1, Settings::default())).collect();

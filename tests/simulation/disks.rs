@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use chinwag_simulation::{Disk, Latency, Simulation};
 
-use crate::{partitions::holds, support::form::one_in};
+use crate::partitions::holds;
 
 #[test]
 fn a_restarted_node_does_not_undo_an_operators_put() {
@@ -28,7 +28,7 @@ fn nodes_that_start_for_the_first_time_with_disks_are_one_cluster() {
 
 #[test]
 fn a_newcomer_lets_a_member_return_that_was_away_when_it_came() {
-    for seed in one_in(4, [1, 3, 19, 20]) {
+    for seed in [1, 3, 19, 20] {
         let divided = 1_000 + 10 * seed;
         holds(&format!(
             r#"{{"seed": {seed}, "nodes": 4, "beside": [1], "latency": "uniform:1..30", "loss": 0.2, "watch": 200,

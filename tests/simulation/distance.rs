@@ -18,7 +18,7 @@ use futures_util::{FutureExt as _, StreamExt as _, future::join, stream::Futures
 use crate::{
     partitions::holds,
     sink::{Note, Sink, failures, metrics},
-    support::form::{one_in, sized},
+    support::form::sized,
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -46,7 +46,7 @@ fn at_latency(milliseconds: u32) -> Simulation {
 
 /// Checks that some work takes no more than so many round trips of 80 ms, and of 600 ms.
 fn takes_round_trips(most: f64, nodes: usize, work: impl AsyncFn(&Net, &[Sink]) -> Duration) {
-    for latency in one_in(2, [300, 40]) {
+    for latency in [300, 40] {
         with_sinks(at_latency(latency), nodes, async |net, sinks| {
             let trips = work(net, sinks).await.as_secs_f64() * 500.0 / f64::from(latency);
             assert!(trips <= most, "{trips:.1} round trips of {} ms", 2 * latency);
@@ -446,7 +446,7 @@ fn a_far_newcomer_pulls_several_pages_of_values_at_a_time() {
 
 #[test]
 fn far_members_repair_what_a_partition_has_kept_from_them() {
-    for latency in one_in(2, [300, 125]) {
+    for latency in [300, 125] {
         holds(&format!(
             r#"{{"seed": 1, "nodes": 4, "latency": "constant:{latency}", "realistic": true, "watch": 1000, "seeds": [0, 1],
             "events": [{{"at": 1000, "do": "partition", "sides": [[0, 1]]}}, {{"at": 16000, "do": "tell", "node": 0}},
@@ -485,7 +485,7 @@ fn a_paused_member_delays_a_stream_for_the_others_by_one_wait_for_a_receipt() {
 #[test]
 fn a_large_rumor_on_slow_lines_reaches_each_member_once() {
     const BYTES: usize = 400_000;
-    for nodes in one_in(2, [4, 12]) {
+    for nodes in [4, 12] {
         with_sinks(at_latency(10).bandwidth(125_000), nodes, async |net, _| {
             let before = net.counts().bytes;
             net.tell(0, &"x".repeat(BYTES));

@@ -18,11 +18,7 @@ use chinwag_protocol::durable::{self, Change, Entries, LeftRumor, Memory, apply,
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
-use crate::{
-    support::form::{one_in, sized},
-    support::until,
-    testbed::*,
-};
+use crate::{support::form::sized, support::until, testbed::*};
 
 /// The disk of one node, and the messages that the node has performed, in all of its processes.
 #[derive(Clone, Default)]
@@ -226,7 +222,7 @@ fn a_node_that_was_stopped_performs_what_it_missed_and_nothing_twice() {
 
 #[test]
 fn messages_that_wait_for_their_turn_are_performed_after_a_restart() {
-    for ending in one_in(2, ["stop", "drain", "crash"]) {
+    for ending in ["stop", "drain", "crash"] {
         in_virtual_time(async |network| {
             let mut cluster = Cluster::of(network, 2).await;
             cluster.machines[1].0.lock().unwrap().at_a_time = Some(4);
@@ -394,7 +390,7 @@ fn a_cluster_that_is_restarted_at_once_has_its_groups_again_without_a_seed() {
             cluster.until_performed(index, [1]).await;
         }
         // at once, and one after another, so that the last ones have removed the others from their groups
-        for (stops, pause) in one_in(3, [(false, 0), (false, 10_000), (true, 0), (true, 3_000)]) {
+        for (stops, pause) in [(false, 0), (false, 10_000), (true, 0), (true, 3_000)] {
             sleep(Duration::from_secs(1)).await;
             for index in 0..nodes {
                 if stops {
@@ -440,7 +436,7 @@ fn a_member_that_is_gone_for_good_does_not_remain_after_a_restart() {
 
 #[test]
 fn a_member_returns_to_its_groups_although_the_node_that_it_joins_through_ends() {
-    for (stops, pause) in one_in(5, (0..40).step_by(10).flat_map(|pause| [(false, pause), (true, pause)])) {
+    for (stops, pause) in (0..40).step_by(10).flat_map(|pause| [(false, pause), (true, pause)]) {
         println!("stopped before: {stops}; the other ends {pause} ms after the start");
         in_virtual_time(async |network| {
             let mut cluster = Cluster::of(network, 5).await;

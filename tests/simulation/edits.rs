@@ -8,7 +8,7 @@ use chinwag_simulation::{
     swarm::Failure,
 };
 
-use crate::support::form::{one_in, sized};
+use crate::support::form::sized;
 
 fn drawn(seed: u64) -> Scenario {
     Scenario::drawn_with(seed, &[Kind::Edits].into())
@@ -55,7 +55,7 @@ fn a_deletion_that_cannot_reach_a_member_is_found_and_shrunk() {
 #[test]
 fn rare_orders_of_edits_and_restarts_end_as_the_operator_has_said() {
     let scenarios: BTreeMap<String, Scenario> = serde_json::from_str(include_str!("edits.json")).unwrap();
-    for (name, scenario) in one_in(20, scenarios) {
+    for (name, scenario) in scenarios {
         assert_eq!(scenario.run(false).unwrap().violations, [], "{name}");
     }
 }

@@ -5,11 +5,9 @@ use std::{collections::BTreeMap, time::Duration};
 use chinwag::{Gid, NodeAddr, Offer, Settings, Value, actors::metrics::Metrics, membership};
 use chinwag_simulation::{Latency, Net, Simulation};
 
-use crate::support::form::{is_long, one_in, sized};
-
 /// The sizes at which costs are compared. `CHINWAG_NODES=1000` sets another second size.
 fn sizes() -> [usize; 2] {
-    [sized(20, 30), crate::support::number("CHINWAG_NODES", sized(40, 120)) as usize]
+    [30, crate::support::number("CHINWAG_NODES", 120) as usize]
 }
 
 /// Nodes that detect failures and know nobody.
@@ -115,18 +113,9 @@ fn assert_logarithmic(cost: impl Fn(usize) -> f64) {
     assert!(of_many <= most, "{of_few:.1} requests for each of {few} nodes, and {of_many:.1} for each of {many}");
 }
 
-/// Checks a cost that depends on chance so much that only the sizes of the long form show how it grows. The short form bounds it at one size.
-fn assert_few_requests(cost: impl Fn(usize) -> f64) {
-    if is_long() || std::env::var_os("CHINWAG_NODES").is_some() {
-        return assert_logarithmic(cost);
-    }
-    let requests = cost(20);
-    assert!(requests <= 35.0, "{requests:.1} requests for each of 20 nodes");
-}
-
 #[test]
 fn a_put_on_all_members_costs_each_at_most_thirty_requests() {
-    for nodes in one_in(2, sizes()) {
+    for nodes in sizes() {
         for (simulation, tags) in [(strangers(nodes), 0), (with_facts(strangers(nodes)), 1)] {
             let cost = cost_of_put(simulation, tags);
             assert!(cost <= 30.0, "{cost:.1} requests for each of {nodes} nodes with {tags} tags");
@@ -162,7 +151,7 @@ fn the_cost_of_a_new_tag_on_every_member_grows_with_the_logarithm() {
         });
         cost.unwrap()
     };
-    assert_few_requests(|nodes| cost(nodes, 1));
+    assert_logarithmic(|nodes| cost(nodes, 1));
 }
 
 /// Stops all members within a second, so that the last ones hear the farewells of the first. Returns the requests of each, and those of them
@@ -188,8 +177,8 @@ fn cost_of_stopping(nodes: usize, seed: u64) -> (f64, f64) {
 #[test]
 fn the_cost_of_stopping_all_members_grows_with_the_logarithm() {
     // seeds differ by up to three requests
-    let seeds: u32 = sized(1, 4);
-    assert_few_requests(|nodes| {
+    let seeds: u32 = 4;
+    assert_logarithmic(|nodes| {
         (1..=seeds).map(|seed| cost_of_stopping(nodes, seed.into()).0).sum::<f64>() / f64::from(seeds)
     });
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use chinwag::{GroupConfig, membership::Settings};
 use chinwag_simulation::{GROUP, Latency, Net, Simulation};
 
-use crate::support::form::{one_in, sized};
+use crate::support::form::sized;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -18,7 +18,7 @@ async fn link_all(net: &Net) {
 
 #[test]
 fn a_lone_rumor_takes_a_push_and_a_receipt_for_each_member_also_after_a_pause() {
-    for nodes in one_in(2, [10, 40]) {
+    for nodes in [10, 40] {
         // without probes, only gossip opens links and sends frames
         let simulation =
             Simulation::realistic(1).nodes(nodes).without_scripts().seeds([]).settings(Settings::off().into());

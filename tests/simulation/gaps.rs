@@ -7,7 +7,7 @@ use chinwag_simulation::{Disk, GROUP, Latency, Net, Simulation};
 
 use crate::{
     sink::{Note, failures},
-    support::form::{one_in, sized},
+    support::form::sized,
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -66,7 +66,7 @@ fn a_member_that_returns_reports_the_last_rumors_of_a_quiet_or_ended_origin_once
         [|net| net.stop(ABSENT), |net| net.restart(ABSENT)],
         [|net| net.partition([[ABSENT]]), Net::heal],
     ];
-    for (way, [leave, come_back]) in one_in(3, absences.into_iter().enumerate()) {
+    for (way, [leave, come_back]) in absences.into_iter().enumerate() {
         on_nodes(async |net| {
             send(net, 0, 1).await;
             leave(net);

@@ -7,10 +7,7 @@ use chinwag_simulation::{
     membership::{Drill, Incident, Recovery},
 };
 
-use crate::{
-    seeds::until_together,
-    support::form::{is_long, one_in, sized},
-};
+use crate::{seeds::until_together, support::form::sized};
 
 fn recovery(incident: Incident, nodes: usize, seconds: f64) -> Recovery {
     checked(&Drill::new(incident, nodes), seconds)
@@ -28,10 +25,7 @@ fn checked(drill: &Drill, seconds: f64) -> Recovery {
 
 /// Checks that a node among twice as many pays at most for twice as much news.
 fn grows_with_the_news(incident: Incident, seconds: f64) {
-    let small = recovery(incident, sized(6, 18), seconds);
-    if !is_long() {
-        return;
-    }
+    let small = recovery(incident, 18, seconds);
     let large = recovery(incident, 36, seconds);
     assert!(large.requests_per_node <= 2.0 * small.requests_per_node, "{small:?}, {large:?}");
     assert!(large.bytes_per_node <= 2.5 * small.bytes_per_node, "{small:?}, {large:?}");
@@ -73,7 +67,7 @@ fn a_cluster_that_begins_formed_recovers_and_has_no_start() {
     let mut drill = Drill::new(Incident::Start, 6);
     drill.formed = true;
     assert!(drill.run().is_err());
-    for incident in one_in(3, [Incident::Half, Incident::Partition, Incident::Churn]) {
+    for incident in [Incident::Half, Incident::Partition, Incident::Churn] {
         drill.incident = incident;
         checked(&drill, 20.0);
     }

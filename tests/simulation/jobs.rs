@@ -15,10 +15,7 @@ use chinwag_entities::{BuilderExt as _, Entities, Entity, GroupExt as _, Handle,
 use chinwag_simulation::{Net, Swarm};
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    support::form::{is_long, sized},
-    testing::report_of,
-};
+use crate::{support::form::sized, testing::report_of};
 
 const WORKS: &str = "works";
 
@@ -290,7 +287,7 @@ fn jobs(swarm: Swarm, bug: Bug) -> Swarm {
 
 #[test]
 fn the_correct_service_passes() {
-    Swarm::test(0..sized(1, 12), |swarm| jobs(if is_long() { swarm } else { swarm.nodes(3) }, Bug::None));
+    Swarm::test(0..sized(1, 12), |swarm| jobs(swarm, Bug::None));
 }
 
 fn is_found(bug: Bug, check: &str) {

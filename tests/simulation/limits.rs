@@ -16,7 +16,7 @@ use serde_json::json;
 use tokio::{task::spawn_local, time::sleep};
 
 use crate::{
-    support::{counter, form::one_in, kind, object, until},
+    support::{counter, kind, object, until},
     testbed::*,
 };
 
@@ -162,7 +162,7 @@ fn a_member_whose_messages_hang_keeps_out_no_other_member() {
 #[test]
 fn the_rumors_of_all_groups_take_bounded_memory() {
     // rumors that have been spread give way to new ones, and those that wait for a silent peer do not
-    for is_silent in one_in(2, [false, true]) {
+    for is_silent in [false, true] {
         in_virtual_time(async |network| {
             let node = start(&network, 3).await;
             if is_silent {

@@ -17,10 +17,7 @@ use tokio::time::sleep;
 
 use crate::{
     sink::metrics,
-    support::{
-        form::{one_in, sized},
-        kind,
-    },
+    support::{form::sized, kind},
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -261,7 +258,7 @@ fn a_drain_waits_for_a_handler_that_has_answered_and_waits_in_its_context() {
 
 #[test]
 fn a_drain_that_cannot_wait_for_the_handlers_reports_it() {
-    for jobs in one_in(2, [72, 300]) {
+    for jobs in [72, 300] {
         on_nodes(3, async |net| {
             let last = chain(&net, jobs, 102).await;
             net.drain(1);

@@ -8,7 +8,7 @@ use chinwag_simulation::{Disk, Latency, Net, Simulation};
 
 use crate::{
     seeds::{until_together, view},
-    support::form::{is_long, one_in, sized},
+    support::form::sized,
 };
 
 const BOUND: Duration = Duration::from_secs(30);
@@ -83,10 +83,6 @@ fn nodes_share_more_groups_than_one_list_of_a_message_holds() {
         (0..3).for_each(|node| net.join(node, &[0], &groups));
         until_shared(net).await;
     });
-    // three puts of each group take most of the time
-    if !is_long() {
-        return;
-    }
     let restarted = three().disk(Disk::new(2, Latency::Constant(1))).run(async |net| {
         for (node, gid) in (0..3).flat_map(|node| groups.iter().map(move |gid| (node, gid))) {
             net.node(node).groups().put(gid.as_str(), [0, 1, 2].map(|member| net.addr(member))).await.unwrap();
@@ -145,7 +141,7 @@ fn an_absent_member_keeps_its_groups_while_more_nodes_pass_than_are_remembered()
 
 #[test]
 fn a_hung_member_is_removed_although_some_members_cannot_vote() {
-    for (nodes, without_vote) in one_in(3, [(3, 1), (5, 1), (5, 2)]) {
+    for (nodes, without_vote) in [(3, 1), (5, 1), (5, 2)] {
         run(simulation(1, nodes, |_| {}), async |net| {
             start(net, 0..nodes, 0).await;
             net.advance(BOUND).await;
@@ -160,7 +156,7 @@ fn a_hung_member_is_removed_although_some_members_cannot_vote() {
 
 #[test]
 fn nodes_that_go_together_have_left_and_none_has_failed() {
-    for (seed, nodes) in one_in(3, [(1, 12), (2, 12), (3, 30)]) {
+    for (seed, nodes) in [(1, 12), (2, 12), (3, 30)] {
         run(simulation(seed, nodes, |_| {}), async |net| {
             start(net, 0..nodes, 0).await;
             net.advance(Duration::from_secs(3)).await;

@@ -4,11 +4,11 @@
 
 use chinwag_simulation::scenario::{Action, Bounded, Scenario};
 
-use crate::{saved::read_all, support::form::one_in};
+use crate::saved::read_all;
 
 #[test]
 fn open_faults_are_found() {
-    for (file, scenario) in one_in(8, read_all("open")) {
+    for (file, scenario) in read_all("open") {
         let violations = scenario.run(false).unwrap().violations;
         assert_ne!(violations, [], "{} passes: move it to scenarios/", file.display());
     }

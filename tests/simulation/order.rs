@@ -7,7 +7,7 @@ use chinwag_simulation::{Disk, Latency, Net, Simulation, Skew};
 use futures_util::future::join_all;
 
 use crate::sink::{Note, Sink, failures, metrics};
-use crate::support::form::{one_in, sized};
+use crate::support::form::sized;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -135,7 +135,7 @@ fn rumors_keep_their_order_under_loss_and_after_a_restart() {
 #[test]
 fn rumors_under_load_travel_together_and_each_payload_arrives_about_once() {
     let rounds: usize = sized(20, 40);
-    for nodes in one_in(2, [5, 20]) {
+    for nodes in [5, 20] {
         with_sinks(Simulation::realistic(6), nodes, async |net, sinks| {
             let (all, before) = (all(&net), net.counts().requests);
             for round in 0..rounds {
@@ -159,7 +159,7 @@ fn rumors_under_load_travel_together_and_each_payload_arrives_about_once() {
 #[test]
 fn a_stream_takes_one_round_trip_for_each_bundle_and_few_requests() {
     const ROUNDS: usize = 60;
-    for nodes in one_in(2, [10, 30]) {
+    for nodes in [10, 30] {
         with_sinks(Simulation::new(8).latency(Latency::Constant(2)), nodes, async |net, sinks| {
             let (all, began, before) = (all(&net), net.now(), net.counts().requests);
             for round in 0..ROUNDS {

@@ -5,10 +5,7 @@ use std::time::Duration;
 use chinwag::{NodeAddr, Remote, actors::handle::NodeHandle, membership::Settings};
 
 use crate::{
-    support::{
-        form::{one_in, sized},
-        until,
-    },
+    support::{form::sized, until},
     testbed::*,
 };
 
@@ -53,7 +50,7 @@ fn nodes_at_rest_send_one_probe_a_second_and_compare_nothing_else() {
 fn a_node_that_missed_a_message_receives_it_after_the_next_probe_that_it_answers() {
     in_virtual_time(async |network| {
         let nodes = group_at_rest(&network).await;
-        for (last, missing) in one_in(4, nodes.iter().enumerate().skip(1)) {
+        for (last, missing) in nodes.iter().enumerate().skip(1) {
             // until comparisons are rare again
             rest(30).await;
             let here = at(last as u16 + 1);

@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 
 use crate::{
     sink::{Note, Sink, failures},
-    support::form::{one_in, sized},
+    support::form::sized,
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -377,7 +377,7 @@ fn a_node_that_is_paused_soon_after_its_restart_repeats_no_rumor_and_misses_no_n
         });
         run.unwrap() != ["new"]
     };
-    let moments = one_in(40, (0..160).step_by(4).chain((160..700).step_by(15)).skip(sized(12, 0)));
+    let moments = (0..160).step_by(4).chain((160..700).step_by(15));
     assert_eq!(Vec::from_iter(moments.filter(repeats)), [0; 0]);
 }
 

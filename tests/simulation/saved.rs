@@ -7,8 +7,6 @@ use std::{
 
 use chinwag_simulation::scenario::Scenario;
 
-use crate::support::form::{one_in, sized};
-
 /// Reads the scenarios of a folder, in the order of their names.
 pub(crate) fn read_all(folder: &str) -> impl Iterator<Item = (PathBuf, Scenario)> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/simulation").join(folder);
@@ -23,8 +21,7 @@ pub(crate) fn read_all(folder: &str) -> impl Iterator<Item = (PathBuf, Scenario)
 
 #[test]
 fn saved_scenarios_pass() {
-    // the short form takes scenarios with few nodes and no flood
-    for (file, scenario) in one_in(14, read_all("scenarios").skip(sized(6, 0))) {
+    for (file, scenario) in read_all("scenarios") {
         assert_eq!(scenario.run(false).unwrap().violations, [], "{}", file.display());
     }
 }

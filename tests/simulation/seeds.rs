@@ -13,10 +13,7 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
-    support::{
-        form::{one_in, sized},
-        until, until_within,
-    },
+    support::{form::sized, until, until_within},
     testbed::*,
 };
 
@@ -57,7 +54,7 @@ pub(crate) async fn until_together(net: &Net, gid: &str, nodes: &[usize], most: 
 
 #[test]
 fn a_seed_that_ends_and_starts_again_becomes_a_member_again() {
-    for end in one_in(2, [Net::stop, Net::crash, Net::vanish]) {
+    for end in [Net::stop, Net::crash, Net::vanish] {
         run(1, 4, async |net| {
             (0..3).for_each(|node| start(&net, node, &[0]));
             until_together(&net, "g", &[0, 1, 2], BOUND).await;
@@ -286,7 +283,7 @@ fn a_cluster_that_starts_from_nothing_becomes_ready_together_or_in_order() {
 
 #[test]
 fn seeds_that_restart_together_are_ready_only_with_the_members_that_ran_on() {
-    for (away, restarted) in one_in(3, [(0, 1), (300, 2), (5_000, 1), (20_000, 2)]) {
+    for (away, restarted) in [(0, 1), (300, 2), (5_000, 1), (20_000, 2)] {
         for says_farewell in [false, true] {
             in_virtual_time(async |network| {
                 let nodes = [1, 2, 3].map(|port| start_seeded(&network, port, 1, &[1, 2]));

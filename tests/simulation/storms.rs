@@ -9,10 +9,7 @@ use chinwag_simulation::{
     scenario::{Action, Damage, Scenario, ScenarioEvent, Target},
 };
 
-use crate::{
-    support::form::{one_in, sized},
-    testing::report_of,
-};
+use crate::{support::form::sized, testing::report_of};
 
 /// Returns the days that a test would run.
 fn days(describe: impl Fn(Swarm) -> Swarm + Sync) -> Vec<Scenario> {
@@ -40,10 +37,10 @@ fn with_adds_a_kind_and_without_takes_it_out_of_all_days() {
         (Kind::Joins, "arrive"),
         (Kind::Departures, "depart"),
     ];
-    for (kind, word) in one_in(3, added) {
+    for (kind, word) in added {
         assert!(!mentions(&usual, word) && mentions(&days(|swarm| swarm.with(kind)), word), "{kind}");
     }
-    for (kind, word) in one_in(3, [(Kind::Restarts, "restart"), (Kind::Disks, "stop"), (Kind::Silent, "vanish")]) {
+    for (kind, word) in [(Kind::Restarts, "restart"), (Kind::Disks, "stop"), (Kind::Silent, "vanish")] {
         assert!(mentions(&days(|swarm| swarm.kinds([]).with(kind)), word), "{kind}");
     }
     let removed: [(Kind, &[&str]); 6] = [
@@ -54,7 +51,7 @@ fn with_adds_a_kind_and_without_takes_it_out_of_all_days() {
         (Kind::Silent, &["vanish"]),
         (Kind::Storms, &["strike"]),
     ];
-    for (kind, words) in one_in(3, removed) {
+    for (kind, words) in removed {
         let without = days(|swarm| swarm.without(kind));
         assert!(words.iter().all(|word| mentions(&usual, word) && !mentions(&without, word)), "{kind}");
     }
@@ -141,7 +138,7 @@ fn strikes_find_the_busiest_node_and_the_one_that_answers_and_the_report_names_t
             net.advance(Duration::from_millis(sized(150, 50))).await;
         }
     };
-    for (target, node) in one_in(2, [(Target::Busiest, 1), (Target::Answerer, 2)]) {
+    for (target, node) in [(Target::Busiest, 1), (Target::Answerer, 2)] {
         let report = report_of(|| {
             Swarm::test(0..1, |swarm| {
                 scripted(swarm.min_nodes(3), vec![Action::Strike { target, damage: Damage::Crash, lasts: 10 }])

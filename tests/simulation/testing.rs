@@ -23,7 +23,7 @@ use chinwag_simulation::{
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::support::form::{is_long, sized};
+use crate::support::form::sized;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -179,9 +179,7 @@ fn a_node_that_never_becomes_ready_and_a_loop_that_never_sleeps_fail_the_test() 
         tokio::task::yield_now().await;
     };
     // the loop is reported after a million turns
-    if is_long() {
-        assert_says(&report_of(|| Simulation::test(0..1, |cluster| cluster.nodes(1), spin)), &["has to sleep"]);
-    }
+    assert_says(&report_of(|| Simulation::test(0..1, |cluster| cluster.nodes(1), spin)), &["has to sleep"]);
 }
 
 #[test]

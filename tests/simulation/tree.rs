@@ -19,10 +19,7 @@ use chinwag_protocol::tree::{MOST_DIRECT, WIDTH};
 use chinwag_simulation::{GROUP, Latency, Net, Simulation};
 use serde::{Deserialize, Serialize};
 
-use crate::support::{
-    form::{one_in, sized},
-    number,
-};
+use crate::support::{form::sized, number};
 
 /// Returns the size of a group that is called through a tree.
 fn large() -> usize {
@@ -83,7 +80,7 @@ fn by_key(net: &Net) -> Vec<usize> {
 
 #[test]
 fn a_sum_takes_two_round_trips_and_one_request_for_each_member_of_which_the_caller_sends_64() {
-    for nodes in one_in(2, [large(), 2 * large()]) {
+    for nodes in [large(), 2 * large()] {
         run(nodes, async |net, _| {
             assert_eq!(sum(&net, 0).await, (nodes, BTreeSet::new(), Duration::from_millis(100)));
             let trace = net.trace();

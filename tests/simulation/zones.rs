@@ -11,7 +11,7 @@ use crate::{
     distance::with_sinks,
     partitions::holds,
     sink::{Note, Sink, metrics},
-    support::form::{one_in, sized},
+    support::form::sized,
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -57,7 +57,7 @@ fn a_rumor_enters_each_zone_once_among_any_number_of_nodes() {
 #[test]
 fn realistic_nodes_learn_the_zones_and_count_the_bytes_between_them() {
     let size: u64 = sized(40_000, 100_000);
-    for nodes in one_in(2, [9, 15]) {
+    for nodes in [9, 15] {
         with_sinks(in_zones(3), nodes, async |net, all| {
             let members = net.node(1).members().await.unwrap();
             let in_z2 = members.iter().filter(|member| member.zone == "z2".parse().ok());
@@ -281,7 +281,7 @@ fn slow_handlers_of_all_zones_share_the_work_of_one_zones_callers() {
         });
         done
     };
-    for is_one_way in one_in(2, [false, true]) {
+    for is_one_way in [false, true] {
         let [with, without] = [None, Some(0)].map(|stated| throughput(stated, is_one_way));
         assert!(10 * with >= 8 * without, "{with} with zones, and {without} without; one-way: {is_one_way}");
     }

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     bank::{Bank, Perform, Step, Step::*, as_it_is, in_bank},
-    form::{one_in, sized},
+    form::sized,
     messages::tell,
     plain::call,
 };
@@ -85,7 +85,7 @@ fn work_that_multiplies_without_end_stops_at_the_hard_bound_and_is_reported_as_s
 
 #[test]
 fn a_call_waits_for_few_messages_however_many_senders_there_are() {
-    for senders in one_in(2, [50, 600]) {
+    for senders in [50, 600] {
         in_bank(as_it_is, async |bank| {
             crowd(&bank, senders, "bob", &[Sleep(20), Add(1)]).await;
             while bank.show("bob").await.balance < senders as u64 {

@@ -8,10 +8,7 @@ use chinwag_simulation::{GROUP, Net};
 use futures_util::future::{join, join_all};
 use tokio::time::{Instant, sleep};
 
-use crate::{
-    bank::{Account, Bank, RUNS, Show, Step::*, as_it_is, deposit, in_bank},
-    form::one_in,
-};
+use crate::bank::{Account, Bank, RUNS, Show, Step::*, as_it_is, deposit, in_bank};
 
 /// Deposits into twelve accounts while something happens. Checks that each call succeeds and counts once, and returns the longest wait.
 async fn under_load(bank: &Bank, happen: impl Future<Output = ()>) -> Duration {
@@ -38,7 +35,7 @@ async fn under_load(bank: &Bank, happen: impl Future<Output = ()>) -> Duration {
 #[test]
 fn no_call_fails_or_waits_long_when_a_host_drains_dies_or_falls_silent() {
     let ends = [(Net::drain as fn(&Net, usize), 200), (Net::crash, 200), (Net::vanish, 2_500), (Net::pause, 2_500)];
-    for (end, most) in one_in(2, ends) {
+    for (end, most) in ends {
         in_bank(as_it_is, async |bank| {
             let longest = under_load(&bank, async { end(&bank.net, 1) }).await;
             assert!(longest < Duration::from_millis(most), "{longest:?}");

@@ -20,7 +20,7 @@ use crate::{
         Step::{self, *},
         accounts, as_it_is, deposit, in_bank,
     },
-    form::{one_in, sized},
+    form::sized,
 };
 
 const DAY: Duration = Duration::from_secs(25 * 3_600);
@@ -151,7 +151,7 @@ fn a_message_waits_neither_for_a_busy_receiver_of_many_others_nor_for_its_busy_s
 
 #[test]
 fn a_message_that_fails_is_tried_ever_more_rarely_and_the_next_one_arrives_once_it_is_dropped() {
-    for failing in one_in(2, [vec![Panic], vec![Sleep(1_000), Panic]]) {
+    for failing in [vec![Panic], vec![Sleep(1_000), Panic]] {
         in_bank(as_it_is, async |bank| {
             bank.perform("ada", [tell("bob", 1), Tell("bob".into(), failing), tell("bob", 2)]).await.unwrap();
             sleep(Duration::from_secs(60)).await;
@@ -236,7 +236,7 @@ fn a_write_costs_at_most_three_times_that_of_a_new_key_whatever_its_past() {
             most
         };
         let new = [most_bytes("new", None).await, most_bytes("new", Some("a")).await];
-        for count in one_in(2, [100, 1_500]) {
+        for count in [100, 1_500] {
             let key = format!("old {count}");
             let senders = Vec::from_iter((0..count / 10).map(|number| number.to_string()));
             join_all(senders.iter().map(|sender| bank.perform(sender, vec![Tell(key.clone(), vec![Add(1)]); 10])))

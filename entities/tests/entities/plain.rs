@@ -9,7 +9,6 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::bank::{Bank, Echo, as_it_is, in_bank};
-use crate::form::one_in;
 
 pub(crate) async fn call(bank: &Bank, node: usize, method: &str, body: Value) -> Result<Value, CallError> {
     bank.net.node(node).group(GROUP).call("account", method, (body,)).await
@@ -35,9 +34,9 @@ async fn check_deposits(bank: &Bank, node: usize, happen: impl Fn()) {
 
 #[test]
 fn no_call_in_plain_json_fails_or_runs_twice_when_another_node_drains_dies_or_hangs() {
-    for end in one_in(3, [Net::drain as fn(&Net, usize), Net::crash, Net::vanish, Net::pause]) {
+    for end in [Net::drain as fn(&Net, usize), Net::crash, Net::vanish, Net::pause] {
         // node 0 is a host, and node 3 is none
-        for node in one_in(2, [3, 0]) {
+        for node in [3, 0] {
             in_bank(as_it_is, async |bank| check_deposits(&bank, node, || end(&bank.net, 1)).await);
         }
     }
@@ -71,7 +70,7 @@ fn a_node_that_hosts_nothing_is_served_although_its_clock_is_behind_the_calls_th
 
 #[test]
 fn a_call_in_plain_json_waits_while_no_host_runs_and_one_on_an_unknown_name_does_not() {
-    for end in one_in(2, [Net::drain as fn(&Net, usize), Net::crash]) {
+    for end in [Net::drain as fn(&Net, usize), Net::crash] {
         in_bank(as_it_is, async |bank| {
             let group = bank.net.node(3).group(GROUP);
             (0..3).for_each(|host| end(&bank.net, host));

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use crate::{
     bank::{Account, Bank, Perform, RUNS, Show, Step::*, as_it_is, deposit, in_bank},
-    form::{one_in, sized},
+    form::sized,
     operators::held,
 };
 
@@ -65,9 +65,9 @@ fn a_write_without_a_notification_reaches_old_watchers_within_a_second_and_new_o
 
 #[test]
 fn a_watch_has_the_last_version_within_three_seconds_of_the_end_of_its_host() {
-    for end in one_in(3, [Net::drain as fn(&Net, usize), Net::crash, Net::vanish, Net::pause]) {
+    for end in [Net::drain as fn(&Net, usize), Net::crash, Net::vanish, Net::pause] {
         // before and after a renewal
-        for moment in one_in(3, [700, 0, 760]) {
+        for moment in [700, 0, 760] {
             in_bank(as_it_is, async |bank| {
                 let mut watch = bank.account("ada").watch(Show);
                 assert_eq!([within(100, &mut watch).await, within(moment, &mut watch).await], [Some(0), None]);

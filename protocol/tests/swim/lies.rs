@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::swim_world::{Network, World};
 use chinwag_protocol::swim::{Claim, Incarnation, Input, MemberEvent, Status, SwimConfig, Update};
 
-use crate::form::{one_in, sized};
+use crate::form::sized;
 
 const NODES: u32 = 10;
 const VICTIM: u32 = 7;
@@ -126,7 +126,7 @@ fn a_farewell_is_believed_at_once_if_the_node_confirms_it_or_is_gone() {
 
 #[test]
 fn made_up_members_are_bounded_and_disappear() {
-    for refuses in one_in(2, [true, false]) {
+    for refuses in [true, false] {
         let mut world = world();
         world.nowhere_refuses = refuses;
         let most = 512 + 4 * NODES as usize;
@@ -149,7 +149,7 @@ fn made_up_members_are_bounded_and_disappear() {
 
 #[test]
 fn three_nodes_remove_hundreds_of_made_up_members_that_stay_silent() {
-    for count in one_in(3, [250, 50, 640]) {
+    for count in [250, 50, 640] {
         let mut world = World::new(3, 0, SwimConfig::default(), Network::default(), 1);
         world.nowhere_refuses = false;
         world.run(seconds(20));

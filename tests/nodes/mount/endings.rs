@@ -10,7 +10,7 @@ use tokio::{
 };
 
 use super::{ask, bind, get, gone, serve, until_sees};
-use crate::support::{PATIENCE, form::one_in, node, put, until};
+use crate::support::{PATIENCE, node, put, until};
 
 /// An application in a thread of its own, with a `System` that can be stopped.
 struct Application {
@@ -121,7 +121,7 @@ fn serve_patiently(
 
 #[tokio::test]
 async fn a_node_leaves_while_its_server_waits_for_those_who_read_its_events() {
-    for on_worker in one_in(2, [false, true]) {
+    for on_worker in [false, true] {
         let seed = node().await;
         let (listener, address) = bind();
         let builder = Node::builder().mounted(address.to_string()).join(seed.addr().to_string());
