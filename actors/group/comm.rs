@@ -22,7 +22,10 @@ use futures_util::{Stream, StreamExt as _};
 
 use crate::{
     cluster::providers::has_tags,
-    outbound::fan_out::{LARGE_ANSWER, call_all_members, reduce_members},
+    outbound::{
+        fan_out::{LARGE_ANSWER, call_all_members, reduce_members},
+        leavers::omit_leavers,
+    },
     request::{arguments::message_and_remote, options},
     service::{AnyService, Scope, Service},
     wiring::caller::Caller,
@@ -122,8 +125,14 @@ async fn call_all(
     remote: &Remote,
     arguments: Vec<Value>,
 ) -> Result<GroupReply, CallError> {
-    let answers = call_all_members(&patient(scope), scope.gid(), members, remote, arguments).await?;
-    Ok(record_all(scope, members, answers).await)
+    let caller = patient(scope);
+    let end = caller.time_limit().instant();
+    let answers = call_all_members(&caller, scope.gid(), members, remote, arguments).await?;
+    let mut replies = record_all(scope, members, answers).await;
+    if !replies.values.is_empty() {
+        omit_leavers(&caller, scope.gid(), end, &mut replies.errors).await;
+    }
+    Ok(replies)
 }
 
 /// Records each answer under every SID of its member.

@@ -14,7 +14,10 @@ use tokio::time::timeout;
 use super::answers::Answers;
 use crate::{
     cluster::providers::check_for_many,
-    outbound::fan_out::{call_all_members, call_members},
+    outbound::{
+        fan_out::{call_all_members, call_members},
+        leavers::omit_leavers,
+    },
     wiring::caller::Caller,
 };
 
@@ -178,11 +181,15 @@ impl Group {
     ) -> Result<GroupReply<T>, CallError> {
         let members = self.caller.members_to_call(self.gid()?).await?;
         let remote = Remote::new(service, method);
+        let end = self.caller.time_limit().instant();
         let mut answers =
             call_all_members(&self.caller, self.gid()?, &members, &remote, arguments.into_arguments()?).await?;
         let mut replies = GroupReply::default();
         while let Some((sid, reply)) = answers.next().await {
             replies.insert(sid, reply.and_then(|answer| answer.read()));
+        }
+        if !replies.values.is_empty() {
+            omit_leavers(&self.caller, self.gid()?, end, &mut replies.errors).await;
         }
         Ok(replies)
     }

@@ -15,7 +15,7 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 
-use super::{arguments::calls_at_once, tree::Branches};
+use super::{arguments::calls_at_once, leavers::omit_leavers, tree::Branches};
 use crate::{
     cluster::providers::{OwnNames, check_for_many},
     wiring::{
@@ -119,6 +119,7 @@ pub(crate) async fn reduce_members(
     arguments: Vec<Value>,
     reduce: Reduce,
 ) -> Result<Aggregate<Value>, CallError> {
+    let end = caller.time_limit().instant();
     let mut brought = bring(caller, gid, group, remote, arguments, Some(reduce)).await?;
     let mut errors = BTreeMap::new();
     let mut values = Vec::new();
@@ -136,6 +137,9 @@ pub(crate) async fn reduce_members(
             }
             values.push(value);
         }
+    }
+    if !values.is_empty() {
+        omit_leavers(caller, gid, end, &mut errors).await;
     }
     Ok(Aggregate { errors, value: reduce.fold(values) })
 }

@@ -12,6 +12,7 @@ pub(crate) mod gauges;
 pub(crate) mod hubs;
 mod keyed;
 pub(crate) mod lanes;
+pub(crate) mod leavers;
 pub(crate) mod posting;
 pub(crate) mod stale_addresses;
 pub(crate) mod threads;

@@ -3,6 +3,7 @@
 //! ```text
 //! the name resolves                         its addresses are used, the one that worked last first
 //! one of them is silent                     the next is tried beside it, IPv6 and IPv4 in turn (RFC 8305)
+//! all of them are silent                    the name is looked up again, and a new address replaces them
 //! the lookup fails, or takes too long       the addresses of the last lookup are used in the same way, and the log says so once
 //! these fail for a minute, too              they are forgotten, because other nodes may get them
 //! ```
@@ -24,7 +25,7 @@ use futures_util::{StreamExt as _, future::LocalBoxFuture, stream::FuturesUnorde
 use lru::LruCache;
 use tokio::{
     sync::watch,
-    time::{Instant, timeout, timeout_at},
+    time::{Instant, sleep, timeout, timeout_at},
 };
 
 use super::connection::note_connected;
@@ -34,6 +35,9 @@ const PATIENCE: Duration = Duration::from_millis(100);
 
 /// After how long the next address of a name is tried, too: the least that RFC 8305 recommends, because a probe has little time.
 const HEAD_START: Duration = Duration::from_millis(100);
+
+/// How often a name is looked up again while its addresses are silent. A guess: as often as TCP first repeats its attempt.
+const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long an address is tried in vain before it is forgotten. A guess: longer than a restart takes.
 const FAILING: Duration = Duration::from_secs(60);
@@ -109,6 +113,35 @@ impl Resolver {
             known.extend(name.found.iter().filter(|address| **address != worked));
         }
         Ok(known)
+    }
+
+    /// Connects to a host, even if it moves meanwhile.
+    async fn follow<C, F: Future<Output = Result<C, ConnectError>>>(
+        &self,
+        host: &str,
+        connect: impl Fn(IpAddr) -> F,
+    ) -> Result<C, ConnectError> {
+        let found = self.addresses(host).await;
+        let mut found = found.map_err(|why| ConnectError::Resolver(Box::new(io::Error::other(why))))?;
+        loop {
+            found = tokio::select! {
+                biased;
+                connection = first_of(found.clone(), &connect) => return connection,
+                moved = self.until_moved(host, &found) => moved,
+            };
+        }
+    }
+
+    /// Returns the addresses of a host once it has one that is not among these.
+    async fn until_moved(&self, host: &str, tried: &[IpAddr]) -> Vec<IpAddr> {
+        loop {
+            sleep(LOOKUP_INTERVAL).await;
+            if let Ok(found) = self.addresses(host).await
+                && found.iter().any(|address| !tried.contains(address))
+            {
+                return found;
+            }
+        }
     }
 
     /// Begins a lookup unless one is under way. Returns it, when it began, and the address that worked last.
@@ -229,11 +262,8 @@ impl Service<ConnectInfo<Uri>> for Resolver {
             }
             let host = to.hostname().to_owned();
             let port = to.port();
-            let found = resolver.addresses(&host).await;
-            let found = found.map_err(|why| ConnectError::Resolver(Box::new(io::Error::other(why))))?;
-            let connection =
-                first_of(found, |ip| tcp.call(ConnectInfo::with_addr(to.request().clone(), SocketAddr::new(ip, port))))
-                    .await?;
+            let connect = |ip| tcp.call(ConnectInfo::with_addr(to.request().clone(), SocketAddr::new(ip, port)));
+            let connection = resolver.follow(&host, connect).await?;
             note_connected();
             if let Ok(address) = connection.io_ref().peer_addr() {
                 resolver.connected(&host, address.ip());
@@ -298,6 +328,15 @@ mod tests {
         // the next lookup hangs, and nothing listens at the address that worked
         assert_eq!(connect(&resolver, port).await, Some(ip(1)));
         assert_eq!(resolver.addresses("peer.example").await, Ok(vec![ip(1), ip(2)]));
+    }
+
+    #[tokio::test]
+    async fn a_connection_that_waits_at_a_silent_address_follows_its_name() {
+        let (resolver, results) = resolver();
+        results.send(Ok(vec![ip(2)])).unwrap();
+        results.send(Ok(vec![ip(1)])).unwrap();
+        let connect = async |to: IpAddr| if to == ip(2) { std::future::pending().await } else { Ok(to) };
+        assert_eq!(resolver.follow("peer.example", &connect).await.unwrap(), ip(1));
     }
 
     #[tokio::test]

@@ -641,3 +641,42 @@ fn a_deadline_of_comm_send_that_is_no_time_is_refused() {
         assert!(send(1_000.into()).await.is_ok() && send(Value::Null).await.is_ok());
     });
 }
+
+/// A part whose hand-over takes this long.
+struct Lingering(Duration);
+
+impl Part for Lingering {
+    async fn hand_over(&self, _: &Progress) -> Result<(), CallError> {
+        sleep(self.0).await;
+        Ok(())
+    }
+}
+
+#[test]
+fn a_call_on_all_members_leaves_out_one_that_drains_only_once_it_has_left() {
+    for (hand_over, refusals) in [(300, 0), (4_000, 1)] {
+        let run = Simulation::realistic(1).nodes(3).run(async |net| {
+            for node in 0..3 {
+                net.node(node).offer(Sink::default().offer("sink")).await.unwrap();
+            }
+            net.node(2).add_part("lingering", Lingering(Duration::from_millis(hand_over))).await.unwrap();
+            net.advance(Duration::from_secs(5)).await;
+            net.drain(2);
+            let ping = chinwag::Remote::new("status", "get").on(net.addr(2));
+            until("it refuses calls", async || net.node(0).comm().send(("sid",), &ping).await.is_err()).await;
+
+            let group = net.node(0).group(GROUP);
+            let errors = tokio::join!(
+                async { group.call_each::<String>("status", "get", ("sid",)).await.unwrap().errors },
+                async { group.comm().send(("sid",), &chinwag::Remote::new("status", "get")).await.unwrap().errors },
+                async { group.status().heap_total().await.unwrap().errors },
+                async { group.actor::<Note>("sink", "note").all().send(Note(0, Vec::new())).await.unwrap().errors },
+            );
+            for errors in <[_; 4]>::from(errors) {
+                assert_eq!(errors.len(), refusals, "{errors:?}");
+            }
+            assert_eq!(group.members().await.unwrap().len(), 2 + refusals);
+        });
+        run.unwrap();
+    }
+}

@@ -8,7 +8,7 @@ use chinwag_protocol::{
     group::{Group, GroupConfig},
     identity::{Gid, Nid, NodeAddr},
     join::{MAX_CANDIDATES, is_clock_ahead},
-    peer::Part,
+    peer::{self, Part},
     value::Value,
 };
 
@@ -83,6 +83,10 @@ pub(super) async fn join_through_member(
         if from.is_same_node(&state.me) {
             return Err(CallError::new(ErrorKind::Unreachable, format!("{seed} is this node itself")));
         }
+        // a newcomer has no calls that could fail
+        if !from.is_same_node(seed) && (matches!(through, Through::SeedAgain) || state.has_company()) {
+            reach_unless_listed(state, from).await?;
+        }
         answerer = from.key();
         let facts = answer.stated.facts;
         match handle.ask(TakePage { from: answerer, sync, answer, merge }).await?? {
@@ -111,6 +115,16 @@ pub(super) async fn join_through_member(
         handle.ask(JoinedThrough(seed.clone(), began)).await?;
     }
     Ok(other_node_count(state))
+}
+
+/// Checks that a seed also answers at the address that it states, under which this node is about to list it.
+async fn reach_unless_listed(state: &NodeState, stated: &NodeAddr) -> Result<(), CallError> {
+    if state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.contains(&stated.key())) {
+        return Ok(());
+    }
+    let ping =
+        peer::Request { from: None, stated: peer::Stated::default(), body: peer::Body::Ping(peer::Ping::default()) };
+    state.ask(stated, ping.into(), state.patience(stated).long_timeout()).await.map(drop)
 }
 
 fn other_node_count(state: &NodeState) -> usize {
