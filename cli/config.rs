@@ -12,6 +12,7 @@ use crate::{
         log_lines::Lines,
     },
     outside,
+    system::ending::note,
     verbs::client::Failure,
 };
 
@@ -61,10 +62,14 @@ fn check_values(mut node: NodeArgs, settings: &[Setting]) -> Result<(), Failure>
 fn check_start(mut node: NodeArgs, settings: &[Setting]) -> Result<(), Failure> {
     let refused = |why| Failure::Misuse(mistakes::of_start(&why, settings));
     read_config(&mut node, ConfigInput::Whole).map_err(Failure::Misuse)?;
-    let offers =
-        outside::offers(&node.offer).map_err(|why| Failure::Misuse(mistakes::of_options(why, &["offer"], settings)))?;
+    let offers = outside::offers(&node.offer, node.limits.max_message)
+        .map_err(|why| Failure::Misuse(mistakes::of_options(why, &["offer"], settings)))?;
     let builder = Node::builder().config(configuration(node).map_err(refused)?).service(Lines::default().service());
     let builder = offers.into_iter().fold(builder, Builder::offer);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(StartError::Thread).and_then(|runtime| runtime.block_on(builder.check())).map_err(refused)
+    let checked = runtime.map_err(StartError::Thread).and_then(|runtime| runtime.block_on(builder.check()));
+    if let Some(warning) = checked.map_err(refused)? {
+        note(&warning);
+    }
+    Ok(())
 }

@@ -75,7 +75,7 @@ pub(super) async fn run(
     if let Err(why) = read_config(&mut args, input) {
         return fail(&why).into();
     }
-    let offers = match outside::offers(&args.offer) {
+    let offers = match outside::offers(&args.offer, args.limits.max_message) {
         Ok(offers) => offers,
         Err(why) => return fail(&mistakes::of_options(why, &["offer"], &given.all)).into(),
     };

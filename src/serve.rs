@@ -199,8 +199,8 @@ pub(crate) async fn start(mut setup: Setup) -> Result<Node, StartError> {
     let prefix = me.prefix().to_owned();
     let me = me.with_extra(extra(&config)).with_prefix(&prefix);
     #[cfg(feature = "tls")]
-    if let Some(tls) = &tls {
-        tls.check_own_address(&me);
+    if let Some(warning) = tls.as_ref().and_then(|tls| tls.warning_for(&me)) {
+        log::warn!(target: "chinwag::tls", "{warning}");
     }
 
     let mut hosts = hosts(&me, asked.ip(), &config);

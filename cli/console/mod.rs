@@ -90,7 +90,7 @@ async fn start(
     outputs: &Outputs,
     console: impl Fn(ConsoleLevel, &str) + Send + Sync + 'static,
 ) -> Result<Node, String> {
-    let offers = outside::offers(&args.offer)?;
+    let offers = outside::offers(&args.offer, args.limits.max_message)?;
     let mut config: Config = node::configuration(args).map_err(|why| mistakes::of_start(&why, settings))?;
     if !config.settings.scripts.enabled {
         return Err("a prompt needs scripts; leave out --scripts off".to_owned());

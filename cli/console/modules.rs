@@ -39,7 +39,7 @@ const LOADER: &str = "(links) => {
         try {
             return builtIn(name);
         } catch (error) {
-            if (error?.code === 'MODULE_NOT_FOUND') error.message += `, and files whose path is written out, as in require('./file.js')`;
+            if (error?.code === 'MODULE_NOT_FOUND') error.message += ', and files that exist and whose path is written out';
             throw error;
         }
     };

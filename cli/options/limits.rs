@@ -39,7 +39,7 @@ pub(crate) struct LimitArgs {
     longest_deadline: Option<Duration>,
     /// Longest call or answer; values above the default also allow longer rumors; give all nodes the same [default: 8MiB]
     #[arg(long, value_name = "BYTES", value_parser = bytes, help_heading = HEADING)]
-    max_message: Option<usize>,
+    pub(crate) max_message: Option<usize>,
     /// Rumors of each group that the node retains for members that lack them; give all nodes the same [default: 4096]
     #[arg(long, value_name = "N", value_parser = count(), help_heading = HEADING)]
     retained_rumors: Option<usize>,

@@ -112,7 +112,8 @@ struct Method {
 }
 
 /// Returns one offer for each name, unless a command can never run.
-pub(crate) fn offers(methods: &[Outside]) -> Result<Vec<AnyOffer>, String> {
+pub(crate) fn offers(methods: &[Outside], max_message: Option<usize>) -> Result<Vec<AnyOffer>, String> {
+    let longest = max_message.unwrap_or(0).max(Limits::default().written);
     for Outside { name, method, handler } in methods {
         if let Handler::Command(program, _) = handler {
             runnable::check(program).map_err(|why| format!("--offer {name}.{method}: {why}"))?;
@@ -140,7 +141,7 @@ pub(crate) fn offers(methods: &[Outside]) -> Result<Vec<AnyOffer>, String> {
                 if !incoming.is_one_way {
                     let _place = method.places.acquire().await;
                     let left = end.saturating_duration_since(Instant::now());
-                    return method.handler.perform(&incoming, left, &guardian).await;
+                    return method.handler.perform(&incoming, longest, left, &guardian).await;
                 }
                 // rumors keep the order of their origin, so they run one after another
                 let _turn = in_order.lock().await;
@@ -150,7 +151,9 @@ pub(crate) fn offers(methods: &[Outside]) -> Result<Vec<AnyOffer>, String> {
                         format!("the handler has taken {ONE_WAY_TIME:?}, and was ended"),
                     )
                 };
-                timeout(ONE_WAY_TIME, method.handler.perform(&incoming, ONE_WAY_TIME, &guardian)).await.map_err(late)?
+                timeout(ONE_WAY_TIME, method.handler.perform(&incoming, longest, ONE_WAY_TIME, &guardian))
+                    .await
+                    .map_err(late)?
             }
         })
         .of_program()
@@ -159,8 +162,14 @@ pub(crate) fn offers(methods: &[Outside]) -> Result<Vec<AnyOffer>, String> {
 }
 
 impl Handler {
-    async fn perform(&self, incoming: &Incoming, time_left: Duration, guardian: &Guardian) -> Result<Value, CallError> {
-        let message = wire::encode_plain_within(&incoming.message, Limits::default().written);
+    async fn perform(
+        &self,
+        incoming: &Incoming,
+        longest: usize,
+        time_left: Duration,
+        guardian: &Guardian,
+    ) -> Result<Value, CallError> {
+        let message = wire::encode_plain_within(&incoming.message, longest);
         let message = message
             .map_err(|why| CallError::new(ErrorKind::BadArgument, format!("the message has no form in JSON: {why}")))?;
         let context = &incoming.context;

@@ -74,7 +74,8 @@ pub(super) async fn run(args: StopArgs, end: End) -> Result<(), Failure> {
     let kept: BTreeMap<_, _> = kept.map(|(part, what)| (part.to_string(), what.as_str().unwrap_or_default())).collect();
     let probe = || Call::new(Gid::local(), "status", "get", vec!["sid".into()]);
     // a node that is stopping still answers
-    while !matches!(client.try_call(probe(), client.timeout).await, Err(why) if why.kind == ErrorKind::Unreachable) {
+    while !matches!(client.try_call(probe(), client.timeout).await, Err(why) if why.kind == ErrorKind::Unreachable || why.is_of_proxy())
+    {
         if Instant::now() >= until {
             return Err(Failure::Refused(format!("{} {doing}, and has not ended yet", client.node)));
         }

@@ -129,6 +129,9 @@ const REFUSED_CODE: &str = "ECONNREFUSED";
 /// The key of a cause that says whether the call was performed.
 const PERFORMED_KEY: &str = "performed";
 
+/// How the error of a call begins that a proxy has answered.
+const PROXY_PREFIX: &str = "a proxy has answered for";
+
 /// The key under which a cause that is no object stands beside [`PERFORMED_KEY`].
 const PERFORMED_CAUSE: &str = "performedCause";
 
@@ -314,6 +317,19 @@ impl CallError {
     /// Returns whether the call was refused with this kind of error, and not answered with it by a handler.
     pub fn is_refused_as(&self, kind: &ErrorKind) -> bool {
         self.kind == *kind && self.performed() == Performed::No
+    }
+
+    /// Returns the error of a call that a proxy has answered with this status, because it has lost the node or does not reach it.
+    #[doc(hidden)]
+    pub fn of_proxy(node: &dyn std::fmt::Display, status: &dyn std::fmt::Display) -> CallError {
+        // the proxy may have passed the request on before it lost the node
+        CallError::new(ErrorKind::Interrupted, format!("{PROXY_PREFIX} {node}: {status}"))
+    }
+
+    /// Returns whether [`of_proxy`](Self::of_proxy) has made this error.
+    #[doc(hidden)]
+    pub fn is_of_proxy(&self) -> bool {
+        self.kind == ErrorKind::Interrupted && self.message.starts_with(PROXY_PREFIX)
     }
 
     /// Returns whether the error is an answer of the node that was called. See [`ErrorKind::is_answer`].

@@ -55,7 +55,8 @@ impl Call {
     /// Returns the limits on this call and its answer as a plain request, on a node that has these `limits`.
     #[doc(hidden)]
     pub fn limits_of_request(&self, limits: &Limits) -> Limits {
-        if self.is_transfer() { limits.for_transfers() } else { limits.clone() }
+        let is_backup = self.service == "maps" && matches!(&*self.method, "export" | "import");
+        if self.is_transfer() || is_backup { limits.for_transfers() } else { limits.clone() }
     }
 
     /// Returns the same for a call that a node makes. What a node has accepted grows when it is wrapped, or batched with more.

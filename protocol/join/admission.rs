@@ -16,8 +16,9 @@ pub const STRANGER: &str = "Stranger";
 /// How the refusal of a clock ends. Nodes of earlier releases mark that error in no other way.
 const CLOCK_ERROR_SUFFIX: &str = "at most an hour is accepted";
 
-/// How the error of a failed call back ends, in every release.
+/// How the errors of a failed call back end, in every release.
 const CALL_BACK_SUFFIX: &str = "--advertise must name an address that other nodes reach";
+const SECRET_SUFFIX: &str = "all nodes of a cluster need the same secret";
 
 /// The node through which another one wants to join.
 #[derive(Clone, Copy, Debug)]
@@ -96,13 +97,17 @@ pub fn other_cluster(me: &NodeAddr) -> CallError {
 /// Returns the error for a newcomer that does not answer at the address that it states.
 #[doc(hidden)]
 pub fn failed_call_back(newcomer: &NodeAddr, why: &CallError) -> CallError {
-    let message =
-        format!("no node answers at {newcomer}, the address that this node states ({why}); {CALL_BACK_SUFFIX}");
+    let message = if why.kind == ErrorKind::Unauthorized {
+        format!("{newcomer} refuses the call of the node through which it joins ({why}); {SECRET_SUFFIX}")
+    } else {
+        format!("no node answers at {newcomer}, the address that this node states ({why}); {CALL_BACK_SUFFIX}")
+    };
     CallError::new(ErrorKind::Unreachable, message)
 }
 
 pub(super) fn is_failed_call_back(error: &CallError) -> bool {
-    error.kind == ErrorKind::Unreachable && error.message.ends_with(CALL_BACK_SUFFIX)
+    error.kind == ErrorKind::Unreachable
+        && [CALL_BACK_SUFFIX, SECRET_SUFFIX].iter().any(|end| error.message.ends_with(end))
 }
 
 /// Returns whether a newcomer was refused because its clock is ahead.

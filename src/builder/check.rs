@@ -17,8 +17,9 @@ use crate::{
 
 impl Builder {
     /// Makes the checks of a start. It writes nothing and calls nobody, and accepts that a running node holds the ports and the folders.
+    /// Returns the warning of a node that would start with a certificate that others refuse.
     #[doc(hidden)]
-    pub async fn check(mut self) -> Result<(), StartError> {
+    pub async fn check(mut self) -> Result<Option<String>, StartError> {
         let config = &mut self.config;
         let address = config.bind_address()?;
         check_address(address)?;
@@ -35,12 +36,16 @@ impl Builder {
         if let Some(folder) = config.data_dir.take() {
             data::check(&folder, &me)?;
         }
+        #[cfg(feature = "tls")]
+        let warning = config.tls.as_ref().and_then(|files| crate::tls::Tls::open(files).ok()?.warning_for(&me));
+        #[cfg(not(feature = "tls"))]
+        let warning = None;
         // a node without seeds and folders, on a free port of loopback, makes all other checks
         config.port = Some(0);
         config.settings.membership.seeds.clear();
         self.seeds.clear();
         self.start().await?.stop().await;
-        Ok(())
+        Ok(warning)
     }
 }
 

@@ -188,9 +188,7 @@ impl Requests {
         let sending = signer::send(signer, exchange, to, head, headers, body, self.bounds.limits.bytes);
         let mut response = sending.await.map_err(|why| refused(to, &why))?;
         if matches!(response.status().as_u16(), 502..=504) && !response.headers().contains_key(&VERSION) {
-            // the proxy may have passed the request on before it lost the node
-            let why = format!("a proxy has answered for {to}: {}", response.status());
-            return Err(CallError::new(ErrorKind::Interrupted, why));
+            return Err(CallError::of_proxy(to, &response.status()));
         }
         *is_chinwag = response.status().is_success() && response.headers().contains_key(&VERSION);
         let announced = response.headers().get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());

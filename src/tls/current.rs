@@ -175,20 +175,15 @@ impl Tls {
         }
     }
 
-    /// Logs why other nodes will refuse this node, if its certificate is not for its address.
-    pub(crate) fn check_own_address(&self, me: &NodeAddr) {
+    /// Says why other nodes will refuse this node, if its certificate is not for its address.
+    pub(crate) fn warning_for(&self, me: &NodeAddr) -> Option<String> {
         let credentials = self.credentials();
-        let [certificate, intermediates @ ..] = &*credentials.chain else { return };
+        let (certificate, intermediates) = credentials.chain.split_first()?;
         let is_server = credentials.check_server(certificate, intermediates).map_err(|why| reason(&why));
         let checked =
             is_server.and_then(|()| certificate::check(certificate, me.ip(), me.port(), self.0.uri.as_deref()));
-        if let Err(why) = checked {
-            let file = self.0.files.certificate.display();
-            log::warn!(
-                target: "chinwag::tls", cause:% = why;
-                "other nodes will not connect to this node, {me}, because of {file}: {why}"
-            );
-        }
+        let file = self.0.files.certificate.display();
+        checked.err().map(|why| format!("other nodes will not connect to this node, {me}, because of {file}: {why}"))
     }
 }
 

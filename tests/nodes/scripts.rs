@@ -388,7 +388,7 @@ async fn no_hostile_function_keeps_a_node_from_answering() {
     let mut settings = Settings::default();
     settings.scripts.processor_time = PATIENCE;
     let generous = Node::builder().port(0).settings(settings).start().await.unwrap();
-    let hostile = HOSTILE.into_iter().filter(|(_, _, outcome)| *outcome != Outcome::EndsInProcess);
+    let hostile = HOSTILE.iter().filter(|(_, _, outcome)| *outcome != Outcome::EndsInProcess);
     // the calls that were answered while functions used up their processor time, and the number of these functions
     let (mut others, mut functions) = (0, 0);
     for (name, source, outcome) in hostile {

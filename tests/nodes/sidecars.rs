@@ -9,7 +9,7 @@ use crate::support::*;
 
 /// Starts a server that answers each request with this status.
 fn sidecar(at: &NodeAddr, status: StatusCode) -> ServerHandle {
-    let answer = move |_: web::Bytes| async move { HttpResponse::build(status).body("no healthy upstream") };
+    let answer = move || async move { HttpResponse::build(status).body("no healthy upstream") };
     let server = HttpServer::new(move || App::new().default_service(web::to(answer))).workers(1).disable_signals();
     let server = server.bind(SocketAddr::from(([127, 0, 0, 1], at.port()))).unwrap().run();
     let handle = server.handle();
@@ -25,7 +25,7 @@ async fn the_error_of_a_proxy_counts_as_a_broken_connection() {
         let proxy = sidecar(&dead, status);
         let why = node.comm().send((), &Remote::new("counter", "count").on(dead)).await.unwrap_err();
         assert_eq!((&why.kind, why.performed()), (&ErrorKind::Interrupted, Performed::Unknown), "{why}");
-        assert!(why.message.contains(status.as_str()) && !why.is_answer(), "{why}");
+        assert!(why.message.contains(status.as_str()) && why.is_of_proxy() && !why.is_answer(), "{why}");
         proxy.stop(false).await;
     }
     node.stop().await;

@@ -408,6 +408,15 @@ async fn the_log_the_metrics_and_the_doctor_warn_of_a_certificate_that_expires()
     node.stop().await;
 }
 
+#[test]
+fn the_check_of_settings_warns_of_a_certificate_for_another_address() {
+    let authority = Authority::new();
+    authority.signs("node", &["127.0.0.2"]);
+    let files = authority.arguments("node");
+    let output = run(&Vec::from_iter(["config", "--check"].into_iter().chain(files.iter().map(String::as_str))));
+    assert!(output.status.success() && text(&output.stderr).contains("other nodes will not connect"), "{output:?}");
+}
+
 #[tokio::test]
 async fn the_doctor_names_tls_on_both_sides_of_a_cluster_that_it_has_split() {
     let authority = Authority::new();

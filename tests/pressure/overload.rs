@@ -230,7 +230,7 @@ async fn answers_that_nobody_reads_take_bounded_memory() {
 async fn bodies_that_do_not_arrive_leave_room_for_those_that_do() {
     let _files = files().lock().await;
     let mut limits = Limits::default();
-    (limits.bytes, limits.written) = (1_024, 1_024);
+    (limits.bytes, limits.written) = (1 << 20, 1 << 20);
     let node = Node::builder().port(0).limits(limits).service(counter()).start().await.unwrap();
     let address = node.server().address();
     let begin = |bytes: usize| {
@@ -240,10 +240,10 @@ async fn bodies_that_do_not_arrive_leave_room_for_those_that_do() {
         format!("{head}{:x}\r\n{first}\r\n1\r\n \r\n", bytes - 1)
     };
     // 32 bodies of the largest size fill the node
-    let stalled = begin(1_000);
+    let stalled = begin(1_024_000);
     let stalled = off_thread(move || open(address, 100, stalled.as_bytes())).await;
     let held = async || fill(&node, "http.slowBytes").await;
-    until("there is no room", async || held().await.held + 1_000 > held().await.most).await;
+    until("there is no room", async || held().await.held + 1_024_000 > held().await.most).await;
     for _ in 0..20 {
         let begun = begin(100);
         // the end comes when the node has read the beginning, which the answer to another call shows
@@ -434,12 +434,12 @@ async fn a_node_answers_others_while_it_decodes_a_large_body_or_answer() {
 async fn answers_that_do_not_end_take_bounded_memory_and_leave_room_to_other_peers() {
     let _files = files().lock().await;
     let mut limits = Limits::default();
-    (limits.bytes, limits.written) = (200_000, 200_000);
-    let large = Service::new("large", |_| ()).method("text", |(), ()| "x".repeat(190_000));
+    (limits.bytes, limits.written) = (1_200_000, 1_200_000);
+    let large = Service::new("large", |_| ()).method("text", |(), ()| "x".repeat(1_190_000));
     let other = Node::builder().port(0).service(large).start().await.unwrap();
     let node = Node::builder().port(0).limits(limits).start().await.unwrap();
     let stalling = peer(|mut stream| {
-        let _ = write!(stream, "HTTP/1.1 200 OK\r\nContent-Length: 200000\r\n\r\n{}", " ".repeat(199_999));
+        let _ = write!(stream, "HTTP/1.1 200 OK\r\nContent-Length: 1200000\r\n\r\n{}", " ".repeat(1_199_999));
         let _ = stream.read_to_end(&mut Vec::new());
     });
     let (caller, call) = (node.with_deadline(PATIENCE), || Call::new(Gid::local(), "large", "text", Vec::new()));
@@ -456,17 +456,17 @@ async fn answers_that_do_not_end_take_bounded_memory_and_leave_room_to_other_pee
 async fn large_requests_of_gossip_that_a_peer_does_not_answer_take_bounded_memory() {
     let _files = files().lock().await;
     let mut limits = Limits::default();
-    (limits.bytes, limits.written) = (200_000, 200_000);
+    (limits.bytes, limits.written) = (1_200_000, 1_200_000);
     let node = Node::builder().port(0).limits(limits).start().await.unwrap();
     let silent = peer(|mut stream| drop(stream.read_to_end(&mut Vec::new())));
     let caller = node.with_deadline(PATIENCE);
-    let request = || Call::new(Gid::local(), "gossip", "recv", vec!["x".repeat(190_000).into()]);
+    let request = || Call::new(Gid::local(), "gossip", "recv", vec!["x".repeat(1_190_000).into()]);
     let requests = (0..50).map(|_| Box::pin(caller.call_on(&silent, request())));
     let (first, _, hanging) = futures_util::future::select_all(requests).await;
     let error = first.unwrap_err();
     assert!(error.kind == ErrorKind::Busy && error.message.contains("another large request"), "{error}");
     let bytes = fill(&node, "http.peerBytes").await;
-    assert!((190_000..=bytes.most).contains(&bytes.held), "{bytes:?}");
+    assert!((1_190_000..=bytes.most).contains(&bytes.held), "{bytes:?}");
     drop(hanging);
     until("the node holds none of them", async || fill(&node, "http.peerBytes").await.held == 0).await;
     node.stop().await;

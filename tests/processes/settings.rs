@@ -22,7 +22,7 @@ fn the_check_refuses_what_a_start_refuses_and_names_the_cause() {
     fs::write(path("damaged/state"), "no state\n").unwrap();
     let cases: [(&[&str], &str); 7] = [
         (&["--secret-file", &path("missing")], "missing"),
-        (&["--secret-file", &path("short")], "16 bytes"),
+        (&["--secret-file", &path("short")], "16 to 1024 bytes"),
         (&["--tls-cert", &path("short"), "--tls-key", &path("short"), "--tls-ca", &path("short")], "short"),
         (&["--data-dir", &path("damaged")], "damaged"),
         (&["--data-dir", &path("short")], "short"),
@@ -86,8 +86,9 @@ fn try_option(option: &str, value: &str) -> Result<(), String> {
     let _child = OwnedChild::from(child);
     if !listens {
         let said = log.text_at_end();
-        let names_range =
-            ["at least", "at most", "from ", "between", "..", "not zero"].iter().any(|words| said.contains(words));
+        let names_range = ["at least", "at most", "from ", "between", "ms to ", "..", "not zero"]
+            .iter()
+            .any(|words| said.contains(words));
         // the case of 4294967295 covers an option of 32 bits
         let exceeds_type = value == u64::MAX.to_string() && said.contains("too large to fit");
         return if said.contains(option) && (names_range || exceeds_type) && !said.contains("panicked") {
@@ -117,4 +118,30 @@ fn each_numeric_option_works_at_its_extremes_or_names_its_range() {
         .filter_map(|(option, value)| Some(format!("{option} {value}: {}", try_option(option, value).err()?)));
     let failed = Vec::from_iter(failed);
     assert!(failed.is_empty(), "{}", failed.join("\n"));
+}
+
+#[test]
+fn a_backup_works_with_the_lowest_limit_on_messages() {
+    let folder = Folder::new("small-messages");
+    let file = folder.0.join("values.jsonl");
+    let records =
+        ["a", "b"].map(|key| serde_json::json!({"map": "m", "key": key, "value": "x".repeat(40_000)}).to_string());
+    fs::write(&file, records.join("\n")).unwrap();
+    let node = Process::start(&["--port", "0", "--group", "g", "--max-message", "64KiB"]);
+    let at = node.node.to_string();
+    let imported = run(&["import", "g", file.to_str().unwrap(), "--connect", &at]);
+    assert!(imported.status.success(), "{imported:?}");
+    assert_eq!(text(&run(&["export", "g", "--connect", &at]).stdout).lines().count(), 2);
+}
+
+#[test]
+#[cfg(unix)]
+fn an_offered_program_gets_a_message_as_long_as_the_limit_allows() {
+    use crate::support::{put, raw};
+
+    let node = Process::start(&["--port", "0", "--max-message", "16MiB", "--offer", "text.length=wc -c"]);
+    let request = text(&put("/local/text/length", &format!("[\"{}\"]", "x".repeat(9_000_000))));
+    let request = request.replacen("\r\n", "\r\nChinwag-Deadline: 60000\r\n", 1);
+    let answer = raw(node.node.to_string().parse().unwrap(), request.as_bytes());
+    assert!(answer.contains("[null,900000"), "{answer}");
 }

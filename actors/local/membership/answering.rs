@@ -401,9 +401,6 @@ fn check_dial_back(newcomer: &NodeAddr, life: u64, reply: &peer::Reply) -> Resul
         (Outcome::Answered(_), Ok(_)) => Err(wire::address_taken(format!(
             "another node answers at {newcomer}; --advertise must name this node's own address"
         ))),
-        (_, Err(why)) if why.kind == ErrorKind::Unauthorized => Err(unreachable(format!(
-            "{newcomer} refuses the call of the node through which it joins ({why}); all nodes of a cluster need the same secret"
-        ))),
         (_, Err(why)) => Err(join::failed_call_back(newcomer, why)),
         (_, Ok(_)) => Err(unreachable(format!("the program that answers at {newcomer} is not a node that can join"))),
     }

@@ -40,7 +40,7 @@ pub(super) fn some_of(names: &[String]) -> String {
 pub(super) fn remedy_for_access(why: &CallError) -> Option<&'static str> {
     match why.kind {
         ErrorKind::Unauthorized => Some(
-            "The nodes have different secrets. If one was down while the secret was changed, copy the secret file of another member to \
+            "The nodes have different secrets, or one has none. If one was down while the secret was changed, copy the secret file of another member to \
              it, and restart it.",
         ),
         // the error has crossed the wire, where only its text tells a refused handshake from a closed port

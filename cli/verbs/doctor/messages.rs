@@ -14,7 +14,7 @@ pub(super) fn examine(members: &[(String, Metrics)], findings: &mut Findings) {
             findings.wrong(
                 format!("{sid} has missed {} rumors since it started", gap.count),
                 "Its log names their groups and origins. Restart it if its actors need all of them. If it was slow or cut off, raise \
-                 --stall-time or --retained-rumors on all nodes.",
+                 --stall-time, --retained-rumors or --retained-bytes on all nodes.",
             );
         }
         for (gid, topics) in metrics.topics.iter().filter(|(_, topics)| topics.gaps > 0) {

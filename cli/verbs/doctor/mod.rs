@@ -388,7 +388,9 @@ fn is_gone(member: &Member) -> bool {
 
 /// Whether members that count as gone still run, and have only lost their access. Returns all other members.
 async fn shut_out(client: &Client, members: &[Member], findings: &mut Findings) -> Vec<Member> {
-    let gone = members.iter().filter(|member| is_gone(member));
+    // one that has left may have been restarted with other settings
+    let left = members.iter().filter(|member| member.status == "left");
+    let gone = members.iter().filter(|member| is_gone(member)).chain(left);
     let mut others = members.to_vec();
     let mut quick = client.of(client.node.clone());
     quick.timeout = quick.timeout.min(GONE);
