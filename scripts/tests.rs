@@ -332,6 +332,7 @@ fn a_function_without_a_node_can_call_another_node() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_function_that_runs_out_of_memory_fails_with_an_error_in_words() {
     in_actix(false, async {
         let minute = Duration::from_secs(60);

@@ -530,6 +530,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
     fn each_setting_holds_beside_any_other_source_and_yields_to_those_above_its_own() {
         use Source::{Config, FedConfig, File, Typed, Variable};
         let table = [

@@ -77,6 +77,7 @@ fn assert_near(measured: f64, published: f64, interval: f64) {
 
 /// A blind node that loses interest with the probability 1/k sends k copies on average, as one with a fan-out of k does.
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn push_has_the_residue_and_the_traffic_of_table_2_of_demers() {
     for (fanout, residue, traffic) in [(2, 0.205, 1.59), (3, 0.060, 2.82), (4, 0.021, 3.91), (5, 0.008, 4.95)] {
         let measured = means(&Push, fanout);
@@ -92,6 +93,7 @@ fn mean_rounds_of_pushing(nodes: f64) -> f64 {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn mongering_has_the_figures_of_table_1_of_demers() {
     for (counter, residue, traffic, last_round) in
         [(1, 0.176, 1.74, 16.8), (2, 0.037, 3.30, 16.9), (3, 0.011, 4.53, 17.4)]

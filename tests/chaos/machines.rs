@@ -2,7 +2,7 @@
 //! that run out of files or of room on the disk, and whose clocks jump.
 //!
 //! After each of these, every living node has every message exactly once, everybody alive is a member everywhere, and nobody dead
-//! remains. `CHINWAG_NODES=50 cargo test --test chaos machines -- --test-threads 1` is the run by hand. `CHINWAG_SEED` repeats the
+//! remains. `CHINWAG_NODES=50 cargo test --all-features --test chaos machines -- --test-threads 1` is the run by hand. `CHINWAG_SEED` repeats the
 //! choices of a run, though not its moments.
 
 use std::{
@@ -85,6 +85,7 @@ async fn the_living_agree_after_any_share_of_the_nodes_is_killed() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn suspended_nodes_return_and_have_missed_nothing() {
     let mut dice = Dice::new();
     let mut town = town(|_, _| {}).await;
@@ -118,6 +119,7 @@ async fn suspended_nodes_return_and_have_missed_nothing() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn nodes_that_are_restarted_again_and_again_perform_nothing_twice() {
     let folder = Folder::new("storm");
     let mut dice = Dice::new();
@@ -247,6 +249,7 @@ async fn failing(town: &Town) -> usize {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_full_disk_stops_no_node_and_what_happens_meanwhile_is_saved_later() {
     if has_programs(&["mount"]) {
         unshared(&["--mount"], "machines::with_a_disk_of_its_own");
@@ -254,6 +257,7 @@ fn a_full_disk_stops_no_node_and_what_happens_meanwhile_is_saved_later() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn clocks_that_jump_part_no_nodes() {
     if !has_programs(&["cc"]) {
         return;

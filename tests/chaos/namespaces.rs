@@ -31,6 +31,7 @@ const SECRET: &str = "5f2c7be0a1d94c3e5f2c7be0a1d94c3e";
 const MEMBERS: usize = 7;
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_group_outlasts_losses_delays_and_a_partition() {
     if !has_programs(&["ip", "mount", "nsenter"]) {
         return;

@@ -164,6 +164,7 @@ async fn send_by(way: &str, one: &RemoteRecipient<Note>, all: &GroupActor<Note>,
 
 // one test, because the counts are those of the process
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn messages_and_rumors_take_few_system_calls_and_allocations() {
     for size in [4, 8] {
         Simulation::realistic(1).nodes(size).with_membership().run(in_the_simulator).unwrap();

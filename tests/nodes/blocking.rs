@@ -79,6 +79,7 @@ async fn a_node_answers_while_an_actor_or_a_singleton_on_its_own_thread_blocks()
 }
 
 #[actix::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn a_request_that_waits_for_a_blocked_thread_is_not_taken_for_a_slow_one() {
     let (blocked, (release, blocker)) = (node().await, blocker());
     let held = blocker.0.clone();

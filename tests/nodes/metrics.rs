@@ -183,6 +183,7 @@ const INCIDENTS: [(&str, &[(&str, &str)]); 20] = [
 ];
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn each_alert_fires_on_the_series_that_a_node_writes() {
     let folder = Folder::new("alerts");
     let builder =

@@ -379,6 +379,7 @@ async fn calls_of_shipped_code_take_no_permits_of_other_callers_and_end_at_its_d
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn no_hostile_function_keeps_a_node_from_answering() {
     // a quarter of the default, because the functions would otherwise take minutes
     let mut settings = Settings::default();

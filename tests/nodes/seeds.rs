@@ -54,6 +54,7 @@ async fn a_node_waits_until_its_file_of_seeds_is_there_and_right() {
 }
 
 #[actix::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn nodes_with_one_function_start_a_cluster_and_merge_once_it_names_them() {
     let registry = Arc::new(Mutex::new(Err("the registry is down")));
     let start = async || {

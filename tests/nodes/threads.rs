@@ -172,6 +172,7 @@ async fn concurrent_calls_keep_their_order_with_one_way_messages_and_are_taken_b
 }
 
 #[actix::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn a_node_answers_while_its_actor_keeps_sending_to_itself() {
     struct Spinner;
 

@@ -464,6 +464,7 @@ async fn a_node_answers_under_an_allowed_name_and_tells_its_health_without_a_cer
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn changed_files_are_used_and_broken_ones_are_not() {
     let authority = Authority::new();
     let node = at("127.0.0.1", authority.signs("node", &["127.0.0.1"])).start().await.unwrap();
@@ -498,6 +499,7 @@ async fn changed_files_are_used_and_broken_ones_are_not() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn links_and_streams_end_with_their_certificates() {
     in_actix(async {
         let authority = Authority::new();

@@ -140,6 +140,7 @@ fn untouched(node: &NodeAddr, x: u32) -> Value {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn every_hostile_function_ends_while_another_caller_is_answered_as_ever() {
     let process = Process::start(&["--port", "0"]);
     let (hostile, other) = (Caller::new(&process).await, Caller::new(&process).await);
@@ -192,6 +193,7 @@ async fn every_hostile_function_ends_while_another_caller_is_answered_as_ever() 
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn a_busy_function_that_is_called_on_new_connections_keeps_no_other_caller_waiting() {
     const ANSWERS: u32 = 20;
     let process = Process::start(&["--port", "0"]);

@@ -34,6 +34,7 @@ fn process() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn two_pages_show_only_committed_bids_and_one_sale_although_the_host_of_the_auction_is_killed() {
     let Some(browser) = browser() else { return };
     let (folder, mut nodes) = (Folder::new("auction"), [free(), free(), free()]);

@@ -46,6 +46,7 @@ pub(crate) fn drains_at_sigterm(process: &mut Child, node: &NodeAddr, other: &No
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_user_who_is_logged_in_watches_the_own_cart_and_a_process_drains_with_an_open_stream_and_half_a_request() {
     let (folder, nodes) = (Folder::new("axum"), [free(), free()]);
     let servers = [free(), free()].map(|at| at.to_string().parse::<SocketAddr>().unwrap());

@@ -50,6 +50,7 @@ fn integers_keep_their_digits_everywhere() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn an_export_at_the_limit_is_imported_exactly() {
     let [from, to] = [(); 2].map(|()| Process::start(&["--port", "0", "--group", "chat", "--max-values", "1MiB"]));
     let set = |key: String, value| call(&from, "chat/maps/set", json!(["m", key, value]))[0].clone();

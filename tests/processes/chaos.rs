@@ -48,6 +48,7 @@ fn three_nodes() -> [Process; 3] {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_query_reaches_a_member_through_another_one() {
     let [first, _second, third] = three_nodes();
     let file = std::env::temp_dir().join(format!("chinwag-cut-{}.json", std::process::id()));

@@ -43,6 +43,7 @@ fn start(at: &NodeAddr, seed: &NodeAddr) -> OwnedChild {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn users_of_two_nodes_and_a_bot_go_on_talking_when_the_third_node_is_killed() {
     let Some(browser) = browser().filter(|_| has_programs(&["python3"])) else { return };
     let (nodes, port) = ([free(), free(), free()], free().port().to_string());

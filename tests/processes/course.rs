@@ -11,6 +11,7 @@ const SCRIPT: &str = concat!(include_str!("course/services.js"), include_str!("c
 const TESTS: usize = 4 * (2 * 5 + 1) + 1;
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_suites_of_later_milestones_pass_on_three_nodes_with_each_hash_function() {
     let folder = std::env::temp_dir().join(format!("chinwag-course-{}", std::process::id()));
     std::fs::create_dir_all(&folder).unwrap();

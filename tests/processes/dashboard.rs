@@ -163,6 +163,7 @@ pub(crate) fn browse(arguments: &[&str]) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_browser_shows_all_nodes_a_message_on_its_way_and_a_failure() {
     let Some(browser) = browser() else { return };
     let first = Process::start(&["--port", "0", "--control"]);
@@ -173,6 +174,7 @@ fn a_browser_shows_all_nodes_a_message_on_its_way_and_a_failure() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_rumor_of_up_is_one_tree() {
     let Some(browser) = browser() else { return };
     let mut command = Command::new(process::PROGRAM);
@@ -200,6 +202,7 @@ impl Handler<Reserve> for Inventory {
 }
 
 #[actix::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn a_page_shows_calls_queues_services_timers_offers_tags_and_disagreements() {
     let Some(browser) = browser() else { return };
     let first = Process::start(&["--port", "0", "--tag", "zone=b", "--zone", "north"]);
@@ -225,6 +228,7 @@ async fn a_page_shows_calls_queues_services_timers_offers_tags_and_disagreements
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_page_follows_the_colours_and_the_width_of_the_device_and_a_restart_of_its_node() {
     let Some(browser) = browser() else { return };
     let first = Process::start(&["--port", "0", "--tag", "zone=b", "--zone", "north"]);
@@ -248,6 +252,7 @@ fn ten_tabs_show_a_failure_and_a_tab_says_that_it_is_behind_while_its_node_hangs
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn a_browser_asks_for_the_secret_once_and_keeps_it_nowhere() {
     let Some(browser) = browser() else { return };
     let node = Node::builder().port(0).secret(SECRET).dashboard(DashboardMode::Read).start().await.unwrap();
@@ -256,6 +261,7 @@ async fn a_browser_asks_for_the_secret_once_and_keeps_it_nowhere() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_work_of_a_page_in_one_frame_grows_at_most_linearly_with_the_members() {
     let Some(browser) = browser() else { return };
     let node = Process::start(&["--port", "0", "--control"]);
@@ -281,6 +287,7 @@ fn a_recorded_run_of_ten_thousand_requests_fits_two_megabytes() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_page_of_a_long_run_folds_its_idle_time() {
     let Some(browser) = browser() else { return };
     let page = std::env::temp_dir().join(format!("chinwag-folds-{}.html", std::process::id()));
@@ -296,6 +303,7 @@ fn the_page_of_a_long_run_folds_its_idle_time() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_browser_shows_a_recorded_run_without_a_network() {
     let file = std::env::temp_dir().join(format!("chinwag-run-{}.html", std::process::id()));
     let path = file.to_string_lossy().into_owned();

@@ -148,6 +148,7 @@ fn two_members_that_cannot_reach_each_other_are_named_until_the_link_has_healed(
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_node_that_waits_for_a_silent_seed_is_found_and_the_advice_works() {
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let seed = silent.local_addr().unwrap().to_string();

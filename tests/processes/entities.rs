@@ -358,6 +358,7 @@ async fn a_handler_makes_calls_with_the_rights_of_its_node_also_for_a_tool() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn an_outage_of_the_store_is_a_trouble_with_its_text_and_no_full_limit() {
     let (node, store) = host(Node::builder().dashboard(DashboardMode::Read)).await;
     write(&node, "ada", "text").await;

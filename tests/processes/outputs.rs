@@ -70,6 +70,7 @@ fn a_node_whose_log_nobody_reads_keeps_answering() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn a_spawned_node_keeps_answering_while_its_parent_is_suspended() {
     let mut command = node_command(&["--port", "0"]);
     command.env("RUST_LOG", "trace").stderr(Stdio::piped());

@@ -216,6 +216,7 @@ fn no_call_is_lost_while_all_nodes_are_restarted_one_after_another() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn a_state_file_that_is_removed_under_its_node_is_written_again() {
     let folder = Folder::new("removed-state");
     let port = free().port();

@@ -168,6 +168,7 @@ fn pages_of_a_named_origin_call_and_read() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_page_follows_a_topic_through_the_nginx_of_the_guide_across_a_restart() {
     let Some(browser) = browser().filter(|_| has_programs(&["nginx"])) else { return };
     let (folder, [proxy, inner, page]) = (Folder::new("nginx"), [(); 3].map(|()| free()));
@@ -206,6 +207,7 @@ fn a_page_follows_a_topic_through_the_nginx_of_the_guide_across_a_restart() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_client_whose_network_is_gone_leaves_and_one_that_reads_slowly_or_pauses_loses_nothing() {
     if has_programs(&["ip"]) {
         unshared(&["--net"], "streams::in_a_network_of_its_own");

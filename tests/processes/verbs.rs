@@ -84,6 +84,7 @@ fn alone(test: &str) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn lists_fit_terminals_of_60_and_120_columns() {
     alone("lists");
 }

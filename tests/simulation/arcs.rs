@@ -12,6 +12,7 @@ use super::simulator::ms;
 use crate::support::form::sized;
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn silent_members_and_loss_delay_a_rumor_by_few_latencies() {
     // a link hides the loss of a packet, so lost requests need the plain network
     let [plain, realistic] = [Simulation::new, Simulation::realistic];

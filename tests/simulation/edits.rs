@@ -53,6 +53,7 @@ fn a_deletion_that_cannot_reach_a_member_is_found_and_shrunk() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn rare_orders_of_edits_and_restarts_end_as_the_operator_has_said() {
     let scenarios: BTreeMap<String, Scenario> = serde_json::from_str(include_str!("edits.json")).unwrap();
     for (name, scenario) in scenarios {

@@ -81,12 +81,14 @@ fn time_to_agree(loss: f64) -> Duration {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_hundred_nodes_know_all_tags_of_each_within_a_second_of_the_last_change() {
     let time = time_to_agree(0.0);
     assert!(time <= Duration::from_secs(1), "{time:?}");
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_hundred_nodes_know_all_tags_of_each_within_ten_seconds_at_30_percent_loss() {
     let time = time_to_agree(0.3);
     assert!(time <= Duration::from_secs(10), "{time:?}");

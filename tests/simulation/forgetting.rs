@@ -114,6 +114,7 @@ fn a_node_that_was_cut_off_before_its_restart_is_ready_with_all_members() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_partition_that_outlasts_the_expiry_heals_without_a_seed() {
     for restarts in [false, true] {
         let test = (0..4).fold(forgetful(Simulation::new(1).nodes(4)), with_disk).run(async |net| {

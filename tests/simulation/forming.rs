@@ -114,6 +114,7 @@ fn assert_logarithmic(cost: impl Fn(usize) -> f64) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_put_on_all_members_costs_each_at_most_thirty_requests() {
     for nodes in sizes() {
         for (simulation, tags) in [(strangers(nodes), 0), (with_facts(strangers(nodes)), 1)] {
@@ -124,6 +125,7 @@ fn a_put_on_all_members_costs_each_at_most_thirty_requests() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_cost_of_joining_through_one_seed_grows_with_the_logarithm() {
     assert_logarithmic(|nodes| {
         let cost = with_facts(strangers(nodes)).run(|net| async move {
@@ -137,6 +139,7 @@ fn the_cost_of_joining_through_one_seed_grows_with_the_logarithm() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_cost_of_a_new_tag_on_every_member_grows_with_the_logarithm() {
     let cost = |nodes, seed| {
         let cost = strangers_of_seed(nodes, seed).run(|net| async move {
@@ -175,6 +178,7 @@ fn cost_of_stopping(nodes: usize, seed: u64) -> (f64, f64) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_cost_of_stopping_all_members_grows_with_the_logarithm() {
     // seeds differ by up to three requests
     let seeds: u32 = 4;

@@ -60,6 +60,7 @@ async fn gaps(net: &Net) -> Vec<u64> {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_member_that_returns_reports_the_last_rumors_of_a_quiet_or_ended_origin_once() {
     let absences: [[fn(&Net); 2]; 3] = [
         [|net| net.sleep(ABSENT), |net| net.resume(ABSENT)],
@@ -85,6 +86,7 @@ fn a_member_that_returns_reports_the_last_rumors_of_a_quiet_or_ended_origin_once
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn all_members_report_the_rumor_of_an_origin_that_was_cut_off() {
     on_nodes(async |net| {
         net.partition([[2]]);
@@ -96,6 +98,7 @@ fn all_members_report_the_rumor_of_an_origin_that_was_cut_off() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_rumor_after_a_long_pause_shows_that_the_one_before_it_is_lost() {
     on_nodes(async |net| {
         net.partition([[ABSENT]]);
@@ -108,6 +111,7 @@ fn a_rumor_after_a_long_pause_shows_that_the_one_before_it_is_lost() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn positions_outlast_a_rolling_restart_and_are_no_gap_for_newcomers() {
     on_nodes(async |net| {
         net.sleep(ABSENT);

@@ -32,21 +32,25 @@ fn grows_with_the_news(incident: Incident, seconds: f64) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn all_start_at_once() {
     grows_with_the_news(Incident::Start, 10.0);
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn half_vanish_at_random() {
     grows_with_the_news(Incident::Half, 20.0);
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn half_vanish_as_one_stretch() {
     grows_with_the_news(Incident::Stretch, 20.0);
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_third_is_cut_off() {
     grows_with_the_news(Incident::Partition, 15.0);
 }
@@ -63,6 +67,7 @@ fn a_restart_does_not_slow_the_median_rumor() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_cluster_that_begins_formed_recovers_and_has_no_start() {
     let mut drill = Drill::new(Incident::Start, 6);
     drill.formed = true;

@@ -286,6 +286,7 @@ fn jobs(swarm: Swarm, bug: Bug) -> Swarm {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_correct_service_passes() {
     Swarm::test(0..sized(1, 12), |swarm| jobs(swarm, Bug::None));
 }

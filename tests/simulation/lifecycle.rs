@@ -232,6 +232,7 @@ fn after_the_crash_of_a_sponsor(nodes: usize, test: impl AsyncFnOnce(Net)) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_newcomer_whose_sponsor_crashes_waits_for_the_silent_seed_that_has_the_values() {
     for restarts in [false, true] {
         after_the_crash_of_a_sponsor(3, async |net| {
@@ -254,6 +255,7 @@ fn a_newcomer_whose_sponsor_crashes_waits_for_the_silent_seed_that_has_the_value
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_newcomer_whose_sponsor_crashes_stops_waiting_when_the_silent_seed_ends_or_an_operator_overrides() {
     for overrides in [false, true] {
         after_the_crash_of_a_sponsor(3, async |net| {

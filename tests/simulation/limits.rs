@@ -160,6 +160,7 @@ fn a_member_whose_messages_hang_keeps_out_no_other_member() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_rumors_of_all_groups_take_bounded_memory() {
     // rumors that have been spread give way to new ones, and those that wait for a silent peer do not
     for is_silent in [false, true] {

@@ -70,6 +70,7 @@ fn a_newcomer_with_a_long_list_of_seeds_is_ready_only_with_the_values() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn nodes_share_more_groups_than_one_list_of_a_message_holds() {
     // one list holds 256 groups
     let groups = Vec::from_iter((0..sized(260, 300)).map(|number| Gid::new(format!("tenant-{number}")).unwrap()));

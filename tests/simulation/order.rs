@@ -133,6 +133,7 @@ fn rumors_keep_their_order_under_loss_and_after_a_restart() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn rumors_under_load_travel_together_and_each_payload_arrives_about_once() {
     let rounds: usize = sized(20, 40);
     for nodes in [5, 20] {
@@ -157,6 +158,7 @@ fn rumors_under_load_travel_together_and_each_payload_arrives_about_once() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_stream_takes_one_round_trip_for_each_bundle_and_few_requests() {
     const ROUNDS: usize = 60;
     for nodes in [10, 30] {
@@ -224,6 +226,7 @@ fn a_member_that_drains_performs_the_rumors_that_wait_for_an_earlier_one() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_member_without_progress_is_left_behind_and_learns_how_many_rumors_it_has_missed() {
     let count: usize = 16_000;
     with_sinks(retaining(16), 3, async |net, sinks| {

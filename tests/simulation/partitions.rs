@@ -234,6 +234,7 @@ fn clusters_need_not_merge_if_the_node_that_was_to_merge_them_ends_in_a_partitio
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_forged_message_does_not_displace_the_real_one_with_its_number() {
     // node 9 guesses the number of a message of node 0, and is faster
     holds(

@@ -47,6 +47,7 @@ fn nodes_at_rest_send_one_probe_a_second_and_compare_nothing_else() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_node_that_missed_a_message_receives_it_after_the_next_probe_that_it_answers() {
     in_virtual_time(async |network| {
         let nodes = group_at_rest(&network).await;

@@ -354,6 +354,7 @@ fn a_pulled_rumor_does_not_look_young_after_a_long_pause() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_node_that_is_paused_soon_after_its_restart_repeats_no_rumor_and_misses_no_new_one() {
     let repeats = |moment: &u64| {
         let cluster = Simulation::realistic(*moment).nodes(3).seeds([0]).latency(Latency::Constant(5));

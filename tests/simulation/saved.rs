@@ -20,6 +20,7 @@ pub(crate) fn read_all(folder: &str) -> impl Iterator<Item = (PathBuf, Scenario)
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn saved_scenarios_pass() {
     for (file, scenario) in read_all("scenarios") {
         assert_eq!(scenario.run(false).unwrap().violations, [], "{}", file.display());

@@ -156,6 +156,7 @@ fn membership_figures_are_printed_as_a_table() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn invalid_arguments_print_one_line() {
     for (arguments, says) in [
         (&["--loss", "1"][..], "loss is a share from 0 to less than 1, not 1"),

@@ -28,6 +28,7 @@ fn time_for(bytes: u64, times: f64) -> Duration {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_newcomer_gets_a_large_map() {
     on_slow_links(async |net| {
         net.stop(2);
@@ -57,6 +58,7 @@ fn a_newcomer_gets_a_large_map() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn large_rumors_one_way_messages_and_calls_arrive() {
     on_slow_links(async |net| {
         let sinks = [(); 3].map(|()| Sink::default());

@@ -27,6 +27,7 @@ fn mentions(days: &[Scenario], word: &str) -> bool {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn with_adds_a_kind_and_without_takes_it_out_of_all_days() {
     let usual = days(|swarm| swarm);
     let added = [
@@ -91,6 +92,7 @@ fn bouts_have_actions_in_a_long_partition_of_three_sides_and_at_a_break_of_all_l
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn bouts_have_only_the_kinds_of_the_test() {
     let gentle = days(|swarm| with_action(swarm).without(Kind::Restarts).without(Kind::Splits));
     assert!(mentions(&gentle, "check"));
@@ -128,6 +130,7 @@ fn a_node_starts_when_it_arrives_and_never_after_it_has_departed() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn strikes_find_the_busiest_node_and_the_one_that_answers_and_the_report_names_them() {
     let beat = async |net: Net, node| {
         if node != 1 {

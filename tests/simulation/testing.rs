@@ -171,6 +171,7 @@ fn a_deadlock_ends_at_the_time_limit_and_the_report_says_what_waits() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_node_that_never_becomes_ready_and_a_loop_that_never_sleeps_fail_the_test() {
     let stuck =
         |cluster: Simulation| cluster.time_limit(SECOND).build_nodes(|_, _| Node::builder().part("tide", |_| Stuck));
@@ -193,6 +194,7 @@ fn shrinking_keeps_the_panic_that_was_found() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_swarm_names_its_failing_seed_although_the_harness_captures_the_output() {
     let name = "testing::shrinking_keeps_the_panic_that_was_found";
     let mut test = std::process::Command::new(std::env::current_exe().unwrap());
@@ -236,6 +238,7 @@ fn a_run_that_differs_from_its_repetition_fails_with_the_first_difference() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_seed_decides_the_order_of_what_is_due_at_one_instant_unless_the_run_is_not_shuffled() {
     let orders = |is_shuffled| {
         let orders = Mutex::new(BTreeSet::new());

@@ -79,6 +79,7 @@ fn by_key(net: &Net) -> Vec<usize> {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_sum_takes_two_round_trips_and_one_request_for_each_member_of_which_the_caller_sends_64() {
     for nodes in [large(), 2 * large()] {
         run(nodes, async |net, _| {
@@ -121,6 +122,7 @@ fn relays_that_are_dead_hang_or_die_cost_their_own_answers_under_loss_and_nobody
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_callers_view_decides_and_each_member_has_its_own_answer() {
     run(large(), async |net, performed| {
         let left_out = Vec::from_iter(by_key(&net).into_iter().step_by(50));
@@ -165,6 +167,7 @@ impl Handler<Range> for Gauge {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn an_application_reduces_with_its_own_function_in_small_and_large_groups() {
     for nodes in [3, large()] {
         run(nodes, async |net, _| {
@@ -182,6 +185,7 @@ fn an_application_reduces_with_its_own_function_in_small_and_large_groups() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn members_have_the_time_of_a_deadline_that_is_longer_than_the_default() {
     for nodes in [3, large()] {
         run(nodes, async |net, _| {

@@ -55,6 +55,7 @@ fn a_rumor_enters_each_zone_once_among_any_number_of_nodes() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn realistic_nodes_learn_the_zones_and_count_the_bytes_between_them() {
     let size: u64 = sized(40_000, 100_000);
     for nodes in [9, 15] {
@@ -256,6 +257,7 @@ fn a_zone_that_is_cut_off_gets_rumors_through_the_third_one() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn slow_handlers_of_all_zones_share_the_work_of_one_zones_callers() {
     let throughput = |stated, is_one_way: bool| {
         let (mut zones, mut done) = (zones(3), 0);

@@ -158,7 +158,7 @@ pub fn number(variable: &str, default: u64) -> u64 {
 }
 
 /// How long a caller may wait while others burden a node. There is no limit but the caller's [`PATIENCE`], unless a run by hand on
-/// an idle machine sets one: `CHINWAG_WAIT_MS=200 cargo test --release --test pressure every_hostile`.
+/// an idle machine sets one: `CHINWAG_WAIT_MS=200 cargo test --release --test pressure every_hostile -- --ignored`.
 pub fn longest_wait() -> Duration {
     Duration::from_millis(number("CHINWAG_WAIT_MS", u64::MAX))
 }

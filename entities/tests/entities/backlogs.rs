@@ -84,6 +84,7 @@ fn work_that_multiplies_without_end_stops_at_the_hard_bound_and_is_reported_as_s
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_call_waits_for_few_messages_however_many_senders_there_are() {
     for senders in [50, 600] {
         in_bank(as_it_is, async |bank| {

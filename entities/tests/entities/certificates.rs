@@ -32,6 +32,7 @@ fn make_certificates(folder: &Path) {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn a_url_opens_the_store_exactly_if_psql_connects_with_it() {
     let Some(mut postgres) = Postgres::start().await else { return };
     let folder = tempfile::tempdir().unwrap();

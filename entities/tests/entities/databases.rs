@@ -43,6 +43,7 @@ pub(crate) fn insert(key: &str) -> Change {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn postgres_keeps_the_contract_checks_certificates_takes_edits_and_opens_its_first_tables() {
     let Some(postgres) = Postgres::start().await else { return };
     let (url, client) = (postgres.url(), postgres.client().await);
@@ -75,6 +76,7 @@ async fn postgres_keeps_the_contract_checks_certificates_takes_edits_and_opens_i
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn the_second_tables_of_postgres_open() {
     for release in SECOND_TABLES {
         let Some(postgres) = Postgres::start().await else { return };
@@ -87,6 +89,7 @@ async fn the_second_tables_of_postgres_open() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn a_row_that_an_operator_has_locked_holds_up_no_other_key() {
     let Some(postgres) = Postgres::start().await else { return };
     let (node, operator) = (host(&postgres.url()).await, postgres.client().await);
@@ -104,6 +107,7 @@ async fn a_row_that_an_operator_has_locked_holds_up_no_other_key() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn commits_that_wait_for_a_standby_are_not_cancelled_count_among_the_connections_and_give_them_back() {
     let Some(postgres) = Postgres::start().await else { return };
     let Some(pooler) = postgres.pooler("pool_mode=transaction").await else { return };
@@ -144,6 +148,7 @@ async fn commits_that_wait_for_a_standby_are_not_cancelled_count_among_the_conne
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn a_host_goes_on_at_the_promoted_standby_and_after_its_only_server_was_silent() {
     let Some(mut primary) = Postgres::start().await else { return };
     let (standby, relay) = (primary.standby().await, Relay::start(primary.port()).await);
@@ -172,6 +177,7 @@ async fn a_host_goes_on_at_the_promoted_standby_and_after_its_only_server_was_si
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn a_store_does_not_return_to_a_former_primary() {
     let Some(mut primary) = Postgres::start().await else { return };
     drop(Store::open(&primary.url()).await.unwrap());
@@ -218,6 +224,7 @@ impl Handle<Compute> for Sum {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn an_open_import_a_busy_thread_and_a_reload_leave_other_writes_alone_and_durable() {
     let Some(mut postgres) = Postgres::start().await else { return };
     let (store, operator) = (Store::open(&postgres.url()).await.unwrap(), postgres.client().await);
@@ -258,6 +265,7 @@ async fn join_with(seed: &Node, url: &str) -> Node {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn a_restored_dump_is_another_store_until_all_hosts_have_moved_to_it_and_a_recreated_database_is_one_store() {
     let Some(postgres) = Postgres::start().await else { return };
     let (old, operator) = (postgres.url(), postgres.client().await);
@@ -294,6 +302,7 @@ async fn a_restored_dump_is_another_store_until_all_hosts_have_moved_to_it_and_a
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn a_page_of_keys_reads_only_its_own_rows_among_a_hundred_times_as_many() {
     let Some(postgres) = Postgres::start().await else { return };
     let (store, operator) = (Store::open(&postgres.url()).await.unwrap(), postgres.client().await);

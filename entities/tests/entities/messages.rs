@@ -130,6 +130,7 @@ fn a_message_that_has_waited_for_days_arrives_and_so_do_those_of_a_restored_send
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_message_waits_neither_for_a_busy_receiver_of_many_others_nor_for_its_busy_sender() {
     in_bank(as_it_is, async |bank| {
         let (busy, idle) = (bank.key("busy", "ada", false), |to: &str| bank.key("idle", to, true));

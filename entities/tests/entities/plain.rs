@@ -33,6 +33,7 @@ async fn check_deposits(bank: &Bank, node: usize, happen: impl Fn()) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn no_call_in_plain_json_fails_or_runs_twice_when_another_node_drains_dies_or_hangs() {
     for end in [Net::drain as fn(&Net, usize), Net::crash, Net::vanish, Net::pause] {
         // node 0 is a host, and node 3 is none

@@ -31,6 +31,7 @@ async fn partition(through: &Node, sides: [&[&NodeAddr]; 2]) {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn calls_are_linearizable_under_kills_pauses_a_partition_and_a_crash_of_the_database() {
     let Some(mut postgres) = Postgres::start().await else { return };
     let operator = cluster::node(0, None).await;

@@ -12,6 +12,7 @@ use crate::{
 };
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn behind_a_pooler_the_store_keeps_its_contract_is_durable_and_leaves_nothing_in_a_session() {
     let Some(mut postgres) = Postgres::start().await else { return };
     let operator = postgres.client().await;
@@ -46,6 +47,7 @@ async fn client(url: &str) -> Client {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn behind_a_pooler_no_statement_depends_on_what_others_have_left_in_its_session() {
     let Some(postgres) = Postgres::start().await else { return };
     let operator = postgres.client().await;
@@ -81,6 +83,7 @@ async fn behind_a_pooler_no_statement_depends_on_what_others_have_left_in_its_se
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn behind_a_pooler_that_balances_a_read_comes_from_the_primary_or_fails() {
     let Some(primary) = Postgres::start().await else { return };
     let direct = Store::open(&primary.url()).await.unwrap();
@@ -105,6 +108,7 @@ async fn behind_a_pooler_that_balances_a_read_comes_from_the_primary_or_fails() 
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn statements_use_the_connections_that_are_open_if_a_pooler_or_the_server_gives_no_more() {
     let Some(postgres) = Postgres::start().await else { return };
     let Some(pooler) = postgres.pooler("pool_mode=session\ndefault_pool_size=1").await else { return };
@@ -118,6 +122,7 @@ async fn statements_use_the_connections_that_are_open_if_a_pooler_or_the_server_
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn a_database_that_publishes_all_tables_takes_a_new_store_and_an_upgrade() {
     let Some(postgres) = Postgres::start().await else { return };
     let (url, operator) = (postgres.url(), postgres.client().await);
@@ -130,6 +135,7 @@ async fn a_database_that_publishes_all_tables_takes_a_new_store_and_an_upgrade()
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn each_connection_reads_the_file_of_passwords_and_no_error_shows_a_part_of_one() {
     let Some(postgres) = Postgres::start().await else { return };
     let (operator, file) = (postgres.client().await, tempfile::NamedTempFile::new().unwrap());

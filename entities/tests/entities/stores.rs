@@ -282,6 +282,7 @@ async fn the_first_tables_of_sqlite_open() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn the_second_tables_of_sqlite_open() {
     for release in SECOND_TABLES {
         let folder = tempfile::tempdir().unwrap();
@@ -367,6 +368,7 @@ async fn a_node_whose_builder_has_the_kind_is_not_ready_while_its_store_is_away(
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn no_write_is_acknowledged_after_the_file_of_sqlite_was_removed() {
     let folder = tempfile::tempdir().unwrap();
     let node = host(&sqlite(&folder.path().join("shop.db"))).await;

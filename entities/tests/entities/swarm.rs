@@ -168,6 +168,7 @@ fn the_check_fails_when_reads_skip_the_store() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_check_fails_when_repeats_are_not_recognized() {
     assert!(is_found(Flaw::RepeatsAreNotRecognized));
 }

@@ -64,6 +64,7 @@ fn a_write_without_a_notification_reaches_old_watchers_within_a_second_and_new_o
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_watch_has_the_last_version_within_three_seconds_of_the_end_of_its_host() {
     for end in [Net::drain as fn(&Net, usize), Net::crash, Net::vanish, Net::pause] {
         // before and after a renewal

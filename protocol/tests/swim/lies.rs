@@ -125,6 +125,7 @@ fn a_farewell_is_believed_at_once_if_the_node_confirms_it_or_is_gone() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn made_up_members_are_bounded_and_disappear() {
     for refuses in [true, false] {
         let mut world = world();
@@ -148,6 +149,7 @@ fn made_up_members_are_bounded_and_disappear() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn three_nodes_remove_hundreds_of_made_up_members_that_stay_silent() {
     for count in [250, 50, 640] {
         let mut world = World::new(3, 0, SwimConfig::default(), Network::default(), 1);

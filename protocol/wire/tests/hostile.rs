@@ -236,6 +236,7 @@ fn a_message_truncated_anywhere_is_an_error() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn copies_of_shared_values_are_bounded() {
     // 2^40 leaves as a tree: accepted as a graph, rejected as a tree
     let mut levels: Vec<(String, String)> =

@@ -120,6 +120,7 @@ fn serve_patiently(
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn a_node_leaves_while_its_server_waits_for_those_who_read_its_events() {
     for on_worker in [false, true] {
         let seed = node().await;
