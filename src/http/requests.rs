@@ -323,9 +323,6 @@ pub(super) fn refused(to: &NodeAddr, why: &SendRequestError) -> CallError {
         SendRequestError::Connect(ConnectError::Io(why)) if why.kind() == io::ErrorKind::ConnectionRefused => {
             CallError::refused(format!("{to}: connection refused"))
         }
-        SendRequestError::Response(ParseError::Version) => {
-            CallError::new(kind, format!("{to}: it does not answer in HTTP, and may speak only TLS"))
-        }
         why => CallError::new(kind, format!("{to}: {why}")),
     }
 }

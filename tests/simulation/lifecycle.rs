@@ -671,7 +671,7 @@ fn a_call_on_all_members_leaves_out_one_that_drains_only_once_it_has_left() {
             let errors = tokio::join!(
                 async { group.call_each::<String>("status", "get", ("sid",)).await.unwrap().errors },
                 async { group.comm().send(("sid",), &chinwag::Remote::new("status", "get")).await.unwrap().errors },
-                async { group.status().heap_total().await.unwrap().errors },
+                async { group.status().counts().await.unwrap().errors },
                 async { group.actor::<Note>("sink", "note").all().send(Note(0, Vec::new())).await.unwrap().errors },
             );
             for errors in <[_; 4]>::from(errors) {

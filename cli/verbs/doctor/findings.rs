@@ -44,13 +44,17 @@ pub(super) fn remedy_for_access(why: &CallError) -> Option<&'static str> {
              it, and restart it.",
         ),
         // the error has crossed the wire, where only its text tells a refused handshake from a closed port
+        ErrorKind::Unreachable
+            if why.message.contains("does not speak TLS") || why.message.contains("requires TLS") =>
+        {
+            Some(
+                "Nodes with TLS and nodes without it cannot call each other. Undo the change on the restarted nodes, and then change all \
+             nodes at once, as docs/secrets.md describes.",
+            )
+        }
         ErrorKind::Unreachable if why.message.contains("certificate") => {
             Some("Renew or correct the certificate. The node reads the new files by itself.")
         }
-        _ if why.message.contains("does not speak TLS") || why.message.contains("may speak only TLS") => Some(
-            "Nodes with TLS and nodes without it cannot call each other. Undo the change on the restarted nodes, and then change all \
-             nodes at once, as docs/secrets.md describes.",
-        ),
         _ => None,
     }
 }
