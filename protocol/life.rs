@@ -240,13 +240,14 @@ impl Lives {
     /// Returns how many milliseconds a peer's clock is ahead of this node's, as far as that matters.
     fn ahead(&self, start: i64) -> i64 {
         let ahead = start.saturating_sub(self.start);
-        // Small differences do not matter. Nor does a clock that is far behind, because a node whose clock is far ahead is not admitted.
-        if ahead.unsigned_abs() < MINUTE || ahead < -STATED.cast_signed() { 0 } else { ahead }
+        if ahead.unsigned_abs() < MINUTE { 0 } else { ahead }
     }
 
     /// Returns how far the median of these clocks and this node's own is ahead of the latter.
     fn median_of(&self, starts: impl Iterator<Item = i64>) -> i64 {
-        let mut clocks: Vec<i64> = starts.map(|start| self.ahead(start)).chain([0]).collect();
+        // A clock that is far behind is wrong, because a node whose clock is far ahead is not admitted. It confirms no other.
+        let voting = starts.filter(|start| start.saturating_sub(self.start) >= -STATED.cast_signed());
+        let mut clocks: Vec<i64> = voting.map(|start| self.ahead(start)).chain([0]).collect();
         clocks.sort_unstable();
         // Of two medians the later one counts, so that a newcomer whose clock is behind believes its seed.
         clocks[clocks.len() / 2]
