@@ -184,7 +184,7 @@ impl Joining {
     }
 
     /// Returns the nodes of a list that are tried next: all, or a [`SAMPLE`]. Half of it are those at which a node is most likely to
-    /// run, and the others are drawn at random. `describe` returns the name of a node, and whether it is a member.
+    /// run, and the others are drawn at random. `describe` returns the name of a node, and whether it is or was a member.
     pub fn sample<T: Clone>(&self, list: &[T], describe: impl Fn(&T) -> (String, bool), chance: &mut Chance) -> Vec<T> {
         if list.len() <= SAMPLE {
             return list.to_vec();

@@ -6,7 +6,6 @@ use chinwag_protocol::{
     call::{Call, CallError, ErrorKind},
     identity::{Gid, Nid, NodeAddr},
     join::{Lead, Report},
-    swim::Status,
 };
 
 use super::{state::SharedMembership, wire};
@@ -25,8 +24,8 @@ pub(super) async fn sample(
     if let Some(function) = state.seeds.given().get(place).filter(|seed| seed.is_function()) {
         membership.observe(state.now(), &Lead::Name(function.to_string()), &listed);
     }
-    let describe =
-        |(key, seed): &(Nid, Seed)| (seed.to_string(), membership.swim.status(key).is_some_and(Status::is_known));
+    // a former member may have restarted as another cluster, which only a look at the seeds finds
+    let describe = |(key, seed): &(Nid, Seed)| (seed.to_string(), membership.swim.status(key).is_some());
     let sample = state.chance(|chance| membership.joining.sample(&nodes, describe, chance));
     let seeds = sample.iter().map(|(_, seed)| seed.clone()).collect();
     state.seeds.note_sample(place, sample);
