@@ -237,7 +237,8 @@ impl Gossip {
             if outcome == Outcome::Unsupported && !matches!(method, Method::Recv | Method::Enter) {
                 group.note_reference_node(to, &entry.members);
             }
-            if outcome == Outcome::Refused {
+            let lacks_group = reply.as_ref().is_err_and(|why| why.is_refused_as(&ErrorKind::UnknownGroup));
+            if outcome == Outcome::Refused || lacks_group {
                 group.forget_offerer(to);
             }
             let awaits_receipt = group.awaits_receipt(token);
