@@ -148,12 +148,14 @@ impl Gossip {
         for gid in gids {
             // A group that is put again under this name is another group, which this node did not found.
             self.shared.founded.borrow_mut().retain(|founded| founded != gid);
+            let mut overtakers = Vec::new();
             if let Some(group) = self.shared.groups.borrow_mut().get_mut(gid) {
+                overtakers = group.flow.order().overtakers();
                 for rumor in std::mem::take(&mut group.flow).into_rumors() {
                     self.perform_received(gid, group, &Default::default(), rumor);
                 }
             }
-            self.shared.delete_group(gid, &self.state);
+            self.shared.delete_group(gid, overtakers, &self.state);
         }
         self.shared.is_full.set(bound_retained(&mut self.shared.groups.borrow_mut(), self.shared.most_bytes));
         self.wake();

@@ -14,7 +14,7 @@ use chinwag_protocol::{
     bounds::{Bounded, Bounds},
     identity::{Gid, Nid},
     peer::Shared,
-    rumor::{Gossip, Memory, flow::Position},
+    rumor::{Gossip, Id, Memory},
 };
 
 use crate::limits::load::Fill;
@@ -43,8 +43,8 @@ struct DeletedGroup {
     remember_until: Duration,
     bytes: usize,
     memory: Memory<Nid>,
-    /// How far this node had come with its own rumors when the group was deleted.
-    own_position: Option<Position<Nid>>,
+    /// The rumors that were performed ahead of missing ones, which must not be replayed after them.
+    overtakers: Vec<Id<Nid>>,
 }
 
 impl DeletedGroups {
@@ -53,20 +53,14 @@ impl DeletedGroups {
     }
 
     /// Remembers what the state machine of a deleted group has seen.
-    pub(crate) fn remember(
-        &mut self,
-        gid: Gid,
-        machine: Gossip<Nid, Shared>,
-        own_position: Option<Position<Nid>>,
-        now: Duration,
-    ) {
+    pub(crate) fn remember(&mut self, gid: Gid, machine: Gossip<Nid, Shared>, overtakers: Vec<Id<Nid>>, now: Duration) {
         self.sequence = self.sequence.max(machine.last_sequence());
         let remember_until = now + machine.memory_lasts();
         let memory = machine.into_memory();
-        if memory.is_empty() && own_position.is_none() {
+        if memory.is_empty() {
             return;
         }
-        let bytes = memory.bytes() + gid.as_str().len() + ENTRY_BYTES;
+        let bytes = memory.bytes() + size_of_val(&overtakers[..]) + gid.as_str().len() + ENTRY_BYTES;
         self.remove(&gid);
         let most = self.bounds.or(Bounded::DeletedGroups, usize::MAX);
         // The newest group is kept whatever its size, which its state machine bounds.
@@ -77,13 +71,11 @@ impl DeletedGroups {
         }
         self.bytes += bytes;
         self.by_age.insert((now, gid.clone()));
-        self.by_group.insert(gid, DeletedGroup { deleted_at: now, remember_until, bytes, memory, own_position });
+        self.by_group.insert(gid, DeletedGroup { deleted_at: now, remember_until, bytes, memory, overtakers });
     }
 
-    /// Returns how far this node had come with its own rumors in a deleted group.
-    pub(crate) fn own_position(&self, gid: &Gid, now: Duration) -> Option<Position<Nid>> {
-        let deleted = self.by_group.get(gid)?;
-        deleted.own_position.map(|own| Position { age: own.age + now.saturating_sub(deleted.deleted_at), ..own })
+    pub(crate) fn overtakers(&self, gid: &Gid) -> Vec<Id<Nid>> {
+        self.by_group.get(gid).map(|deleted| deleted.overtakers.clone()).unwrap_or_default()
     }
 
     /// Returns the state machine of a new group, with the memory of the deleted group of the same name.
@@ -190,7 +182,7 @@ mod tests {
         assert!(matches!(speak(&mut first), Id::Numbered { sequence: 1, .. }));
         assert!(matches!(speak(&mut first), Id::Numbered { sequence: 2, .. }));
         assert_eq!(hear(&mut first, 7, SECOND, 2 * SECOND), Answer::Fresh);
-        deleted.remember(gid(1), first, None, 3 * SECOND);
+        deleted.remember(gid(1), first, Vec::new(), 3 * SECOND);
         let mut again = deleted.restore(&gid(1), fresh());
         assert!(matches!(speak(&mut again), Id::Numbered { sequence: 3, .. }));
         assert_eq!(hear(&mut again, 7, SECOND, 4 * SECOND), Answer::Had);
@@ -206,7 +198,7 @@ mod tests {
             let mut machine = deleted.restore(&gid(number), fresh());
             let now = Duration::from_millis(number as u64);
             assert_eq!(hear(&mut machine, 1, now, now), Answer::Fresh, "{number}");
-            deleted.remember(gid(number), machine, None, now);
+            deleted.remember(gid(number), machine, Vec::new(), now);
             assert!(deleted.bytes <= MAX_BYTES, "{} bytes after {number} groups", deleted.bytes);
         }
         let now = Duration::from_millis(count as u64);

@@ -19,7 +19,7 @@ use chinwag_protocol::{
     peer::{Message, Method, Shared},
     rumor::{
         self, Answer, BroadcastError, Context, Handover, Input, Manner, Output, Place, Request, Ring, RingView, View,
-        flow::{self, Position},
+        flow,
     },
     tenure::Tenure,
 };
@@ -223,10 +223,9 @@ impl GroupGossip {
         self.machine.follow(state.now(), tenure, || state.time_of_day().cast_signed())
     }
 
-    /// Goes on counting after the own rumors of a deleted group, which no member has to take any more.
-    pub(super) fn continue_after(&mut self, now: Duration, own: Position<Nid>) {
-        self.flow.continue_after(now, own);
-        self.confirmed = own.place;
+    /// Takes the rumors that have overtaken others in a deleted group of the same name.
+    pub(super) fn recall_overtakers(&mut self, overtakers: &[RumorId]) {
+        self.flow.recall_overtakers(overtakers, &self.options.config);
     }
 
     pub(super) fn postpone(&mut self, id: &RumorId) {

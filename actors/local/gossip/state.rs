@@ -154,15 +154,13 @@ impl GossipState {
             None => rumor::Gossip::newcomer(me, life, config),
         };
         let mut deleted = self.deleted_groups.borrow_mut();
-        let own_position = deleted.own_position(gid, state.now());
+        let overtakers = deleted.overtakers(gid);
         let mut machine = deleted.restore(gid, machine).on_paths(state.paths.clone());
         if state.saving.is_some() {
             machine = machine.noting_changes();
         }
         let mut group = GroupGossip::new(self.last_instance.get(), machine, options, lives, state.settings.bounds);
-        if let Some(own) = own_position {
-            group.continue_after(state.now(), own);
-        }
+        group.recall_overtakers(&overtakers);
         Box::new(group)
     }
 
@@ -210,7 +208,7 @@ impl GossipState {
 
     /// Drops the state of a deleted group, and its timers. Senders that still wait get
     /// the replies that have arrived, or the error that the group was deleted.
-    pub(super) fn delete_group(&self, gid: &Gid, state: &NodeState) {
+    pub(super) fn delete_group(&self, gid: &Gid, overtakers: Vec<rumor::Id<Nid>>, state: &NodeState) {
         let Some(mut group) = self.groups.borrow_mut().remove(gid) else { return };
         if let Some(saving) = state.saving.as_ref().filter(|saving| !saving.is_frozen()) {
             // its messages that wait are still performed, and this is the last chance to store them as seen
@@ -220,8 +218,7 @@ impl GossipState {
         }
         let deleted = group.instance;
         self.timers.borrow_mut().cancel(deleted, &group.deadlines);
-        let own_position = group.flow.own_position(state.now(), state.nid);
-        self.deleted_groups.borrow_mut().remember(gid.clone(), group.into_machine(), own_position, state.now());
+        self.deleted_groups.borrow_mut().remember(gid.clone(), group.into_machine(), overtakers, state.now());
         self.outcomes.borrow_mut().remove_group(gid);
         let mut requests = self.requests.borrow_mut();
         if requests.len() > MAX_ORPHANED_REQUESTS {

@@ -27,6 +27,8 @@ pub struct Flow<P, T, W> {
     /// Whether an origin before the cursor waits for room in the node.
     pub(super) lacks_room: bool,
     pub(super) to_seek: Vec<Id<P>>,
+    /// The origins that have to say where a coming gap begins.
+    pub(super) to_date: Vec<P>,
     /// The origins whose missing rumor has been sought, and has not been requested since.
     pub(super) sought: BTreeSet<P>,
     pub(super) last_sought: Duration,
@@ -53,6 +55,7 @@ impl<P, T, W> Flow<P, T, W> {
             cursor: Bound::Unbounded,
             lacks_room: false,
             to_seek: Vec::new(),
+            to_date: Vec::new(),
             sought: BTreeSet::new(),
             last_sought: Duration::ZERO,
             positions: Positions::new(bounds.or(Bounded::Positions, MAX_POSITIONS)),
@@ -180,6 +183,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
     pub fn poll<M: Content>(&mut self, context: &mut Context<'_, P, M, impl Host<P, T, W>>) -> Option<Output<P, T, W>> {
         let sought = self.to_seek.pop().map(Output::Seek);
         sought
+            .or_else(|| super::ordering::ask_for_dates(context, self.to_date.pop()?))
             .or_else(|| self.poll_survey(context))
             .or_else(|| self.poll_order(context))
             .or_else(|| self.sending.as_mut()?.poll(context))
@@ -211,20 +215,6 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         }
     }
 
-    /// Returns how far this node has come with its own rumors, if it has started any.
-    pub fn own_position(&self, now: Duration, me: P) -> Option<Position<P>> {
-        let window = &self.sending.as_ref()?.window;
-        Some(Position { origin: me, place: window.next(), age: window.pause(now) }).filter(|own| own.place.previous > 0)
-    }
-
-    /// Goes on counting after the own rumors of a deleted group of the same name. A member that has missed the deletion knows that count.
-    pub fn continue_after(&mut self, now: Duration, own: Position<P>) {
-        let started = now.saturating_sub(own.age);
-        let most = self.max_milestones;
-        self.sending().window.continue_after(started, own.place);
-        self.sending().milestones.note(started, own.place, most);
-    }
-
     /// Returns the place after the last own rumor, while members can still get that rumor.
     pub fn mark(&self, now: Duration, config: &GossipConfig) -> Option<Place> {
         self.sending.as_ref()?.window.mark(now, config)
@@ -243,6 +233,14 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
     /// Returns the rumors of other origins that wait.
     pub fn order(&self) -> &Order<P, T> {
         &self.order
+    }
+
+    /// Takes the overtakers of a deleted group with the same name, so that no earlier rumor is replayed after them.
+    #[doc(hidden)]
+    pub fn recall_overtakers(&mut self, overtakers: &[Id<P>], config: &GossipConfig) {
+        for id in overtakers {
+            self.order.recall_overtaker(id, config);
+        }
     }
 
     /// Returns these rumors in order, because the group ends.

@@ -127,11 +127,17 @@ struct Done {
     sequence: u64,
     /// The rumors up to this sequence that have not come yet were reported as lost.
     lost: u64,
+    /// Whether a rumor has gone ahead of a missing one, which no later stay may replay.
+    has_overtaken: bool,
 }
 
 impl Done {
     fn counting_from(number: u64) -> Done {
         Done { number: Some(number), ..Done::default() }
+    }
+
+    fn overtaken_by(sequence: u64) -> Done {
+        Done { sequence, has_overtaken: true, ..Done::default() }
     }
 
     /// Notes that a rumor is performed, or reported as doubtful.
@@ -246,6 +252,7 @@ impl<P: Copy, T> Head<'_, P, T> {
             (None, Some(Missing::Owed)) => self.count_missing(past),
             (None, Some(Missing::Replayed) | None) => 0,
         };
+        self.done.has_overtaken |= missing == Some(Missing::Replayed);
         if missing.is_some() || lost > 0 {
             self.waiting.arrival.place.previous = 0;
             self.waiting.replayed = 0;
@@ -470,16 +477,40 @@ impl<P: Copy + Ord, T> Order<P, T> {
     }
 
     /// Takes the next rumor of a member that has left the group. It misses nothing any more, and begins each stream anew if it returns.
-    /// It only remembers which rumors have overtaken others in this way, so that no replay follows them.
+    /// It only remembers which rumors have overtaken others, so that no replay follows them.
     pub(crate) fn pop_after_stay(&mut self, now: Duration, config: &GossipConfig) -> Option<T> {
+        for done in self.done.values_mut().filter(|done| done.has_overtaken) {
+            *done = Done::overtaken_by(done.sequence);
+        }
         self.done.retain(|_, done| done.number.is_none() && done.lost == 0);
         loop {
             let origin = self.first_origin(Bound::Unbounded)?;
             let (sequence, Waiting { arrival, .. }) = self.pop(now, origin)?;
             if arrival.rumor.is_some() {
-                self.save(origin, arrival.place.life, Done { sequence, ..Done::default() }, config);
+                self.save(origin, arrival.place.life, Done::overtaken_by(sequence), config);
                 return arrival.rumor;
             }
+        }
+    }
+
+    /// Returns the last rumor of each life that has overtaken others, or does so if the group ends now.
+    #[doc(hidden)]
+    pub fn overtakers(&self) -> Vec<Id<P>> {
+        let performed = self.done.iter().filter(|(_, done)| done.has_overtaken);
+        let mut last = BTreeMap::from_iter(performed.map(|(life, done)| (*life, done.sequence)));
+        for (origin, held) in &self.held {
+            let waiting = held.rumors.iter().filter(|(_, waiting)| waiting.arrival.rumor.is_some());
+            last.extend(waiting.map(|((life, sequence), _)| ((*origin, *life), *sequence)));
+        }
+        last.into_iter()
+            .map(|((origin, incarnation), sequence)| Id::Numbered { origin, incarnation, sequence })
+            .collect()
+    }
+
+    /// Takes one of these from the order of a deleted group with the same name.
+    pub(crate) fn recall_overtaker(&mut self, id: &Id<P>, config: &GossipConfig) {
+        if let Id::Numbered { origin, incarnation, sequence } = *id {
+            self.save(origin, incarnation, Done::overtaken_by(sequence), config);
         }
     }
 

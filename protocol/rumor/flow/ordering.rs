@@ -193,6 +193,9 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
             };
             // no member may send it any more, so it needs no answer of its origin
             if position.is_some_and(is_expired) {
+                if !self.order.has_denied(origin) && !context.host.has_ended(origin, incarnation) {
+                    self.to_date.push(origin);
+                }
                 self.order.denied(&id);
             }
             let waited = context.now.saturating_sub(since);
@@ -229,8 +232,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         if has_ended {
             return is_first.then(|| Output::SeekAmongMembers(id.clone()));
         }
-        let age = context.gossip.length_of_stay(context.now)?;
-        Some(Output::Ask { to: origin, question: Question::EarlierPositions { age } })
+        ask_for_dates(context, origin)
     }
 
     /// Takes the answer to that question, and leaves the messages from before this node's entry out of the gap.
@@ -249,6 +251,15 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
             self.order.count_at_least_from(origin, record.place, knows_next, &context.gossip.config);
         }
     }
+}
+
+/// Returns the question how far an origin had come before this node's stay, unless that began before every rumor.
+pub(super) fn ask_for_dates<P: PeerId, M: Content, H, T, W>(
+    context: &Context<'_, P, M, H>,
+    origin: P,
+) -> Option<Output<P, T, W>> {
+    let age = context.gossip.length_of_stay(context.now)?;
+    Some(Output::Ask { to: origin, question: Question::EarlierPositions { age } })
 }
 
 /// Returns the sequence of a rumor in the life of its place. An origin that has had to take a later life gives one more rumor a place in

@@ -126,16 +126,6 @@ impl<P: Copy + Ord> Window<P> {
         Some(self.place(now, self.next.life, config)).filter(|place| place.previous > 0)
     }
 
-    pub(crate) const fn next(&self) -> Place {
-        self.next
-    }
-
-    /// Continues at a place, after a rumor that was `started` in a deleted group. No member is asked for that one.
-    pub(crate) const fn continue_after(&mut self, started: Duration, next: Place) {
-        self.next = next;
-        self.last_start = started;
-    }
-
     /// Returns the time since the last own rumor.
     pub fn pause(&self, now: Duration) -> Duration {
         now.saturating_sub(self.last_start)
