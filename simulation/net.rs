@@ -119,6 +119,10 @@ pub(super) struct Overrides {
 #[derive(Default)]
 pub(crate) struct RefusedTells(pub RefCell<BTreeSet<String>>);
 
+/// The messages that a ready node has refused to gossip, because they could not start in time.
+#[derive(Default)]
+pub(crate) struct TimedOutTells(pub RefCell<BTreeSet<String>>);
+
 impl Overrides {
     pub(super) fn apply(self, settings: &mut Settings) {
         if let Some(width) = self.tree_width {
@@ -376,12 +380,15 @@ impl Net {
         let gid = self.group().to_owned();
         self.0.network.event(format_args!("tell {from}"));
         let refused = self.state::<RefusedTells>();
+        let timed_out = self.state::<TimedOutTells>();
         self.0.network.spawn(async move {
             let was_ready = node.phase() == chinwag_protocol::lifecycle::Phase::Ready;
             let told = node.group(&gid).gossip().send((message.clone(),), &remote).await;
             if let Err(why) = told {
                 if !was_ready && why.kind == chinwag_protocol::call::ErrorKind::Busy {
                     refused.0.borrow_mut().insert(message);
+                } else if why.kind == chinwag_protocol::call::ErrorKind::Busy {
+                    timed_out.0.borrow_mut().insert(message);
                 }
                 log::debug!(target: "chinwag::simulation", "{node:?} could not send the message: {why}");
             }

@@ -95,8 +95,12 @@ pub(super) fn wrong_replies<'a>(net: &'a Net, history: &'a History) -> CheckFutu
     let mut polls = journal.entries.iter().filter(|entry| entry.what == Operation::Poll);
     Box::pin(ready(polls.find_map(|entry| {
         (0..net.len()).find_map(|node| {
+            let timeline = net.timeline();
+            // the caller's own answer also comes through a relay
+            let is_isolated = node == entry.process.0
+                && (0..net.len()).all(|other| other == node || timeline.are_apart(node, other, entry.start, entry.end));
             let has_fault =
-                net.timeline().faults_among(&[entry.process.0, node], entry.start, entry.end).next().is_some();
+                is_isolated || timeline.faults_among(&[entry.process.0, node], entry.start, entry.end).next().is_some();
             let sid = net.addr(node).sid();
             let answer = match &entry.result {
                 Some(Ok(Seen::Replies(replies))) if replies.values.contains_key(&sid) => Performed::Yes,

@@ -32,6 +32,10 @@ pub(crate) enum Exemption {
     ///
     /// `docs/semantics.md`: "An edit by `local.groups` stays on its node"
     RestartWasUnnoticed,
+    /// The member has stopped cleanly since the put, and has no disk.
+    ///
+    /// `docs/groups.md`: "A node that stops cleanly without a data directory leaves the groups"
+    StoppedWithoutDisk,
     /// No shared edit has replaced the private edits of this node.
     ///
     /// `docs/groups.md`: "Private edits let views differ on purpose"
@@ -62,6 +66,10 @@ pub(crate) enum Exemption {
     ///
     /// `docs/semantics.md`: "A node that is still joining does not answer for a group"
     RefusedWhileJoining,
+    /// The origin was paused while its send waited for a member, and has told the sender that it has sent nothing.
+    ///
+    /// `docs/semantics.md`: "Every call ends at its deadline"
+    SendTimedOutInPause,
     /// The rumor was sent so soon after a newcomer's entry that the drift of the clocks can make it look older.
     ///
     /// `docs/semantics.md`: "Clocks need only run at about the same rate"

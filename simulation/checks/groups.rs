@@ -11,6 +11,7 @@ use crate::{
         exemptions::Exemption,
         history::{History, Put},
     },
+    edits::chronicle::Chronicle,
     scenario::Demand,
     workloads::lies::has_left_by_a_lie,
 };
@@ -101,6 +102,11 @@ fn may_have_merged(net: &Net, history: &History, node: usize) -> bool {
     history.exempts(Exemption::ClustersMayHaveMerged, history.cluster_may_have_joined(net, node))
 }
 
+fn has_retired(net: &Net, history: &History, member: usize, put: &Put) -> bool {
+    let has_stopped = net.state::<Chronicle>().has_stopped(member, put.at);
+    history.exempts(Exemption::StoppedWithoutDisk, has_stopped && !net.has_disk(member))
+}
+
 fn refuses_others(net: &Net, history: &History, seed: usize) -> bool {
     history.exempts(Exemption::SeedClockIsBehind, net.clock_offset(seed) < -HOUR_MILLIS)
 }
@@ -178,7 +184,7 @@ pub(super) fn puts<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
                     return Some(format!("in {gid}, node {on} has node {other}, which was not put there"));
                 }
                 // without membership, no node is removed from a group
-                if named && !held && (stays || !history.watched) {
+                if named && !held && (!history.watched || stays && !has_retired(net, history, *other, put)) {
                     return Some(format!("in {gid}, node {on} misses node {other}, which is alive"));
                 }
                 if held

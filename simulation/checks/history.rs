@@ -131,6 +131,8 @@ pub(crate) struct Told {
 /// A group that was put on a node.
 #[derive(Clone, Debug)]
 pub(crate) struct Put {
+    /// When it was put.
+    pub at: Duration,
     /// The group's name.
     pub group: String,
     /// The node on which it was put.
@@ -188,6 +190,7 @@ impl History {
     pub(crate) fn put(&mut self, net: &Net, group: &str, on: usize, members: &[usize]) {
         let lives = members.iter().map(|member| net.life(*member)).collect();
         let put = Put {
+            at: net.now(),
             group: group.to_owned(),
             on,
             life: net.life(on),

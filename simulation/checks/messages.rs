@@ -17,7 +17,7 @@ use crate::{
     },
     edits::chronicle::Chronicle,
     gid,
-    net::RefusedTells,
+    net::{RefusedTells, TimedOutTells},
     workloads::{
         clients::Operation,
         handlers::{Handler, Sending},
@@ -182,11 +182,15 @@ pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckF
                             .filter(is_later)
                             .any(|later| has[node].contains(later.message.as_str()));
                     let is_unavailable = with.is_empty() || may_be_dropped;
+                    // only the origin itself can state the life that it has taken against a lie
+                    let has_lost_origin = net.state::<Chronicle>().has_crashed(told.node, told.at..told.at + SPREAD);
                     let misjudged = (history.healed + SPREAD).saturating_sub(told.at).mul_f64(history.drift);
                     !history.exempts(Exemption::HoldersHaveEnded, with.is_empty() && !has_gone_on)
                         && !history.exempts(Exemption::GapIsAwaited, may_be_dropped && !has_gone_on)
-                        && !history
-                            .exempts(Exemption::MemberLies, is_unavailable && was_lied_about(net, told.node, net.now()))
+                        && !history.exempts(
+                            Exemption::MemberLies,
+                            (is_unavailable || has_lost_origin) && was_lied_about(net, told.node, net.now()),
+                        )
                         && !history.exempts(Exemption::BeforeEntry, is_newcomer && entered >= told.at)
                         && !history.exempts(Exemption::WrongClockRate, is_newcomer && entered + misjudged >= told.at)
                         && !history.exempts(Exemption::WithinGap, is_unavailable && use_up(&mut gaps[node], &mut 1))
@@ -248,6 +252,14 @@ fn could_ask_origin(net: &Net, timeline: &Timeline, gap: &ReportedGap, began: Du
 
 fn was_refused(net: &Net, history: &History, told: &Told) -> bool {
     history.exempts(Exemption::RefusedWhileJoining, net.state::<RefusedTells>().0.borrow().contains(&*told.message))
+        || history.exempts(
+            Exemption::SendTimedOutInPause,
+            net.state::<TimedOutTells>().0.borrow().contains(&*told.message)
+                && net
+                    .timeline()
+                    .faults(told.at, told.at + DEFAULT_DEADLINE)
+                    .any(|span| span.fault == Fault::Pause(told.node)),
+        )
 }
 
 /// How many messages a node has reported as gaps in its present life.
@@ -284,7 +296,10 @@ pub(super) fn false_gaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
             };
             let is_told = is_told && could_ask;
             drop(timeline);
-            let is_due = |started: Duration| started >= began || history.exempts(Exemption::UndatedRumor, !is_told);
+            let is_due = |started: Duration| {
+                started >= began
+                    || history.exempts(Exemption::UndatedRumor, !is_told || started + history.trips() >= began)
+            };
             let is_missed = |message: &str| {
                 !heard.contains(message) && net.reach(message).curve.first().is_none_or(|(first, _)| is_due(*first))
             };

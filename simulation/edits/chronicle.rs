@@ -108,6 +108,13 @@ impl Chronicle {
         self.0.borrow().iter().any(|(at, what)| *at >= since && is_meant(what))
     }
 
+    /// Whether a node has stopped cleanly since some time.
+    pub(crate) fn has_stopped(&self, node: usize, since: Duration) -> bool {
+        let is_meant =
+            |what: &Occurrence| matches!(what, Occurrence::End { node: ended, is_clean: true } if *ended == node);
+        self.0.borrow().iter().any(|(at, what)| *at >= since && is_meant(what))
+    }
+
     /// Whether a node was killed during a time.
     pub(crate) fn has_crashed(&self, node: usize, time: Range<Duration>) -> bool {
         let is_meant =
