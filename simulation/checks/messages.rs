@@ -255,10 +255,7 @@ fn was_refused(net: &Net, history: &History, told: &Told) -> bool {
         || history.exempts(
             Exemption::SendTimedOutInPause,
             net.state::<TimedOutTells>().0.borrow().contains(&*told.message)
-                && net
-                    .timeline()
-                    .faults(told.at, told.at + DEFAULT_DEADLINE)
-                    .any(|span| span.fault == Fault::Pause(told.node)),
+                && net.state::<Chronicle>().was_paused(told.node, told.at..told.at + DEFAULT_DEADLINE),
         )
 }
 

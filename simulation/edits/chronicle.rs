@@ -115,6 +115,12 @@ impl Chronicle {
         self.0.borrow().iter().any(|(at, what)| *at >= since && is_meant(what))
     }
 
+    /// Whether a pause of a node has begun during a time.
+    pub(crate) fn was_paused(&self, node: usize, time: Range<Duration>) -> bool {
+        let is_meant = |what: &Occurrence| matches!(what, Occurrence::Fault { fault, lasts: true } if *fault == Fault::Pause(node));
+        self.0.borrow().iter().any(|(at, what)| time.contains(at) && is_meant(what))
+    }
+
     /// Whether a node was killed during a time.
     pub(crate) fn has_crashed(&self, node: usize, time: Range<Duration>) -> bool {
         let is_meant =
