@@ -593,22 +593,27 @@ fn a_returning_node_is_neither_ready_nor_listed_until_a_member_has_reached_it() 
 
 #[test]
 fn a_returning_node_that_answers_only_at_the_address_of_a_seed_is_not_listed() {
-    in_virtual_time(async |network| {
-        let mut cluster = Cluster::of(network, 3).await;
-        let mut settings = Settings::default();
-        settings.seeds.extend([(&at(1)).into(), (&at(9)).into()]);
-        cluster.nodes[2] = cluster.machines[2].start(&cluster.network, &at(3), cluster.began, settings);
-        cluster.nodes[2].ready().await.unwrap();
-        cluster.stop(1).await;
-        sleep(Duration::from_secs(2)).await;
-        cluster.nodes[1] = cluster.start(1);
-        cluster.network.unroute(&at(2));
-        cluster.network.route(&at(9), &at(2));
-        for _ in 0..400 {
-            sleep(Duration::from_millis(100)).await;
-            assert!(!sees(&cluster.nodes[2], "all", at(2).nid()).await);
-            assert_ne!(cluster.nodes[1].phase(), chinwag::Phase::Ready);
-        }
-        assert!(cluster.network.receivers_of("ping").contains(&at(9)), "the seed was checked");
-    });
+    for has_state in [true, false] {
+        in_virtual_time(async |network| {
+            let mut cluster = Cluster::of(network, 3).await;
+            let mut settings = Settings::default();
+            settings.seeds.extend([(&at(1)).into(), (&at(9)).into()]);
+            cluster.nodes[2] = cluster.machines[2].start(&cluster.network, &at(3), cluster.began, settings);
+            cluster.nodes[2].ready().await.unwrap();
+            cluster.stop(1).await;
+            sleep(Duration::from_secs(2)).await;
+            if !has_state {
+                cluster.machines[1] = Machine::default();
+            }
+            cluster.nodes[1] = cluster.start(1);
+            cluster.network.unroute(&at(2));
+            cluster.network.route(&at(9), &at(2));
+            for _ in 0..400 {
+                sleep(Duration::from_millis(100)).await;
+                assert!(!sees(&cluster.nodes[2], "all", at(2).nid()).await);
+                assert_ne!(cluster.nodes[1].phase(), chinwag::Phase::Ready);
+            }
+            assert!(cluster.network.receivers_of("ping").contains(&at(9)), "the seed was checked");
+        });
+    }
 }

@@ -118,7 +118,7 @@ pub(super) async fn join_through_member(
 }
 
 /// Checks that a seed also answers at the address that it states, under which this node is about to list it.
-async fn reach_unless_listed(state: &NodeState, stated: &NodeAddr) -> Result<(), CallError> {
+pub(super) async fn reach_unless_listed(state: &NodeState, stated: &NodeAddr) -> Result<(), CallError> {
     if state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.contains(&stated.key())) {
         return Ok(());
     }

@@ -15,8 +15,8 @@ use rand::seq::SliceRandom as _;
 
 use super::{
     actor::{ActorHandle, Membership},
-    join_through::{Through, join_through_address},
-    reaching::{at_address_or_name, sample},
+    join_through::{Through, join_through_address, reach_unless_listed},
+    reaching::{at_address_or_name, question, sample},
     state::{MembershipState, SharedMembership, Task, pause, until},
 };
 use crate::{
@@ -146,11 +146,23 @@ impl SeedWatch {
         if name == cluster { Ok(statement) } else { Err(other_name(node, &name, cluster)) }
     }
 
+    /// Returns whether the node at an address states another one, at which it does not answer. A request to join would bring it into the
+    /// cluster, even if this node went no further.
+    async fn is_hidden(&self, address: &NodeAddr) -> bool {
+        if self.membership.borrow().swim.status(&address.key()).is_some() {
+            return false;
+        }
+        let Ok(report) = question(&self.state, address).await else { return false };
+        let Ok(stated) = report.from.parse::<NodeAddr>() else { return false };
+        !stated.is_same_node(address) && reach_unless_listed(&self.state, &stated).await.is_err()
+    }
+
     async fn take_answer(&self, address: &NodeAddr, stated: Statement) {
         let standing = self.membership.borrow().swim.seed_standing(&address.key(), &stated);
         match standing {
             // Delivery fails if the node has ended.
             SeedStanding::Failed(peer) => drop(self.handle.ask(Inputs::of([Input::Heard { peer, stated }])).await),
+            SeedStanding::Apart if self.is_hidden(address).await => {}
             SeedStanding::Apart => {
                 // Two nodes that have met nobody state no ids.
                 self.state.chance(|chance| self.membership.borrow_mut().swim.found_cluster(chance));
