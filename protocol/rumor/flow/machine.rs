@@ -183,7 +183,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
     pub fn poll<M: Content>(&mut self, context: &mut Context<'_, P, M, impl Host<P, T, W>>) -> Option<Output<P, T, W>> {
         let sought = self.to_seek.pop().map(Output::Seek);
         sought
-            .or_else(|| super::ordering::ask_for_dates(context, self.to_date.pop()?))
+            .or_else(|| self.poll_dates(context))
             .or_else(|| self.poll_survey(context))
             .or_else(|| self.poll_order(context))
             .or_else(|| self.sending.as_mut()?.poll(context))

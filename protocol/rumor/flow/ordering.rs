@@ -148,6 +148,10 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         }
     }
 
+    pub(super) fn poll_dates<M: Content, H>(&mut self, context: &Context<'_, P, M, H>) -> Option<Output<P, T, W>> {
+        ask_for_dates(context, self.to_date.pop()?)
+    }
+
     pub(super) fn poll_order<M: Content>(
         &mut self,
         context: &mut Context<'_, P, M, impl Host<P, T, W>>,
@@ -254,10 +258,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
 }
 
 /// Returns the question how far an origin had come before this node's stay, unless that began before every rumor.
-pub(super) fn ask_for_dates<P: PeerId, M: Content, H, T, W>(
-    context: &Context<'_, P, M, H>,
-    origin: P,
-) -> Option<Output<P, T, W>> {
+fn ask_for_dates<P: PeerId, M: Content, H, T, W>(context: &Context<'_, P, M, H>, origin: P) -> Option<Output<P, T, W>> {
     let age = context.gossip.length_of_stay(context.now)?;
     Some(Output::Ask { to: origin, question: Question::EarlierPositions { age } })
 }
