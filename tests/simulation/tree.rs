@@ -81,7 +81,7 @@ fn by_key(net: &Net) -> Vec<usize> {
 #[test]
 #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_sum_takes_two_round_trips_and_one_request_for_each_member_of_which_the_caller_sends_64() {
-    for nodes in [large(), 2 * large()] {
+    for nodes in sized([56, 64], [600, 1_200]) {
         run(nodes, async |net, _| {
             assert_eq!(sum(&net, 0).await, (nodes, BTreeSet::new(), Duration::from_millis(100)));
             let trace = net.trace();

@@ -267,7 +267,7 @@ fn slow_handlers_of_all_zones_share_the_work_of_one_zones_callers() {
                 sink.pause(50);
             }
             let any = sinks(net, 0).any();
-            let end = net.now() + sized(5, 15) * SECOND;
+            let end = net.now() + 15 * SECOND;
             let caller = async |_| {
                 while net.now() < end {
                     if is_one_way {
