@@ -11,7 +11,7 @@ use crate::{
     wiring::node_wiring::NodeWiring,
 };
 
-/// The time that is kept for these messages if other parts use all of theirs. A guess: enough for a few round trips.
+/// The time reserved for these messages if other parts use up their time. A guess: enough for a few round trips.
 const LAST_WORDS_TIME: Duration = Duration::from_millis(500);
 
 /// How long actors stop one after the other. The rest then stop together. A guess: enough for tens of thousands.

@@ -59,7 +59,7 @@ impl Links {
     }
 }
 
-/// Lets the script from `file` require its files, and these theirs. A file that cannot be used fails only when it is required.
+/// Provides the files that a script requires, directly or indirectly. A file that cannot be used fails only when it is required.
 pub(super) async fn provide(node: &NodeHandle, file: &Path, source: &str) -> Result<(), CallError> {
     let file = file.canonicalize().unwrap_or_else(|_| file.to_owned());
     let links = Links::of(source, folder_of(&file));

@@ -394,7 +394,7 @@ impl Joining {
         }
     }
 
-    /// Like [`end_round`](Self::end_round), for a node that no probe has reached. It is not settled if a member has tried in vain.
+    /// Like [`end_round`](Self::end_round), for a node that no probe has reached. It is not settled if a call back has failed.
     #[doc(hidden)]
     pub fn end_round_unreached(&mut self, now: Duration, has_company: bool) -> Option<Duration> {
         let Some(failure) = self.unsettled.round.failed_call_back.take() else {
