@@ -212,6 +212,9 @@ impl<P: PeerId> Singleton<P> {
 
 /// How long an answer to a [`RollCall`] counts, from when it was asked for. A guess: two answers in a row may be lost, and it is little
 /// more than the others need to remove a member.
+///
+/// After a partition, the smaller side stops its instance within 5.5 s, and the larger side starts one after 4 s at the
+/// earliest, or after 2 s if its connections are refused. The difference is the overlap that the manual allows.
 pub const PRESENT: Duration = Duration::from_secs(5);
 
 /// Which members have lately answered the candidate that is chosen.

@@ -6,6 +6,8 @@
 //! | | `spread TIME RUMOR`: the node has started the rumor, and no other member may have it; its age is that at `TIME` |
 //!
 //! `RUMOR` is in the wire format, as in the answer to a pull.
+//!
+//! No other entry stores a whole rumor, because a restarted node gets all other rumors from its peers.
 
 use super::{
     entry::{Change, Entries},

@@ -22,6 +22,7 @@ pub enum Input<P> {
     /// members. It is not news to others.
     Know(P, Incarnation),
     /// An operator put this peer in a group. If it is unknown or was removed, it is now pending.
+    /// Even a failed peer is listed until a probe fails, because its next process may be about to start.
     Add(P),
     /// An operator removed this peer. It stays removed.
     Remove(P),
