@@ -72,10 +72,7 @@ pub(super) async fn run(args: StopArgs, end: End) -> Result<(), Failure> {
     };
     let kept = answer.get("notHandedOver").and_then(Value::as_object).into_iter().flat_map(Object::iter);
     let kept: BTreeMap<_, _> = kept.map(|(part, what)| (part.to_string(), what.as_str().unwrap_or_default())).collect();
-    let probe = || Call::new(Gid::local(), "status", "get", vec!["sid".into()]);
-    // a node that is stopping still answers
-    while !matches!(client.try_call(probe(), client.timeout).await, Err(why) if why.kind == ErrorKind::Unreachable || why.is_of_proxy())
-    {
+    while !has_ended(&client).await {
         if Instant::now() >= until {
             return Err(Failure::Refused(format!("{} {doing}, and has not ended yet", client.node)));
         }
@@ -96,6 +93,15 @@ pub(super) async fn run(args: StopArgs, end: End) -> Result<(), Failure> {
             Err(Failure::Refused(format!("{} has not handed over everything", client.node)))
         }
         _ => Ok(()),
+    }
+}
+
+/// Returns whether nothing listens at the node's address any more. A node that is stopping still answers, and a timeout shows nothing.
+async fn has_ended(client: &Client) -> bool {
+    let probe = Call::new(Gid::local(), "status", "get", vec!["sid".into()]);
+    match client.try_call(probe, client.timeout).await {
+        Ok(_) => false,
+        Err(why) => why.kind == ErrorKind::Unreachable || why.is_missing_behind_proxy(),
     }
 }
 

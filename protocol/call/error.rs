@@ -129,8 +129,8 @@ const REFUSED_CODE: &str = "ECONNREFUSED";
 /// The key of a cause that says whether the call was performed.
 const PERFORMED_KEY: &str = "performed";
 
-/// How the error of a call begins that a proxy has answered.
-const PROXY_PREFIX: &str = "a proxy has answered for";
+/// The key of a cause that has the HTTP status with which a proxy has answered.
+const PROXY_STATUS_KEY: &str = "proxyStatus";
 
 /// The key under which a cause that is no object stands beside [`PERFORMED_KEY`].
 const PERFORMED_CAUSE: &str = "performedCause";
@@ -321,15 +321,18 @@ impl CallError {
 
     /// Returns the error of a call that a proxy has answered with this status, because it has lost the node or does not reach it.
     #[doc(hidden)]
-    pub fn of_proxy(node: &dyn std::fmt::Display, status: &dyn std::fmt::Display) -> CallError {
+    pub fn of_proxy(node: &dyn std::fmt::Display, status: u16, reason: &str) -> CallError {
+        let cause = Value::Object([(PROXY_STATUS_KEY, Value::from(f64::from(status)))].into_iter().collect());
         // the proxy may have passed the request on before it lost the node
-        CallError::new(ErrorKind::Interrupted, format!("{PROXY_PREFIX} {node}: {status}"))
+        CallError::new(ErrorKind::Interrupted, format!("a proxy has answered for {node}: {status} {reason}"))
+            .caused_by(cause)
     }
 
-    /// Returns whether [`of_proxy`](Self::of_proxy) has made this error.
+    /// Returns whether a proxy has found no node behind it. Its status 504 does not say so: the node may only be slow.
     #[doc(hidden)]
-    pub fn is_of_proxy(&self) -> bool {
-        self.kind == ErrorKind::Interrupted && self.message.starts_with(PROXY_PREFIX)
+    pub fn is_missing_behind_proxy(&self) -> bool {
+        let status = self.cause.get(PROXY_STATUS_KEY).and_then(Value::as_f64);
+        self.kind == ErrorKind::Interrupted && matches!(status, Some(502.0 | 503.0))
     }
 
     /// Returns whether the error is an answer of the node that was called. See [`ErrorKind::is_answer`].

@@ -187,10 +187,11 @@ impl Requests {
         let headers = || headers(call, deadline);
         let sending = signer::send(signer, exchange, to, head, headers, body, self.bounds.limits.bytes);
         let mut response = sending.await.map_err(|why| refused(to, &why))?;
-        if matches!(response.status().as_u16(), 502..=504) && !response.headers().contains_key(&VERSION) {
-            return Err(CallError::of_proxy(to, &response.status()));
+        let status = response.status();
+        if matches!(status.as_u16(), 502..=504) && !response.headers().contains_key(&VERSION) {
+            return Err(CallError::of_proxy(to, status.as_u16(), status.canonical_reason().unwrap_or_default()));
         }
-        *is_chinwag = response.status().is_success() && response.headers().contains_key(&VERSION);
+        *is_chinwag = status.is_success() && response.headers().contains_key(&VERSION);
         let announced = response.headers().get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
         let answer = AnswerBytes::read(&mut response, announced, to, &self.bounds.of(call)).await?;
         exchange.complete(response.headers());

@@ -25,7 +25,7 @@ async fn the_error_of_a_proxy_counts_as_a_broken_connection() {
         let proxy = sidecar(&dead, status);
         let why = node.comm().send((), &Remote::new("counter", "count").on(dead)).await.unwrap_err();
         assert_eq!((&why.kind, why.performed()), (&ErrorKind::Interrupted, Performed::Unknown), "{why}");
-        assert!(why.message.contains(status.as_str()) && why.is_of_proxy() && !why.is_answer(), "{why}");
+        assert!(why.message.contains(&status.to_string()) && !why.is_answer(), "{why}");
         proxy.stop(false).await;
     }
     node.stop().await;

@@ -6,10 +6,15 @@ use std::{
     io::{Read as _, Write as _},
     net::TcpStream,
     pin::pin,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
 };
 
 use actix::{Actor, Context, Handler, Message};
-use chinwag::{Node, NodeAddr, Offer, Phase};
+use actix_web::{App, HttpRequest, HttpResponse, HttpServer, http::StatusCode, web};
+use chinwag::{Node, NodeAddr, Offer, Phase, Value, protocol::wire};
 use futures_util::{FutureExt as _, future::join_all};
 use serde::{Deserialize, Serialize};
 
@@ -96,6 +101,34 @@ async fn the_last_holder_of_values_refuses_a_replicated_write_and_its_drain_says
     assert!(!is_written && said.contains("no other member"), "{said}");
     let (has_ended, said) = command(last, "drain").await;
     assert!(has_ended && said.contains("not handed over, values: the values of town"), "{said}");
+}
+
+#[actix::test]
+async fn stop_and_drain_behind_a_proxy_take_no_timeout_for_the_end_of_the_node() {
+    const TIMEOUTS: usize = 3;
+    for (verb, gone) in [("stop", StatusCode::BAD_GATEWAY), ("drain", StatusCode::SERVICE_UNAVAILABLE)] {
+        let probes = Arc::new(AtomicUsize::new(0));
+        let counted = probes.clone();
+        let proxy = move |request: HttpRequest, body: String| {
+            let response = if !request.path().ends_with("/get") || !body.contains("sid") {
+                let answer = wire::encode(&Value::from(vec![Value::Null, Value::Null]));
+                HttpResponse::Ok().body(answer)
+            } else if counted.fetch_add(1, Ordering::SeqCst) < TIMEOUTS {
+                HttpResponse::GatewayTimeout().finish()
+            } else {
+                HttpResponse::new(gone)
+            };
+            std::future::ready(response)
+        };
+        let address = free();
+        let server = HttpServer::new(move || App::new().default_service(web::to(proxy.clone())));
+        let server = server.workers(1).disable_signals().bind(("127.0.0.1", address.port())).unwrap().run();
+        let handle = server.handle();
+        actix::spawn(server);
+        assert_eq!(command(&address, verb).await, (true, format!("{address} has ended\n")));
+        assert_eq!(probes.load(Ordering::SeqCst), TIMEOUTS + 1);
+        handle.stop(false).await;
+    }
 }
 
 #[tokio::test]
