@@ -92,7 +92,7 @@ pub(super) struct UpArgs {
     /// Number of zones, to which the nodes are dealt in turn; the first node then starts the rumor
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=1000))]
     zones: Option<u16>,
-    /// Show the dashboard of the first node in a browser
+    /// Show the dashboard of the first node in a browser, unless --once ends the nodes
     #[arg(long)]
     ui: bool,
     /// How long the nodes may take to start, all together, up to 10m

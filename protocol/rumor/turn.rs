@@ -15,6 +15,13 @@ pub(crate) struct Turn<'a, P, M> {
     pub(super) out: &'a mut Vec<Output<P, M>>,
 }
 
+impl<P, M> Turn<'_, P, M> {
+    /// Returns whether this node reaches its peers over links, which lose nothing and take time to open.
+    pub(super) fn has_links(&self) -> bool {
+        self.view.ring().is_some_and(|ring| ring.linked.is_some())
+    }
+}
+
 impl<V: ?Sized> Context<'_, V> {
     pub(super) fn turn<'t, P, M>(&'t mut self, out: &'t mut Vec<Output<P, M>>) -> Turn<'t, P, M>
     where

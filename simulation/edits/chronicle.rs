@@ -1,6 +1,11 @@
 //! What an operator can know of a run: starts, ends, faults, and edits with their answers.
 
-use std::{cell::RefCell, collections::BTreeSet, ops::Range, time::Duration};
+use std::{
+    cell::RefCell,
+    collections::BTreeSet,
+    ops::{Range, RangeBounds},
+    time::Duration,
+};
 
 use chinwag_protocol::identity::Gid;
 
@@ -102,30 +107,29 @@ impl Chronicle {
         admissions.collect()
     }
 
+    /// Whether something has occurred during a time.
+    fn has(&self, time: impl RangeBounds<Duration>, is_meant: impl Fn(&Occurrence) -> bool) -> bool {
+        self.0.borrow().iter().any(|(at, what)| time.contains(at) && is_meant(what))
+    }
+
     /// Whether a life of any other node has ended since some time.
     pub(crate) fn has_another_ended(&self, except: usize, since: Duration) -> bool {
-        let is_meant = |what: &Occurrence| matches!(what, Occurrence::End { node, .. } if *node != except);
-        self.0.borrow().iter().any(|(at, what)| *at >= since && is_meant(what))
+        self.has(since.., |what| matches!(what, Occurrence::End { node, .. } if *node != except))
     }
 
     /// Whether a node has stopped cleanly since some time.
     pub(crate) fn has_stopped(&self, node: usize, since: Duration) -> bool {
-        let is_meant =
-            |what: &Occurrence| matches!(what, Occurrence::End { node: ended, is_clean: true } if *ended == node);
-        self.0.borrow().iter().any(|(at, what)| *at >= since && is_meant(what))
+        self.has(since.., |what| matches!(what, Occurrence::End { node: ended, is_clean: true } if *ended == node))
     }
 
     /// Whether a pause of a node has begun during a time.
     pub(crate) fn was_paused(&self, node: usize, time: Range<Duration>) -> bool {
-        let is_meant = |what: &Occurrence| matches!(what, Occurrence::Fault { fault, lasts: true } if *fault == Fault::Pause(node));
-        self.0.borrow().iter().any(|(at, what)| time.contains(at) && is_meant(what))
+        self.has(time, |what| matches!(what, Occurrence::Fault { fault, lasts: true } if *fault == Fault::Pause(node)))
     }
 
     /// Whether a node was killed during a time.
     pub(crate) fn has_crashed(&self, node: usize, time: Range<Duration>) -> bool {
-        let is_meant =
-            |what: &Occurrence| matches!(what, Occurrence::End { node: ended, is_clean: false } if *ended == node);
-        self.0.borrow().iter().any(|(at, what)| time.contains(at) && is_meant(what))
+        self.has(time, |what| matches!(what, Occurrence::End { node: ended, is_clean: false } if *ended == node))
     }
 
     /// Whether an edit that began at one time has not answered by another.

@@ -420,7 +420,10 @@ impl Transport for HttpTransport {
 
     fn send(&self, to: &NodeAddr, typed: Typed, replier: Replier) {
         let length = typed.message.bytes().len();
-        let most = typed.call.limits_between_nodes(&self.requests.bounds.limits).written;
+        let limits = &self.requests.bounds.limits;
+        // most messages are short, and need no look at their method
+        let most =
+            if length <= limits.written { limits.written } else { typed.call.limits_between_nodes(limits).written };
         if length > most {
             let why = format!(
                 "{} of {to}: the message has {length} bytes, and a node writes at most {most} (--max-message)",

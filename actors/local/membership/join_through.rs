@@ -122,9 +122,14 @@ pub(super) async fn reach_unless_listed(state: &NodeState, stated: &NodeAddr) ->
     if state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.contains(&stated.key())) {
         return Ok(());
     }
-    let ping =
-        peer::Request { from: None, stated: peer::Stated::default(), body: peer::Body::Ping(peer::Ping::default()) };
-    state.ask(stated, ping.into(), state.patience(stated).long_timeout()).await.map(drop)
+    ping_anonymously(state, stated).await.map(drop)
+}
+
+/// Asks who answers at an address. The request names no sender, so that it brings this node into no cluster.
+pub(super) async fn ping_anonymously(state: &NodeState, node: &NodeAddr) -> Result<peer::Answer, CallError> {
+    let body = peer::Body::Ping(peer::Ping::default());
+    let ping = peer::Request { from: None, stated: peer::Stated::default(), body };
+    state.ask(node, ping.into(), state.patience(node).long_timeout()).await
 }
 
 fn other_node_count(state: &NodeState) -> usize {

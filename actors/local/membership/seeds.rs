@@ -7,7 +7,7 @@ use chinwag_protocol::{
     call::CallError,
     identity::NodeAddr,
     join::{Lead, MAX_CANDIDATES, other_name},
-    peer::{self, Body, Ping, Stated},
+    peer::{self, Stated},
     swim::{Input, SeedStanding, Statement},
 };
 use futures_util::future::{join, join_all};
@@ -15,7 +15,7 @@ use rand::seq::SliceRandom as _;
 
 use super::{
     actor::{ActorHandle, Membership},
-    join_through::{Through, join_through_address, reach_unless_listed},
+    join_through::{Through, join_through_address, ping_anonymously, reach_unless_listed},
     reaching::{at_address_or_name, question, sample},
     state::{MembershipState, SharedMembership, Task, pause, until},
 };
@@ -129,16 +129,14 @@ impl SeedWatch {
 
     /// Asks who answers at an address.
     async fn ping(&self, node: &NodeAddr) -> Result<Statement, CallError> {
-        let ping = peer::Request { from: None, stated: Stated::default(), body: Body::Ping(Ping::default()) };
         let state = &self.state;
         let cluster = self.state.settings.membership.cluster.as_str();
-        let Stated { statement, name, .. } =
-            match state.ask(node, ping.into(), state.patience(node).long_timeout()).await {
-                Ok(peer::Answer::Pong(pong)) => pong.stated,
-                Ok(_) => return Err(CallError::other("it is no node")),
-                Err(why) if why.lacks_method() => return Ok(Statement::default()),
-                Err(why) => return Err(why),
-            };
+        let Stated { statement, name, .. } = match ping_anonymously(state, node).await {
+            Ok(peer::Answer::Pong(pong)) => pong.stated,
+            Ok(_) => return Err(CallError::other("it is no node")),
+            Err(why) if why.lacks_method() => return Ok(Statement::default()),
+            Err(why) => return Err(why),
+        };
         if statement.incarnation.life == state.standing.life() {
             // a balancer may choose another node next time
             state.transport.disconnect(node);

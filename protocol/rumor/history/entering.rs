@@ -44,10 +44,6 @@ const ROUNDS: u32 = 3;
 /// entry.
 const PAGES: usize = 4;
 
-fn has_links<P: PeerId, M>(turn: &Turn<'_, P, M>) -> bool {
-    turn.view.ring().is_some_and(|ring| ring.linked.is_some())
-}
-
 impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Returns whether the age of a push may leave out a wait, so that only the sponsor can tell whether it is old. One of an earlier release
     /// may have waited at its sender until this process opened its port, and any may have waited while this process was paused.
@@ -113,7 +109,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             history: Cursors::default(),
         }));
         turn.out.push(Output::Timer { after: self.entry_round(), timer: Timer::Entry });
-        self.ask_candidates(if has_links(turn) { LINKED_PEERS_ASKED_FIRST } else { PEERS_ASKED_FIRST }, turn.out);
+        self.ask_candidates(if turn.has_links() { LINKED_PEERS_ASKED_FIRST } else { PEERS_ASKED_FIRST }, turn.out);
     }
 
     /// A node that is still joining is about to learn of members, and so is one whose driver has made no [promise](Self::promise).
@@ -227,7 +223,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             return self.finish_entry(turn);
         }
         // a link loses nothing, so a second request would only wait behind the first
-        let has_links = has_links(turn);
+        let has_links = turn.has_links();
         let is_under_way = |at| has_links && inquiry.open.iter().any(|open| open.to == at);
         let silent =
             Vec::from_iter((0..inquiry.asked).filter(|at| !inquiry.candidates[*at].done && !is_under_way(*at)));

@@ -165,7 +165,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 let sent = Duration::from_micros(self.schedule.compared.max(0).unsigned_abs());
                 let paths = self.paths();
                 // the peer was drawn from all, and may have had no link
-                let has_links = turn.view.ring().is_some_and(|ring| ring.linked.is_some());
+                let has_links = turn.has_links();
                 paths.note_round_trip(turn.now, from, sent, paths.patience(Some(from)).opening() * has_links.into());
                 self.resume = None;
                 self.schedule.note_agreement();
