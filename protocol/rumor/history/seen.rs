@@ -467,8 +467,10 @@ impl<P: Copy + Ord> Seen<P> {
         if sequence == 0 || self.superseded(key.0, key.1, config) {
             return Mark::Seen;
         }
-        if self.lives.len() >= config.past_origins {
-            self.forget_origins(expiry_limit(now, config));
+        // The age of a restored life rests on a clock that may have been set ahead, so this process waits out the retention itself.
+        let expired = expiry_limit(now, config);
+        if self.lives.len() >= config.past_origins && expired > 0 {
+            self.forget_origins(expired);
         }
         if self.lives.len() >= config.origins.max(1) && !self.make_room(now, config) {
             return Mark::Full;
