@@ -157,7 +157,9 @@ pub enum LatencyError {
     #[error("the standard deviation of a latency's logarithm is 0 to 3, not {0}")]
     Sigma(f64),
     /// The text has none of the known forms.
-    #[error("unknown latency {0:?}: expected \"constant:MS\", \"uniform:MS..MS\" or \"lognormal:MS,SIGMA\"")]
+    #[error(
+        "unknown latency {0:?}: expected \"constant:MS\", \"uniform:MS..MS\" or \"lognormal:MS,SIGMA\", in whole milliseconds"
+    )]
     Unknown(String),
 }
 

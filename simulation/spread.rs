@@ -262,12 +262,14 @@ impl Spread {
             runs.iter().filter_map(|run| Some(run.convergence?.as_secs_f64() * 1_000.0 / latency)).collect();
         latencies.sort_by(f64::total_cmp);
         let payloads = mean(&|run| run.payloads as f64);
+        let receivers = mean(&|run| run.reached.saturating_sub(1).into());
         let converged = Percentiles::of(&latencies);
         Report {
             nodes: self.nodes,
             runs: runs.len(),
             seed: self.seed,
             loss: self.loss,
+            silent: self.silent,
             latency: self.latency.to_string(),
             zones: self.zones,
             crossings: self.zones.map(|_| mean(&|run| run.crossings as f64)),
@@ -278,7 +280,7 @@ impl Spread {
             incomplete_runs: runs.iter().filter(|run| run.convergence.is_none()).count(),
             payloads_per_node: payloads / nodes,
             requests_per_node: mean(&|run| run.requests as f64) / nodes,
-            rmr: (self.nodes > 1).then(|| payloads / (nodes - 1.0) - 1.0),
+            rmr: (receivers > 0.0).then(|| payloads / receivers - 1.0),
             ldh: mean(&|run| run.last_hop.into()),
             mean_delay_latencies: mean(&|run| run.mean_delay().as_secs_f64() * 1_000.0 / latency),
             convergence_ticks: converged.as_ref().map(|converged| converged.mean / TICK),
@@ -301,6 +303,8 @@ pub struct Report {
     pub seed: u64,
     /// The share of transmissions that were lost.
     pub loss: f64,
+    /// The share of the nodes that vanished just before the send.
+    pub silent: f64,
     /// The latency of messages.
     pub latency: String,
     /// The zones.
@@ -323,7 +327,7 @@ pub struct Report {
     pub payloads_per_node: f64,
     /// The number of requests without idle comparisons, per node.
     pub requests_per_node: f64,
-    /// Relative message redundancy: payload messages / (nodes - 1) - 1. `None` for one node.
+    /// Relative message redundancy: payload messages / (nodes reached - 1) - 1, over all runs. `None` if the rumor never left its origin.
     pub rmr: Option<f64>,
     /// The mean of the last delivery hop.
     pub ldh: f64,

@@ -23,6 +23,9 @@ const RUMOR_ARGUMENTS: [&str; 11] =
 /// The arguments that conflict with a comparison of rumors.
 const COMPARISON_CONFLICTS: [&str; 3] = ["membership", "trace", "html"];
 
+/// The default latency between zones.
+const ZONE_LATENCY: Latency = Latency::Constant(40);
+
 /// Extensions from which other programs conclude how to open a file.
 const FORMATS: [&str; 13] =
     ["svg", "html", "png", "jpg", "jpeg", "gif", "webp", "bmp", "tiff", "pdf", "eps", "gz", "zip"];
@@ -40,7 +43,7 @@ pub(crate) struct SimulateArgs {
     /// Number of nodes
     #[arg(long, default_value_t = 100, allow_negative_numbers = true)]
     pub(super) nodes: usize,
-    /// Number of peers that a rumor is first sent to: a number, log, log+N, sqrt, all
+    /// Number of peers that a rumor is first sent to: a number, or log, log+N, sqrt or all of the nodes that the sender knows
     #[arg(long, default_value = "log", value_parser = values::word::<Fanout>)]
     pub(super) fanout: Fanout,
     /// Size of the message
@@ -57,7 +60,7 @@ pub(crate) struct SimulateArgs {
     #[arg(long, value_name = "COUNT", allow_negative_numbers = true, conflicts_with_all = ["membership", "incident", "swarm", "scenario"])]
     pub(super) zones: Option<usize>,
     /// Latency of a message from one zone to another
-    #[arg(long, value_name = "LATENCY", default_value = "constant:40", value_parser = values::word::<Latency>, requires = "zones")]
+    #[arg(long, value_name = "LATENCY", default_value_t = ZONE_LATENCY, value_parser = values::word::<Latency>, requires = "zones")]
     pub(super) zone_latency: Latency,
     /// Which nodes know each other: clique, ring, line, star, torus, hypercube, regular:K
     #[arg(long, default_value = "clique", value_parser = values::word::<Overlay>)]
@@ -118,6 +121,25 @@ pub(crate) struct SimulateArgs {
 }
 
 impl SimulateArgs {
+    /// Refuses an option that this kind of simulation would ignore. clap does not enforce `requires` if the required option conflicts with
+    /// another one that is given, as in `--kills 3 --runs 2`.
+    pub(super) fn check_requirements(&self) -> Result<(), SimulateError> {
+        let needs = |option: &str, required: &str| Err(SimulateError::Invalid(format!("{option} needs {required}")));
+        if let Some(option) = self.membership.any_given().filter(|_| !self.membership.membership) {
+            return needs(option, "--membership");
+        }
+        if self.formed && self.incident.is_none() {
+            return needs("--formed", "--incident");
+        }
+        if self.kinds.0 != usual() && self.swarm.is_none() {
+            return needs("--kinds", "--swarm");
+        }
+        if self.zone_latency != ZONE_LATENCY && self.zones.is_none() {
+            return needs("--zone-latency", "--zones");
+        }
+        Ok(())
+    }
+
     /// What is to be written down of the first run.
     pub(super) fn tracing(&self) -> Tracing {
         if self.html.is_some() { Tracing::Recording } else { self.trace.is_some().into() }
@@ -235,6 +257,19 @@ fn seconds(text: &str) -> Result<Duration, String> {
 }
 
 impl MembershipArgs {
+    /// Returns one of the options of this experiment that is given.
+    fn any_given(&self) -> Option<&'static str> {
+        let options = [
+            ("--kills", self.kills.is_some()),
+            ("--death", self.death.is_some()),
+            ("--periods", self.periods.is_some()),
+            ("--seconds", self.seconds.is_some()),
+            ("--protocol-period", self.protocol_period.is_some()),
+            ("--pause", self.pause.is_some()),
+        ];
+        options.into_iter().find_map(|(option, is_given)| is_given.then_some(option))
+    }
+
     pub(super) fn experiment(&self, args: &SimulateArgs) -> Result<Experiment, SimulateError> {
         let impossible = |why: &str| Err(SimulateError::Invalid(why.to_owned()));
         let period = self.protocol_period.unwrap_or(Duration::from_secs(1));

@@ -76,27 +76,48 @@ pub(super) struct Panel {
 }
 
 /// Plots under one title.
-pub(super) struct Panels(pub(super) String, pub(super) Vec<Panel>);
+pub(super) struct Panels {
+    pub(super) title: String,
+    /// The second line of the title.
+    pub(super) details: String,
+    pub(super) panels: Vec<Panel>,
+}
+
+/// The entries in a row of the key, and the pixels that an entry takes.
+const KEY_COLUMNS: usize = 6;
+const KEY_ENTRY_WIDTH: usize = 130;
+const KEY_ROW_HEIGHT: usize = 24;
+
+/// Returns where the sample of the line begins in this entry of the key.
+fn key_position(entry: usize) -> (i32, i32) {
+    let left = 88 + entry % KEY_COLUMNS * KEY_ENTRY_WIDTH;
+    let middle = 20 + entry / KEY_COLUMNS * KEY_ROW_HEIGHT;
+    (left as i32, middle as i32)
+}
 
 impl Picture for Panels {
     fn size(&self) -> (u32, u32) {
-        (900, 340 + 220 * self.1.len() as u32)
+        (900, 360 + 220 * self.panels.len() as u32)
     }
 
     fn draw<B: DrawingBackend>(self, root: &DrawingArea<B, Shift>) -> Result<(), DrawingError<B>> {
-        let Panels(title, panels) = &self;
-        let (key, plots) = root.margin(12, 0, 0, 0).titled(title, ("sans-serif", 18))?.split_vertically(32);
-        let mut left = 88;
+        let Panels { title, details, panels } = &self;
+        let bands = panels.first().map_or(&[][..], |panel| &panel.bands);
+        let has_theory = panels.iter().any(|panel| !panel.theory.is_empty());
+        let key_rows = (bands.len() + usize::from(has_theory)).div_ceil(KEY_COLUMNS);
+        let below_title = root.margin(12, 0, 0, 0).titled(title, ("sans-serif", 18))?.titled(details, FONT)?;
+        let (key, plots) = below_title.split_vertically((8 + key_rows * KEY_ROW_HEIGHT) as u32);
         let dashed = BLACK.stroke_width(1);
-        for Band { protocol, .. } in panels.iter().take(1).flat_map(|panel| &panel.bands) {
+        for (entry, Band { protocol, .. }) in bands.iter().enumerate() {
             let (colour, width) = style(*protocol);
-            key.draw(&PathElement::new([(left, 20), (left + 28, 20)], colour.stroke_width(width)))?;
-            key.draw(&Text::new(protocol.to_string(), (left + 36, 14), FONT))?;
-            left += 130;
+            let (left, middle) = key_position(entry);
+            key.draw(&PathElement::new([(left, middle), (left + 28, middle)], colour.stroke_width(width)))?;
+            key.draw(&Text::new(protocol.to_string(), (left + 36, middle - 6), FONT))?;
         }
-        if panels.iter().any(|panel| !panel.theory.is_empty()) {
-            key.draw(&DashedPathElement::new([(left, 20), (left + 28, 20)], 6, 5, dashed))?;
-            key.draw(&Text::new("theory of push", (left + 36, 14), FONT))?;
+        if has_theory {
+            let (left, middle) = key_position(bands.len());
+            key.draw(&DashedPathElement::new([(left, middle), (left + 28, middle)], 6, 5, dashed))?;
+            key.draw(&Text::new("theory of push", (left + 36, middle - 6), FONT))?;
         }
         for (panel, area) in panels.iter().zip(plots.split_evenly((panels.len(), 1))) {
             panel.draw(&area, dashed)?;

@@ -13,9 +13,11 @@ use serde::Serialize;
 use super::{
     args::SimulateArgs,
     bands::{self, Axis, Band, Panel},
+    frame::Line,
     output::{OutputFile, SimulateError, json, print},
     parallel::each,
     sweep::{Protocol, Setting, Sweep},
+    table::number,
 };
 
 /// The runs of one protocol with one value of the sweep.
@@ -71,7 +73,8 @@ pub(super) fn measure(args: &SimulateArgs, spread: &Spread) -> Result<ExitCode, 
             Some(setting) => by_value(&cases, protocols, setting),
             None => vec![by_time(&cases)],
         };
-        plot.draw(bands::Panels(title(spread, setting, args.runs), panels))?;
+        let details = format!("the median of {}, and the band of 80% of them", number(args.runs, "run"));
+        plot.draw(bands::Panels { title: title(spread, setting), details, panels })?;
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -118,7 +121,7 @@ fn table(cases: &[Case], setting: Option<Setting>) -> String {
     let crossings = if has_zones(cases) { "\ncrossings: the payloads that went from one zone to another" } else { "" };
     format!(
         "{table}\nlatencies: to the last node, the median of the complete runs; mean: the latencies to the average node\n\
-         requests and payloads: for each node{crossings}"
+         requests and payloads: for each node, until the last one has the rumor{crossings}"
     )
 }
 
@@ -129,7 +132,7 @@ fn has_zones(cases: &[Case]) -> bool {
 /// Returns one row for each run. Only a latency can contain a comma.
 fn rows(cases: &[Case]) -> String {
     let mut text = "protocol,nodes,overlay,fanout,payload_bytes,loss,latency,seed,reached,complete,last_ms,last_hop,requests,payloads"
-        .to_owned() + if has_zones(cases) { ",crossings,mean_ms,silent\n" } else { ",mean_ms,silent\n" };
+        .to_owned() + if has_zones(cases) { ",crossings,mean_ms,silent,zones,zone_latency\n" } else { ",mean_ms,silent\n" };
     for Case { protocol, spread, runs, .. } in cases {
         let Spread { nodes, overlay, fanout, payload_bytes, loss, latency, .. } = spread;
         for (number, run) in (0..).zip(runs) {
@@ -138,11 +141,12 @@ fn rows(cases: &[Case]) -> String {
             let complete = run.convergence.is_some();
             let last = run.curve.last().map_or(0, |(at, _)| at.as_millis());
             let crossings = spread.zones.map(|_| format!(",{}", run.crossings)).unwrap_or_default();
+            let zones = spread.zones.map(|zones| format!(",{},\"{}\"", zones.count, zones.latency)).unwrap_or_default();
             // writing to a string cannot fail
             let _ = writeln!(
                 text,
                 "{protocol},{nodes},{overlay},{fanout},{payload_bytes},{loss},\"{latency}\",{seed},{reached},{complete},{last},\
-                 {last_hop},{requests},{payloads}{crossings},{:.2},{}",
+                 {last_hop},{requests},{payloads}{crossings},{:.2},{}{zones}",
                 run.mean_delay().as_secs_f64() * 1_000.0,
                 spread.silent
             );
@@ -151,7 +155,7 @@ fn rows(cases: &[Case]) -> String {
     text
 }
 
-fn title(spread: &Spread, varied: Option<Setting>, runs: u64) -> String {
+fn title(spread: &Spread, varied: Option<Setting>) -> String {
     let fixed = [
         (Setting::Nodes, format!("{} nodes", spread.nodes)),
         (Setting::Fanout, format!("fan-out {}", spread.fanout)),
@@ -159,12 +163,14 @@ fn title(spread: &Spread, varied: Option<Setting>, runs: u64) -> String {
     ];
     let fixed: Vec<String> =
         fixed.into_iter().filter(|(setting, _)| Some(*setting) != varied).map(|(_, text)| text).collect();
-    format!(
-        "{}, {}, latency {}: the median of {runs} runs, and the band of 80% of them",
-        fixed.join(", "),
-        spread.zones.map_or_else(|| spread.overlay.to_string(), |zones| format!("{} zones", zones.count)),
-        spread.zones.map_or(spread.latency, |zones| zones.latency)
-    )
+    let zones = spread.zones.map(|zones| format!(", {} between {} zones", zones.latency, zones.count));
+    format!("{}, {}, latency {}{}", fixed.join(", "), spread.overlay, spread.latency, zones.unwrap_or_default())
+}
+
+/// Returns the theory's line through the cases of a sweep. A single point makes no line.
+fn theory_line(cases: &[Case], point: impl Fn(&Case) -> (f64, f64)) -> Line {
+    let line: Line = cases.iter().filter(|case| has_theory(case)).map(point).collect();
+    if line.len() > 1 { line } else { Line::new() }
 }
 
 /// Returns whether the theory describes a case.
@@ -195,7 +201,7 @@ fn by_value(cases: &[Case], protocols: &[Protocol], setting: Setting) -> Vec<Pan
         100.0 * f64::from(run.reached) / spread.living() as f64
     });
     let limit = |case: &Case| (case.value, 100.0 * theory::limit(fanout(&case.spread), case.spread.loss));
-    reached.theory = cases.iter().filter(|case| has_theory(case)).map(limit).collect();
+    reached.theory = theory_line(cases, limit);
     let payloads =
         panel(Axis::logarithmic("payloads for each node"), |spread, run| run.payloads as f64 / spread.nodes as f64);
     let share = |case: &Case| {
@@ -209,9 +215,9 @@ fn by_value(cases: &[Case], protocols: &[Protocol], setting: Setting) -> Vec<Pan
     };
     let complete = Panel {
         x: reached.x,
-        y: Axis::linear("% of runs complete; theory exp(-e^-c)"),
+        y: Axis::linear("% of runs complete"),
         bands: protocols.iter().map(band).collect(),
-        theory: cases.iter().filter(|case| has_theory(case)).map(everybody).collect(),
+        theory: theory_line(cases, everybody),
     };
     let crossings =
         has_zones(cases).then(|| panel(Axis::linear("payloads between zones"), |_, run| run.crossings as f64));

@@ -30,18 +30,22 @@ use crate::system::ending::fail;
 
 /// Runs the command. The exit code is 2 for invalid arguments, and 1 for failures.
 pub(super) fn run(args: &SimulateArgs) -> ExitCode {
-    let done = match (&args.scenario, args.swarm, args.incident) {
-        _ if args.membership.membership => membership::measure(args),
-        (Some(file), ..) => scenarios::replay(args, file),
-        (None, Some(seeds), _) => scenarios::swarm(args, seeds),
-        (None, None, Some(incident)) => drill::measure(args, incident),
-        (None, None, None) => rumor::measure(args),
-    };
-    done.unwrap_or_else(|refusal| match refusal {
+    simulate(args).unwrap_or_else(|refusal| match refusal {
         SimulateError::Invalid(why) => {
             let _ = writeln!(io::stderr(), "error: {why}");
             ExitCode::from(2)
         }
         SimulateError::Failed(why) => fail(&why),
     })
+}
+
+fn simulate(args: &SimulateArgs) -> Result<ExitCode, SimulateError> {
+    args.check_requirements()?;
+    match (&args.scenario, args.swarm, args.incident) {
+        _ if args.membership.membership => membership::measure(args),
+        (Some(file), ..) => scenarios::replay(args, file),
+        (None, Some(seeds), _) => scenarios::swarm(args, seeds),
+        (None, None, Some(incident)) => drill::measure(args, incident),
+        (None, None, None) => rumor::measure(args),
+    }
 }

@@ -4,6 +4,7 @@
 //! the others, it is logarithmic, and shows both.
 
 use chinwag_simulation::{
+    Overlay,
     spread::{Report, Run, Spread, TICK, TICKS},
     theory,
 };
@@ -39,7 +40,12 @@ pub(super) fn of_runs(spread: &Spread, runs: &[Run], report: &Report) -> Plot {
         line.extend(line.last().map(|(_, share)| (longest, *share)));
     }
     let named = spread.fanout.to_string();
-    let named = if named == fanout.to_string() { named } else { format!("{named} ({fanout})") };
+    // on other overlays, the number depends on each node's neighbours
+    let named = if named == fanout.to_string() || spread.overlay != Overlay::Clique {
+        named
+    } else {
+        format!("{named} ({fanout})")
+    };
     let loss = (spread.loss * 10_000.0).round() / 100.0;
     let title = format!("{}, {}, fan-out {named}, loss {loss}%", number(spread.nodes, "node"), spread.overlay);
     let details = format!(

@@ -31,7 +31,7 @@ pub(crate) struct LeaveArgs {
     #[arg(long, conflicts_with = "member")]
     failed: bool,
     /// Only those that failed at least this long ago, such as 1h
-    #[arg(long, value_name = "TIME", requires = "failed", value_parser = values::TIME)]
+    #[arg(long, value_name = "TIME", requires = "failed", conflicts_with = "member", value_parser = values::TIME)]
     older_than: Option<Duration>,
     #[command(flatten)]
     connect: ConnectArgs,

@@ -183,6 +183,12 @@ fn invalid_arguments_print_one_line() {
         (&["--kinds", "puts"], "--swarm"),
         (&["--swarm", "1", "--kinds", "rain"], "unknown kind \"rain\""),
         (&["--kills", "3"], "--membership"),
+        (&["--kills", "3", "--runs", "2"], "--kills needs --membership"),
+        (&["--seconds", "3", "--protocol", "push"], "--seconds needs --membership"),
+        (&["--kinds", "puts", "--nodes", "5"], "--kinds needs --swarm"),
+        (&["--formed", "--runs", "2"], "--formed needs --incident"),
+        (&["--zone-latency", "constant:9", "--membership"], "--zone-latency needs --zones"),
+        (&["--latency", "constant:0.5"], "whole milliseconds"),
         (&["--death", "silent"], "--membership"),
         (&["--periods", "3"], "--membership"),
         (&["--pause", "1s", "--pause-every", "5s", "--paused", "0.1"], "--membership"),
@@ -383,4 +389,31 @@ fn a_sweep_prints_each_case_writes_each_run_and_plots_each_protocol() {
 
     let (code, _, error) = simulate(&["--sweep", "loss=0.5..1"]);
     assert!(code == Some(2) && error.contains("less than 1"), "{error}");
+}
+
+#[test]
+fn a_comparison_states_its_settings_and_counts_redundancy_among_the_nodes_reached() {
+    let [csv, plot] = ["zones.csv", "all.svg"].map(|name| file(name).to_string_lossy().into_owned());
+    let few = ["--nodes", "20", "--runs", "3"];
+    let (_, out, _) =
+        simulate(&[&few[..], &["--protocol", "push", "--fanout", "1", "--sweep", "silent=0,10%", "--json"]].concat());
+    let cases: Vec<Value> = serde_json::from_str(&out).unwrap();
+    assert_eq!(Vec::from_iter(cases.iter().map(|case| case["silent"].as_f64().unwrap())), [0.0, 0.1]);
+    // each node that is reached sends one payload, and the last one's is redundant
+    let reached = 20.0 * cases[0]["coverage"].as_f64().unwrap();
+    assert!(reached < 20.0 && (cases[0]["rmr"].as_f64().unwrap() - 1.0 / (reached - 1.0)).abs() < 1e-9, "{out}");
+
+    simulate(&[&few[..], &["--protocol", "push", "--zones", "2", "--csv", &csv]].concat());
+    let rows = std::fs::read_to_string(&csv).unwrap();
+    assert!(rows.contains(",zones,zone_latency\n") && rows.ends_with(",2,\"constant:40\"\n"), "{rows}");
+
+    let all = "chinwag,epidemic,no-zones,push,push-rounds,push-pull,mongering,plumtree,flood";
+    simulate(&[&few[..], &["--protocol", all, "--plot", &plot]].concat());
+    let picture = std::fs::read_to_string(&plot).unwrap();
+    for label in all.split(',').chain(["theory of push"]) {
+        let (before, _) = picture.split_once(&format!(">\n{label}\n</text>")).expect(label);
+        let (_, position) = before.rsplit_once("<text x=\"").unwrap();
+        let left: u32 = position.split('"').next().unwrap().parse().unwrap();
+        assert!(left < 800, "{label} begins at {left} of 900 pixels");
+    }
 }
