@@ -54,7 +54,7 @@ pub(super) struct Editing {
     /// The group whose members are called.
     among: Gid,
     members: Arc<Group>,
-    /// The nodes outside the group that get the edit afterwards. Their answers do not count.
+    /// The nodes outside the view that get the edit afterwards. Their answers do not count.
     followers: Arc<Group>,
     /// Whether this node makes the edit although it may not be called.
     includes_self: bool,
@@ -89,6 +89,8 @@ impl Editing {
         let includes_self = view.is_ok() || matches!(edit, Edit::Put(..));
         let mut members = match &edit {
             Edit::Put(_, NodeSet::Nodes(set)) => united(set.clone(), &view.unwrap_or_default()),
+            // while all members are away, an outsider such as their seed keeps the edit for them
+            _ if found.is_empty() && view.is_err() && !followers.is_empty() => followers.clone(),
             _ if found.is_empty() => Group::clone(&*view?),
             _ => Group::clone(&view.unwrap_or_default()),
         };
@@ -110,7 +112,7 @@ impl Editing {
         members: Arc<Group>,
     ) -> Result<Editing, CallError> {
         let stamping = StampEdit { edit: edit.clone(), among: among.clone() };
-        let StampedEdit { order, follows } = scope.caller().wiring().actors.groups.deliver(stamping).await?;
+        let StampedEdit { order, follows, replaced } = scope.caller().wiring().actors.groups.deliver(stamping).await?;
         let among = among.unwrap_or_else(|| edit.gid().clone());
         let includes_self = order.is_of_follower() || follows && among == *edit.gid();
         Ok(Editing {
@@ -121,7 +123,7 @@ impl Editing {
             order,
             among,
             members,
-            followers: Arc::default(),
+            followers: Arc::new(replaced),
             includes_self,
             is_of_operator: false,
         })

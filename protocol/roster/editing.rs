@@ -93,6 +93,20 @@ impl Rosters {
         !config.gid.is_all() && self.local_set(&config.gid).is_some_and(|local| local.digest() == set.digest())
     }
 
+    /// Returns the live members that a shared put removes, and that this node no longer lists because it has put the new set locally.
+    ///
+    /// They have to be called, too. A comparison takes seconds, and a member that is put back before that never learns that it was out.
+    #[doc(hidden)]
+    pub fn replaced_by(&self, edit: &Edit, order: &Order, groups: &Groups) -> Group {
+        let gid = edit.gid();
+        let is_shared = self.is_watching && order.audience == Audience::Members;
+        let Some(roster) = self.rosters.get(gid).filter(|_| is_shared && self.repeats_local_put(edit)) else {
+            return Group::default();
+        };
+        let all = groups.get(&Gid::all()).unwrap_or_default();
+        all.only(|node| roster.shares(&node.nid, &self.declarations) && !groups.lists(gid, &node.nid))
+    }
+
     /// Returns whether this node is outside a group that still exists after an edit.
     fn stays_outside(&self, edit: &Edit, groups: &Groups) -> bool {
         match edit {

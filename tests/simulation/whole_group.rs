@@ -8,7 +8,7 @@ use chinwag_protocol::{
     group::Group,
     identity::Gid,
 };
-use chinwag_simulation::{GROUP, Net, Simulation};
+use chinwag_simulation::{Disk, GROUP, Latency, Net, Simulation};
 
 pub(crate) const CREW: &str = "crew";
 
@@ -93,6 +93,41 @@ fn an_outsider_that_has_put_a_group_follows_the_edits_of_its_members() {
             call(&net, 1, CREW, "add", net.addr(3).to_value()).await;
             call(&net, 1, CREW, "rem", sid(&net, 2)).await;
             until_view(&net, 0, CREW, &[1, 3]).await;
+        });
+        test.unwrap();
+    }
+}
+
+#[test]
+fn a_local_put_and_the_same_on_the_group_reach_the_members_that_they_replace() {
+    for sets in [[&[1][..], &[2], &[1]], [&[1, 2], &[2, 3], &[1, 2]], [&[0, 1, 3], &[0, 1], &[0, 1, 3]]] {
+        let test = five().run(|net| async move {
+            let mut former: &[usize] = &[];
+            for members in sets {
+                call(&net, 0, "local", "put", set(&net, members)).await;
+                call(&net, 0, CREW, "put", set(&net, members)).await;
+                for node in former {
+                    assert_eq!(view(&net, *node, CREW).await.as_deref(), Some(members), "node {node} of {sets:?}");
+                }
+                former = members;
+            }
+        });
+        test.unwrap();
+    }
+}
+
+#[test]
+fn a_command_through_a_stranger_edits_a_group_whose_members_are_all_away() {
+    for method in ["del", "rem"] {
+        let test = five().disk(Disk::new(2, Latency::Constant(1))).run(|net| async move {
+            command(&net, 0, "put", set(&net, &[2])).await;
+            net.crash(2);
+            until_view(&net, 0, CREW, &[]).await;
+            until_view(&net, 4, "all", &[0, 1, 3, 4]).await;
+            command(&net, 4, method, if method == "rem" { sid(&net, 2) } else { Value::Null }).await;
+            net.restart(2);
+            net.advance(Duration::from_secs(15)).await;
+            assert_eq!(view(&net, 2, CREW).await, (method == "rem").then(Vec::new), "{method}");
         });
         test.unwrap();
     }

@@ -204,10 +204,11 @@ impl Handler<StampEdit> for Groups {
         let clock_millis = clock / 1_000;
         let drawn = || ClusterId::drawn(clock_millis, self.state.chance(|chance| chance.random()));
         order.cluster = own.unwrap_or_else(drawn).number();
-        MessageResult(StampedEdit {
-            order,
-            follows: self.map.rosters().follows(edit.gid(), &self.state.groups.borrow()),
-        })
+        let rosters = self.map.rosters();
+        let views = self.state.groups.borrow();
+        let follows = rosters.follows(edit.gid(), &views);
+        let replaced = rosters.replaced_by(&edit, &order, &views);
+        MessageResult(StampedEdit { order, follows, replaced })
     }
 }
 
