@@ -257,7 +257,8 @@ impl Drop for KillOnDrop {
 /// runs on this node. An error is passed to the callback.
 fn compose_on_start(own: Option<&Value>, callback: Function) -> Function {
     let (own, given) = match own {
-        Some(Value::Function(own)) => (own.source(), ""),
+        // A stub would send the server to its node, and a callback of two parameters would take it for an error.
+        Some(Value::Function(own)) => (own.source(), "...(own.length === 1 ? [global.distribution.node.server] : [])"),
         // A string was written by a person, who expects the server as the argument.
         Some(Value::String(own)) => (own.as_str(), "global.distribution.node.server"),
         _ => return callback,

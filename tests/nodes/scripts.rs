@@ -441,6 +441,8 @@ async fn on_start_runs_on_the_spawned_node_and_a_failed_spawn_is_reported_to_the
     let greet = "distribution.local.routes.put({ seen: () => globalThis.seen }, 'greeter');";
     let own = [
         function(&format!("() => {{ globalThis.seen = nodeConfig.port; {greet} }}")),
+        function(&format!("(s) => {{ globalThis.seen = s.address().port; {greet} }}")),
+        function(&format!("(error, _) => {{ globalThis.seen = error ?? nodeConfig.port; {greet} }}")),
         Value::from(format!("(s) => {{ globalThis.seen = s.address().port; {greet} }}")),
     ];
     for own in own {
