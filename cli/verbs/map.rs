@@ -101,7 +101,9 @@ pub(super) async fn run(args: MapArgs) -> Result<(), Failure> {
         MapVerb::Ls { gid, map: Some(map), connect } => return entries(Which { gid, map, connect }).await,
         MapVerb::Ls { gid, map: None, connect } => {
             let is_json = connect.json;
-            let (maps, _) = names::values(&Client::new(connect)?, &gid).await?;
+            let client = Client::new(connect)?;
+            names::require_member(&client, &gid).await?;
+            let (maps, _) = names::values(&client, &gid).await?;
             return names::print(&maps, [("MAP", "name"), ("KEYS", "entries"), ("BYTES", "bytes")], is_json);
         }
         MapVerb::Watch { which, count } => return watch(which, count).await,
@@ -190,7 +192,9 @@ pub(super) async fn count(
 ) -> Result<(), Failure> {
     let Some(counter) = counter else {
         let is_json = connect.json;
-        let (_, counters) = names::values(&Client::new(connect)?, &gid).await?;
+        let client = Client::new(connect)?;
+        names::require_member(&client, &gid).await?;
+        let (_, counters) = names::values(&client, &gid).await?;
         return names::print(&counters, [("COUNTER", "name"), ("SUM", "sum"), ("BYTES", "bytes")], is_json);
     };
     if remove {

@@ -8,6 +8,7 @@ use crate::{
     verbs::{
         call::print_value,
         client::{Client, Failure},
+        cluster,
     },
 };
 
@@ -25,6 +26,17 @@ pub(super) async fn of(client: &Client, gid: &Gid, key: &str) -> Result<Vec<Valu
             _ => return Ok(all),
         }
     }
+}
+
+/// Checks that the node is a member. An outsider holds nothing of a group, which would otherwise look empty.
+pub(super) async fn require_member(client: &Client, gid: &Gid) -> Result<(), Failure> {
+    let me = client.stated_address().await?;
+    let members = cluster::targets(client, gid).await?;
+    if members.iter().any(|member| member.node.is_same_node(&me)) {
+        return Ok(());
+    }
+    let advice = members.first().map(|member| format!("; try --connect {}", member.node)).unwrap_or_default();
+    Err(Failure::Refused(format!("{me} is no member of {gid}, and only members have its topics and values{advice}")))
 }
 
 /// Returns the maps and the counters.

@@ -85,7 +85,9 @@ pub(super) async fn list(TopicsArgs { gid, connect }: TopicsArgs) -> Result<(), 
     let is_json = connect.json;
     let columns =
         [("TOPIC", "name"), ("SUBSCRIBERS HERE", "subscribers"), ("OTHER MEMBERS", "members"), ("PRESENT", "present")];
-    names::print(&names::of(&Client::new(connect)?, &gid, "topics").await?, columns, is_json)
+    let client = Client::new(connect)?;
+    names::require_member(&client, &gid).await?;
+    names::print(&names::of(&client, &gid, "topics").await?, columns, is_json)
 }
 
 pub(super) async fn publish(PubArgs { gid, topic, message, lines, connect }: PubArgs) -> Result<(), Failure> {

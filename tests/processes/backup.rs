@@ -50,6 +50,18 @@ fn integers_keep_their_digits_everywhere() {
 }
 
 #[test]
+fn a_seed_outside_a_group_does_not_list_it_as_empty() {
+    let seed = Process::start(&["--port", "0"]);
+    let member = Process::start(&["--port", "0", "--group", "chat", "--join", &seed.node.to_string()]);
+    piped(&member, "map set chat m key 1", "").unwrap();
+    wait_for(|| piped(&seed, "groups get chat", ""));
+    for command in ["map ls chat", "counter chat", "topics chat"] {
+        let why = piped(&seed, command, "").unwrap_err();
+        assert!(why.contains("is no member of chat") && why.contains(&format!("--connect {}", member.node)), "{why}");
+    }
+}
+
+#[test]
 #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn an_export_at_the_limit_is_imported_exactly() {
     let [from, to] = [(); 2].map(|()| Process::start(&["--port", "0", "--group", "chat", "--max-values", "1MiB"]));
