@@ -183,13 +183,14 @@ pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckF
                             .any(|later| has[node].contains(later.message.as_str()));
                     let is_unavailable = with.is_empty() || may_be_dropped;
                     // only the origin itself can state the life that it has taken against a lie
-                    let has_lost_origin = net.state::<Chronicle>().has_crashed(told.node, told.at..told.at + SPREAD);
+                    let has_lost_life = was_lied_about(net, told.node, told.at)
+                        && net.state::<Chronicle>().has_crashed(told.node, told.at..told.at + SPREAD);
                     let misjudged = (history.healed + SPREAD).saturating_sub(told.at).mul_f64(history.drift);
                     !history.exempts(Exemption::HoldersHaveEnded, with.is_empty() && !has_gone_on)
                         && !history.exempts(Exemption::GapIsAwaited, may_be_dropped && !has_gone_on)
                         && !history.exempts(
                             Exemption::MemberLies,
-                            (is_unavailable || has_lost_origin) && was_lied_about(net, told.node, net.now()),
+                            has_lost_life || is_unavailable && was_lied_about(net, told.node, net.now()),
                         )
                         && !history.exempts(Exemption::BeforeEntry, is_newcomer && entered >= told.at)
                         && !history.exempts(Exemption::WrongClockRate, is_newcomer && entered + misjudged >= told.at)
@@ -293,10 +294,7 @@ pub(super) fn false_gaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
             };
             let is_told = is_told && could_ask;
             drop(timeline);
-            let is_due = |started: Duration| {
-                started >= began
-                    || history.exempts(Exemption::UndatedRumor, !is_told || started + history.trips() >= began)
-            };
+            let is_due = |started: Duration| started >= began || history.exempts(Exemption::UndatedRumor, !is_told);
             let is_missed = |message: &str| {
                 !heard.contains(message) && net.reach(message).curve.first().is_none_or(|(first, _)| is_due(*first))
             };
