@@ -209,7 +209,7 @@ impl Rosters {
     }
 
     /// Returns the seat of the member, dead or alive, that a key names.
-    fn seat_under(&self, gid: &Gid, key: &str, groups: &Groups) -> Option<Seat> {
+    pub(super) fn seat_under(&self, gid: &Gid, key: &str, groups: &Groups) -> Option<Seat> {
         groups.entry(gid).ok()?.members.seat_under(key).or_else(|| self.away(gid, groups).seat_under(key))
     }
 

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::{
+    edit::{Audience, Edit, Order},
     layer::Layer,
     layers::{Roster, Side},
     machine::Rosters,
@@ -97,6 +98,24 @@ impl Rosters {
         self.hide(gid, groups);
         self.roster_mut(gid).is_vacated = true;
         self.update_tenure(gid, groups);
+    }
+
+    /// Aims a shared `rem` at a failed member of which only the address is left, so that it stays out if a long partition heals.
+    #[doc(hidden)]
+    pub fn aim_at_forgotten(&self, edit: &Edit, order: &mut Order, swim: &Swim<Nid>, groups: &Groups) {
+        let Edit::Rem(_, key) = edit else { return };
+        if order.subject.is_some() || order.audience == Audience::Called {
+            return;
+        }
+        // the members know better if the key can mean another node
+        if self.seat_under(&Gid::all(), key, groups).is_some() {
+            return;
+        }
+        let mut forgotten = swim.departed().filter(|(nid, _)| !swim.remembers(nid));
+        if let Some((nid, departure)) = forgotten.find(|(nid, _)| nid.sid().as_str() == key.as_str()) {
+            order.subject = Some(nid);
+            order.lives.insert(nid, departure.incarnation.life);
+        }
     }
 
     /// Overrules this node's own declaration for an edit that has left it out, because the other members may have forgotten this node by then.

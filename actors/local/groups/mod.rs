@@ -206,6 +206,9 @@ impl Handler<StampEdit> for Groups {
         order.cluster = own.unwrap_or_else(drawn).number();
         let rosters = self.map.rosters();
         let views = self.state.groups.borrow();
+        if let Some(membership) = &self.membership {
+            rosters.aim_at_forgotten(&edit, &mut order, membership.borrow().swim(), &views);
+        }
         let follows = rosters.follows(edit.gid(), &views);
         let replaced = rosters.replaced_by(&edit, &order, &views);
         MessageResult(StampedEdit { order, follows, replaced })
