@@ -50,7 +50,7 @@
 //!                      RemoveOffer                                routes
 //!                      Members, OwnGroups                         groups
 //!                      Enter                                      gossip
-//!                      Subscribe, Farewell, Inputs                membership
+//!                      Subscribe, Farewell, Inputs, ShareFacts    membership
 //!                      Keep, AddPart, Advance, Stop               lifecycle
 //!                      FinishSaving, Close                        lifecycle
 //! status               AddCallback; Meet; Advance, Stop           routes; groups; lifecycle

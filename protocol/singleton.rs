@@ -98,13 +98,15 @@ pub struct Singleton<P> {
     highest: Option<Term<P>>,
     incumbency: Incumbency<P>,
     refusal: Option<Refusal>,
+    /// The other candidate whose term the last claim has exceeded.
+    outbid: Option<P>,
 }
 
 impl<P: PeerId> Singleton<P> {
     /// Creates a candidate that has heard of no term.
     pub fn new(me: P) -> Self {
         let incumbency = Incumbency { seat: None, started: None };
-        Self { me, claim: None, is_running: false, highest: None, incumbency, refusal: None }
+        Self { me, claim: None, is_running: false, highest: None, incumbency, refusal: None, outbid: None }
     }
 
     /// Returns the term of the instance that runs here.
@@ -147,6 +149,13 @@ impl<P: PeerId> Singleton<P> {
         let last = self.refusal.filter(|last| now < last.at + CALM_TIME);
         let pause = last.map_or(Duration::ZERO, |last| (2 * last.pause).clamp(STEADY, MAX_PAUSE));
         self.refusal = Some(Refusal { at: now, pause });
+    }
+
+    /// Returns, once after a claim, the candidate that may be about to start an instance itself. Tell it directly: gossip can take longer
+    /// than [`STEADY`] if its first relays are silent.
+    #[doc(hidden)]
+    pub fn take_outbid(&mut self) -> Option<P> {
+        self.outbid.take()
     }
 
     /// Returns whether this node is to run the actor.
@@ -198,6 +207,7 @@ impl<P: PeerId> Singleton<P> {
             None if is_chosen => {
                 let number = self.highest.map_or(1, |highest| highest.number.saturating_add(1)).max(life);
                 let term = Term { number, by: self.me };
+                self.outbid = self.highest.map(|highest| highest.by).filter(|by| rivals.contains_key(by));
                 self.claim = Some((term, now));
                 self.highest = Some(term);
                 Step::Wait(now + STEADY)

@@ -45,7 +45,7 @@ use crate::{
     telemetry::reports::Reports,
     wiring::{
         caller::Caller,
-        messages::{Members, RemoveOffer},
+        messages::{Members, RemoveOffer, ShareFacts},
         node_wiring::NodeWiring,
     },
 };
@@ -249,6 +249,9 @@ impl Candidate {
         // first, because a candidate without this fact counts as one of an earlier release
         self.wiring.set_fact(&self.incumbency_key, Some(incumbency)).await?;
         self.wiring.set_fact(&self.key, Some(highest)).await?;
+        if let Some(rival) = self.machine.take_outbid() {
+            self.wiring.actors.ask_membership(ShareFacts(rival)).await?;
+        }
         match step {
             Step::Stay => {}
             Step::Wait(until) => return Ok(until.saturating_sub(now).min(POLL_INTERVAL)),

@@ -14,8 +14,8 @@ use super::messages::{
     AddCallback, AddGroup, AddOffer, AddPart, Advance, Apply, Broadcast, Close, Configuration, ConfirmMembers, Cross,
     Deleted, Dispatch, DispatchPacked, Enter, Evaluate, Farewell, FinishSaving, Greet, GroupChanged, Inputs, Install,
     InterruptScripts, Keep, LatestLife, Meet, Members, NameAndChance, Observed, OwnGroups, Reconcile, RemoveGroup,
-    RemoveOffer, Returned, Save, ScriptsIdle, SendCall, SetFanout, StampAgain, StampEdit, StartService, StatedHashes,
-    Stop, Subscribe, Unreachable,
+    RemoveOffer, Returned, Save, ScriptsIdle, SendCall, SetFanout, ShareFacts, StampAgain, StampEdit, StartService,
+    StatedHashes, Stop, Subscribe, Unreachable,
 };
 use crate::{
     request::{FromPeer, Request},
@@ -54,7 +54,7 @@ address! {
 address! {
     /// The membership: which nodes are alive.
     MembershipAddress: Request, FromPeer, Inputs, Observed, Unreachable, LatestLife, Greet, GroupChanged, Subscribe, Farewell,
-        ConfirmMembers
+        ConfirmMembers, ShareFacts
 }
 address! {
     /// The actor that starts and ends what the node runs.

@@ -346,6 +346,11 @@ pub(crate) struct GroupChanged {
     pub spawned: Option<Nid>,
 }
 
+/// Begins a comparison of facts with a member, which has to hear of a change sooner than gossip may bring it.
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
+pub(crate) struct ShareFacts(pub Nid);
+
 /// Makes this node and one that it has spawned know each other.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]

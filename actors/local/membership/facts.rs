@@ -25,7 +25,10 @@ use super::{
     actor::{ActorHandle, Membership},
     state::{FactsState, MembershipState},
 };
-use crate::{cluster::facts::tag_key, wiring::state::NodeState};
+use crate::{
+    cluster::facts::tag_key,
+    wiring::{messages::ShareFacts, state::NodeState},
+};
 
 impl Membership {
     /// Works on the facts, with the present members. The closure also returns the members whose facts have changed.
@@ -169,6 +172,17 @@ impl Membership {
         })
     }
 
+    fn begin_comparing_facts(&self, to: NodeAddr) {
+        let state = self.state.clone();
+        let handle = self.handle.clone();
+        crate::runtime::task::spawn(async move {
+            // a failed comparison is repeated with the next peer whose facts differ
+            if let Err(why) = compare(&state, &handle, &to).await {
+                log::debug!(target: "chinwag::membership", peer:% = to, cause:% = why; "cannot compare facts with {to}: {why}");
+            }
+        });
+    }
+
     /// Creates the request that carries a comparison.
     fn facts_request(&self, membership: &MembershipState, compare: Compare) -> FactsRequest {
         FactsRequest { request: self.request(membership, Body::Facts(compare.clone())), compare }
@@ -255,18 +269,17 @@ impl Handler<CompareFacts> for Membership {
             self.update_facts(&membership, |store, view| (store.should_compare(now, view, theirs), Vec::new()));
         if compares && !membership.swim.expects_news(now) && membership.swim.status(&peer).is_some_and(Status::is_known)
         {
-            let state = self.state.clone();
-            let handle = self.handle.clone();
-            let to = to.clone();
-            crate::runtime::task::spawn(async move {
-                // a failed comparison is repeated with the next peer whose facts differ
-                if let Err(why) = compare(&state, &handle, &to).await {
-                    log::debug!(
-                        target: "chinwag::membership", peer:% = to, cause:% = why;
-                        "cannot compare facts with {to}: {why}"
-                    );
-                }
-            });
+            self.begin_comparing_facts(to.clone());
+        }
+    }
+}
+
+impl Handler<ShareFacts> for Membership {
+    type Result = ();
+
+    fn handle(&mut self, ShareFacts(peer): ShareFacts, _: &mut Context<Membership>) {
+        if let Some(to) = self.membership.borrow().address(&peer) {
+            self.begin_comparing_facts(to.clone());
         }
     }
 }
