@@ -41,7 +41,8 @@ impl Rosters {
         self.rosters.get(gid).is_some_and(|roster| {
             matches!(roster.tenure, Tenure::Listed { .. })
                 && roster.follows
-                && roster.private.is_empty()
+                && roster.private.base.is_none()
+                && !roster.private.marks.contains_key(&self.me)
                 && roster.shared().put().is_some()
                 && !roster.shares(&self.me, &self.declarations)
         })
