@@ -90,10 +90,19 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Judges a rumor that was born at this time or earlier.
     pub(crate) fn claim(&self, id: &Id<P>, born: Birth) -> Claim {
+        if self.is_of_forgotten_process(id) {
+            return Claim::Earlier;
+        }
         self.stay.claim(id, born, || {
             let began = self.stay.beginning().and_then(|began| u64::try_from(began).ok()).unwrap_or(0);
             2 * self.config.transit + self.paths().paused_since(Duration::from_micros(began))
         })
+    }
+
+    /// Returns whether a process at this address has started a rumor, and has left this one no state. The rumor then precedes the stay,
+    /// however young a slow link makes it look.
+    fn is_of_forgotten_process(&self, id: &Id<P>) -> bool {
+        id.origin() == Some(self.me) && !self.has_seen(id) && self.former.is_none() && self.stay.beginning().is_some()
     }
 
     /// Judges a rumor that has come. One that its origin has started again is as old as it was under its former id.
