@@ -36,6 +36,10 @@ pub(crate) enum Exemption {
     ///
     /// `docs/groups.md`: "A node that stops cleanly without a data directory leaves the groups"
     StoppedWithoutDisk,
+    /// Another view had listed the newcomer before the rumor was sent, and no removal has ended the stay that this can begin.
+    ///
+    /// `docs/semantics.md`: "a member that sends a rumor to a node also begins its stay"
+    StayBeganAsGuest,
     /// No shared edit has replaced the private edits of this node.
     ///
     /// `docs/groups.md`: "Private edits let views differ on purpose"

@@ -211,13 +211,15 @@ pub(super) fn puts<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
 /// before the restart does not notice the restart.
 pub(super) async fn unknown_groups_after_restart(net: &Net, history: &History) -> Option<String> {
     let puts: Vec<&Put> = history.puts().filter(|put| net.is_up(put.on) && net.life(put.on) == put.life).collect();
+    // a node at its limit forgets an absent member to make room, and then hears of it as a new one
+    let is_crowded = net.len() - 1 > net.0.settings.membership.detection.members as usize;
     for member in (0..net.len()).filter(|&node| net.is_up(node)) {
         let same_cluster = |other: usize| history.same_cluster(net, other, member);
         let listing: Vec<&Put> =
             puts.iter().copied().filter(|put| put.members.contains(&member) && same_cluster(put.on)).collect();
         let missed = |put: &&&Put| {
             put.life_of(member) != Some(net.life(member))
-                && !history.exempts(Exemption::RestartWasUnnoticed, !put.missed.contains(&member))
+                && !history.exempts(Exemption::RestartWasUnnoticed, !put.missed.contains(&member) || is_crowded)
         };
         for put in listing.iter().filter(missed) {
             if puts.iter().any(|own| own.on == member && own.group == put.group) {

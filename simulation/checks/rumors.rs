@@ -57,7 +57,10 @@ pub(super) fn stray_rumors<'a>(net: &'a Net, history: &'a History) -> CheckFutur
                 } else {
                     "has never been a member"
                 }
-            } else if entry.what != Operation::Replay && stays.was_outside(node, &(entry.start..=began)) {
+            } else if entry.what != Operation::Replay
+                && stays.was_outside(node, &(entry.start..=began))
+                && !history.exempts(Exemption::StayBeganAsGuest, stays.may_be_guest(node, entry.start))
+            {
                 "has entered later"
             } else {
                 return None;

@@ -135,8 +135,9 @@ impl<'a> Stays<'a> {
         let adding = net.state::<Chronicle>().admissions(node).into_iter().find(|call| call.contains(&heard));
         let heard = adding.map_or(heard, |call| call.end.min(heard + self.trips));
         let timeline = net.timeline();
-        let ready =
-            timeline.lives.range((node, first.life)..=(node, net.life(node))).map(|(_, life)| life.ready).min()?;
+        // a process that ends before that has not stored its entry
+        let lives = timeline.lives.range((node, first.life)..=(node, net.life(node)));
+        let ready = lives.filter(|(_, life)| life.ended > heard).map(|(_, life)| life.ready).min()?;
         net.lives(node).then_some(heard.max(ready))
     }
 
@@ -154,6 +155,13 @@ impl<'a> Stays<'a> {
         viewers.clone().all(|viewer| self.holds(viewer, node, Standing::Out, time))
             && !self.has_listed(node, node, time)
             && (knows_of_removal() || !viewers.any(|viewer| self.has_listed(viewer, node, time)))
+    }
+
+    /// Whether only the views of others had listed a node by some time, so that their rumors can have begun its stay.
+    pub(super) fn may_be_guest(&self, node: usize, by: Duration) -> bool {
+        let earlier = Duration::ZERO..=by;
+        !self.has_listed(node, node, &earlier)
+            && (0..self.net.len()).any(|viewer| self.has_listed(viewer, node, &earlier))
     }
 
     /// Whether the edit with which the period of this time begins is still under way.
