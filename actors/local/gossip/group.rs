@@ -315,7 +315,7 @@ impl GroupGossip {
         message
             .at(config.hop_limit.is_none().then_some(place))
             .after(pause)
-            .after_replayed(self.flow.last_replayed(&self.machine))
+            .after_replayed(self.flow.last_replayed(now, &self.machine))
     }
 
     pub(super) fn with_flow<T>(

@@ -205,12 +205,13 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         (earlier_mark.unwrap_or_else(|| sending.window.next_in(life)), sending.window.pause(now))
     }
 
-    /// Returns the sequence of the last own rumor with replay in this life, or 0 if the node holds none.
-    pub fn last_replayed<M: Content>(&self, gossip: &Gossip<P, M>) -> u64 {
+    /// Returns the sequence of the last own rumor with replay in this life, or 0 if no newcomer can get it any more.
+    pub fn last_replayed<M: Content>(&self, now: Duration, gossip: &Gossip<P, M>) -> u64 {
+        // a rumor is held for a while after members have begun to refuse it
+        let oldest = micros(now) - micros(gossip.config.retained_age);
+        let is_retained = |id| gossip.store.get(id).is_some_and(|held| held.born >= oldest);
         match self.sending.as_ref().and_then(|sending| sending.last_replayed.as_ref()) {
-            Some(id @ Id::Numbered { sequence, .. }) if gossip.is_own(id) && gossip.store.get(id).is_some() => {
-                *sequence
-            }
+            Some(id @ Id::Numbered { sequence, .. }) if gossip.is_own(id) && is_retained(id) => *sequence,
             _ => 0,
         }
     }

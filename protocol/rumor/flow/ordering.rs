@@ -72,6 +72,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         let replayed = match expired {
             Some(_) => 0,
             None if context.gossip.config.replay => place.previous,
+            None if replayed > 0 && precedes_retained(context, &record.rumor(replayed)) => 0,
             None => replayed,
         };
         self.order.add_after(context.now, origin, sequence, arrival, replayed);
@@ -272,6 +273,17 @@ const fn sequence_at(place: Place, incarnation: u64, sequence: u64) -> u64 {
 /// Whether a rumor of this birth is older than members retain rumors.
 pub(super) fn has_expired<P, M, H>(context: &Context<'_, P, M, H>, born: Birth) -> bool {
     born < micros(context.now) - micros(context.gossip.config.retained_age)
+}
+
+/// Whether the next rumor of its life that this node holds shows that a rumor has expired.
+fn precedes_retained<P: PeerId, M: Content, H>(context: &Context<'_, P, M, H>, id: &Id<P>) -> bool {
+    let store = &context.gossip.store;
+    let Some(next) = store.between(Some(id), None).next() else { return false };
+    let Some(held) = store.get(next) else { return false };
+    let Some(((incarnation, sequence), pause)) = held.message.predecessor() else { return false };
+    let is_not_later = matches!(*id, Id::Numbered { origin, incarnation: life, sequence: own }
+        if next.origin() == Some(origin) && life == incarnation && own <= sequence);
+    is_not_later && has_expired(context, held.born - micros(pause))
 }
 
 /// Whether another node can have started this rumor.
