@@ -251,6 +251,12 @@ fn could_ask_origin(net: &Net, timeline: &Timeline, gap: &ReportedGap, began: Du
     })
 }
 
+/// Whether a node has reported a gap while it had left the cluster, so that the origin refused its questions.
+fn has_gap_after_leaving(timeline: &Timeline, node: usize) -> bool {
+    let mut gaps = timeline.gaps.iter().filter(|gap| gap.process.0 == node);
+    gaps.any(|gap| timeline.faults(gap.at, gap.at).any(|span| span.fault == Fault::Left(node)))
+}
+
 fn was_refused(net: &Net, history: &History, told: &Told) -> bool {
     history.exempts(Exemption::RefusedWhileJoining, net.state::<RefusedTells>().0.borrow().contains(&*told.message))
         || history.exempts(
@@ -293,6 +299,7 @@ pub(super) fn false_gaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
                 !net.state::<Chronicle>().has_another_ended(node, began)
             };
             let is_told = is_told && could_ask;
+            let has_left = has_gap_after_leaving(&timeline, node);
             drop(timeline);
             let is_due = |started: Duration| started >= began || history.exempts(Exemption::UndatedRumor, !is_told);
             let is_missed = |message: &str| {
@@ -320,7 +327,7 @@ pub(super) fn false_gaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
                     && (!stays[&entry.group].was_outside(node, &sending)
                         || history.exempts(
                             Exemption::UndatedRumor,
-                            net.timeline().lives[&entry.process].ended < Duration::MAX,
+                            has_left || net.timeline().lives[&entry.process].ended < Duration::MAX,
                         ))
             });
             let streams = Streams::of(net);

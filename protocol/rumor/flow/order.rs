@@ -129,6 +129,8 @@ struct Done {
     lost: u64,
     /// Whether a rumor has gone ahead of a missing one, which no later stay may replay.
     has_overtaken: bool,
+    /// Whether a gap has counted all earlier messages of the life, also those from before the stay.
+    has_counted_earlier: bool,
 }
 
 impl Done {
@@ -253,6 +255,7 @@ impl<P: Copy, T> Head<'_, P, T> {
             (None, Some(Missing::Replayed) | None) => 0,
         };
         self.done.has_overtaken |= missing == Some(Missing::Replayed);
+        self.done.has_counted_earlier |= lost > 0 && lost == number;
         if missing.is_some() || lost > 0 {
             self.waiting.arrival.place.previous = 0;
             self.waiting.replayed = 0;
@@ -282,6 +285,7 @@ impl<P: Copy, T> Head<'_, P, T> {
         let Waiting { arrival, is_counted, .. } = &*self.waiting;
         let is_loss = match arrival.rumor {
             None => self.sequence > self.done.lost,
+            Some(_) if self.done.has_counted_earlier && self.sequence <= self.done.lost => false,
             Some(_) => self.sequence < self.done.sequence && past.part(&self.id(self.sequence)) == Part::Earlier,
         };
         is_loss && arrival.messages > 0 && !is_counted
