@@ -142,7 +142,7 @@ pub struct GossipConfig {
     /// The time that a node may take to learn the history before it enters. From 1 ms; default 1 s.
     ///
     /// Afterwards the node takes part and asks on: it misses nothing that is started later, and tells older rumors by their
-    /// age. An operator waits for the entry. Guessed.
+    /// age. An operator waits for the entry. A node waits longer for a peer that is too distant to answer in this time. Guessed.
     pub entry_time: Duration,
     /// The time for an entry while no peer has answered or is known to be alive. From 1 ms; default 300 ms.
     ///

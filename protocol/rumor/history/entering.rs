@@ -208,8 +208,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let has_entered = self.has_entered();
         let paths = self.paths().into_owned();
         let Some(inquiry) = &mut self.inquiry else { return };
-        let limit =
+        let least =
             if inquiry.alive { self.config.entry_time } else { self.config.entry_silence.min(self.config.entry_time) };
+        // a distant sponsor is not silent before its answer can have come, over a link that may have to open
+        let patience = paths.patience(inquiry.candidates.first().map(|first| first.peer));
+        let limit = least.max(patience.opening() + patience.distance);
         let begun = Duration::from_micros(inquiry.begun.unsigned_abs());
         // peers were not silent while this process was paused
         let spent = turn.now.saturating_sub(begun).saturating_sub(paths.paused_since(begun));
