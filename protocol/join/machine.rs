@@ -154,8 +154,15 @@ impl Joining {
         self.has_attempted = true;
     }
 
+    /// Notes that one of the nodes behind a seed is silent. The rounds do not wait until the step has tried all others in turn.
+    #[doc(hidden)]
+    pub const fn note_silent_address(&mut self) {
+        self.has_attempted = true;
+    }
+
     /// Takes the outcome of a step.
     pub fn report(&mut self, step: &Step<NodeAddr>, outcome: Outcome) {
+        self.has_attempted |= outcome == Outcome::Silent;
         self.steps.report(step, outcome);
     }
 

@@ -20,9 +20,9 @@
 use std::{rc::Rc, time::Duration};
 
 use chinwag_protocol::{
-    call::CallError,
+    call::{CallError, ErrorKind},
     identity::{Gid, NodeAddr},
-    join::{Failure, Lead, Outcome, Reason, Step},
+    join::{Failure, Joining, Lead, Outcome, Reason, Step},
     peer::MAX_LISTED_GROUPS,
     value::Value,
 };
@@ -249,6 +249,10 @@ impl JoinDriver {
                 membership.borrow_mut().observe(state.now(), &Lead::Address(address, seed.to_string()), &joined);
                 match joined {
                     Ok(members) => return Ok(members),
+                    Err(why) if why.kind == ErrorKind::DeadlineExceeded => {
+                        membership.borrow_mut().advance(Joining::note_silent_address);
+                        fail(why);
+                    }
                     Err(why) => fail(why),
                 }
             }
