@@ -558,12 +558,17 @@ impl<P: Copy + Ord, T> Order<P, T> {
     /// for these members, unless they hold up those of a later life.
     pub fn denied_in_partition(&mut self, id: &Id<P>) {
         let Id::Numbered { origin, incarnation, .. } = *id else { return };
-        let last = self.held.get(&origin).and_then(|held| held.rumors.keys().next_back());
-        if last.is_some_and(|(life, _)| *life > incarnation) {
+        if self.holds_later_life(origin, incarnation) {
             self.denied(id);
         } else if let Some(held) = self.held.get_mut(&origin) {
             held.denials = held.denials.max(1);
         }
+    }
+
+    /// Returns whether rumors wait that an origin has started in a later life than this one.
+    pub(crate) fn holds_later_life(&self, origin: P, life: u64) -> bool {
+        let last = self.held.get(&origin).and_then(|held| held.rumors.keys().next_back());
+        last.is_some_and(|(later, _)| *later > life)
     }
 
     /// Returns whether a rumor waits here that is not later than this one.

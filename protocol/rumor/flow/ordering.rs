@@ -203,6 +203,10 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
                 }
                 self.order.denied(&id);
             }
+            // nobody can be asked, and the rumor holds up those of the origin's next process
+            if !context.host.can_ask(origin) && self.order.holds_later_life(origin, incarnation) {
+                self.order.denied(&id);
+            }
             let waited = context.now.saturating_sub(since);
             let ticks = waited.div_duration_f64(tick) as u32;
             let is_gone = context.host.has_ended(origin, incarnation)
