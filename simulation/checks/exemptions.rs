@@ -82,6 +82,10 @@ pub(crate) enum Exemption {
     ///
     /// `docs/semantics.md`: "A member misses a rumor, and reports a gap"
     WithinGap,
+    /// The same, although another member holds the rumor: that member was out of reach after the origin's restart.
+    ///
+    /// `docs/semantics.md`: "the wait also ends when the origin restarts and sends a rumor"
+    GapAfterRestart,
     /// The rumor has not expired, and the receiver cannot know yet that nobody holds it.
     ///
     /// `docs/semantics.md`: "It takes longer if the rumors are younger than the retention age"

@@ -182,6 +182,7 @@ pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckF
                             .filter(is_later)
                             .any(|later| has[node].contains(later.message.as_str()));
                     let is_unavailable = with.is_empty() || may_be_dropped;
+                    let is_denied = is_denied_after_restart(net, history, told);
                     // only the origin itself can state the life that it has taken against a lie
                     let has_lost_life = was_lied_about(net, told.node, told.at)
                         && net.state::<Chronicle>().has_crashed(told.node, told.at..told.at + SPREAD);
@@ -195,6 +196,7 @@ pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckF
                         && !history.exempts(Exemption::BeforeEntry, is_newcomer && entered >= told.at)
                         && !history.exempts(Exemption::WrongClockRate, is_newcomer && entered + misjudged >= told.at)
                         && !history.exempts(Exemption::WithinGap, is_unavailable && use_up(&mut gaps[node], &mut 1))
+                        && !history.exempts(Exemption::GapAfterRestart, is_denied && use_up(&mut gaps[node], &mut 1))
                         && !history.exempts(Exemption::SkippedInCrash, use_up(&mut skipped[node], &mut 1))
                         && !history.exempts(
                             Exemption::OwnRumorInCrash,
@@ -217,6 +219,15 @@ pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckF
         }
         None
     })
+}
+
+/// Whether a member can have given a rumor up while its holders were out of reach: the origin's next process has sent another one, or no
+/// membership tells that process from the origin.
+fn is_denied_after_restart(net: &Net, history: &History, told: &Told) -> bool {
+    // a write to a shared value is a rumor, too
+    let has_sent = history.ledger.borrow().writes > 0
+        || history.told.iter().any(|later| later.node == told.node && later.life > told.life);
+    net.life(told.node) > told.life && (has_sent || !history.watched) && net.state::<Chronicle>().has_separated_nodes()
 }
 
 /// Finds two messages of one sender to one service that a node has performed in another order than they were sent in.

@@ -127,6 +127,13 @@ impl Chronicle {
         self.has(time, |what| matches!(what, Occurrence::Fault { fault, lasts: true } if *fault == Fault::Pause(node)))
     }
 
+    /// Whether a partition, a cut or a pause has put some node out of reach.
+    pub(crate) fn has_separated_nodes(&self) -> bool {
+        self.has(.., |what| {
+            matches!(what, Occurrence::Fault { fault: Fault::Partition | Fault::Cut(..) | Fault::Pause(_), .. })
+        })
+    }
+
     /// Whether a node was killed during a time.
     pub(crate) fn has_crashed(&self, node: usize, time: Range<Duration>) -> bool {
         self.has(time, |what| matches!(what, Occurrence::End { node: ended, is_clean: false } if *ended == node))
