@@ -54,11 +54,15 @@ impl Statuses {
         !history.demands.contains(&Demand::Liveness) || !self.0.iter().any(knows)
     }
 
-    /// Whether two nodes have never heard of each other, and only dead nodes connect them in the overlay.
+    /// Whether two nodes have never heard of each other, and only dead nodes connect them in the overlay. One of them may remember a former
+    /// process of the other as failed.
     fn are_islands(&self, net: &Net, one: usize, other: usize) -> bool {
-        let lists = |node, peer| self.0.get(&node).is_some_and(|statuses| statuses.contains_key(&net.addr(peer).nid()));
-        !lists(one, other)
-            && !lists(other, one)
+        let status = |node, peer| self.0.get(&node).and_then(|statuses| statuses.get(&net.addr(peer).nid()));
+        let is_new = |node, peer| {
+            status(node, peer).is_none()
+                && status(peer, node).is_none_or(|status| *status == Status::Failed && net.life(node) > 0)
+        };
+        (is_new(one, other) || is_new(other, one))
             && !net.neighbours().reachable(one as u32, |node| net.is_up(node as usize)).contains(&(other as u32))
     }
 }
