@@ -55,6 +55,8 @@ pub(super) struct Roster {
     pub is_vacated: bool,
     /// What the views of the group have said of this node.
     pub tenure: Tenure,
+    /// Whether a shared put has ended that tenure, although no mark says so.
+    pub has_lost_seat: bool,
     /// The version of the machine at the last change.
     pub version: u64,
 }
@@ -74,6 +76,7 @@ impl Roster {
             retirements: BTreeMap::new(),
             is_vacated: false,
             tenure: Tenure::Removed,
+            has_lost_seat: false,
             version: 0,
         }
     }

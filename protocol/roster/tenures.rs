@@ -36,10 +36,11 @@ impl Rosters {
         !gid.is_all() && self.has_removed(gid, &self.me)
     }
 
-    /// Returns whether a shared put has left this member out. That shows its removal even if the bound on removals has dropped the mark.
+    /// Returns whether a shared put has left this member out. That shows its removal even without a mark: the bound on removals
+    /// may have dropped that, or the caller's view no longer listed the member.
     fn has_lost_seat(&self, gid: &Gid) -> bool {
         self.rosters.get(gid).is_some_and(|roster| {
-            matches!(roster.tenure, Tenure::Listed { .. })
+            (roster.has_lost_seat || matches!(roster.tenure, Tenure::Listed { .. }))
                 && roster.follows
                 && roster.private.base.is_none()
                 && !roster.private.marks.contains_key(&self.me)
@@ -51,8 +52,10 @@ impl Rosters {
     /// Brings the tenure up to date after a view has come or gone, or the seat of this node may have changed.
     pub(super) fn update_tenure(&mut self, gid: &Gid, groups: &Groups) {
         let is_listed = groups.lists(gid, &self.me);
-        let is_removed = !groups.has(gid) || self.has_left_gossip(gid) || !is_listed && self.has_lost_seat(gid);
+        let has_lost_seat = groups.has(gid) && !is_listed && self.has_lost_seat(gid);
+        let is_removed = !groups.has(gid) || self.has_left_gossip(gid) || has_lost_seat;
         let Some(roster) = self.rosters.get_mut(gid) else { return };
+        roster.has_lost_seat = has_lost_seat;
         let is_own_view = roster.private.base.is_some();
         let tenure =
             if is_removed { Tenure::Removed } else { roster.tenure.with_view(self.now, is_listed, is_own_view) };
