@@ -52,7 +52,7 @@ pub(super) fn restore(
 ) -> Restored {
     let StoredHistory { rosters: mut stored, first_life, written_at, mut stays, eras, mut departures } =
         storage.take_history();
-    let recorder = Recorder::new(&memory, epoch).with_stays(stays.clone()).with_history(&departures, stored.keys());
+    let recorder = Recorder::new(&memory, epoch).with_stays(&stays).with_history(&departures, stored.keys());
     if let Some((_, all)) = memory.groups.iter().find(|(config, _)| config.gid.is_all()) {
         departures.complete(all, &memory.lives, &memory.left);
     }

@@ -6,8 +6,9 @@ use std::{collections::BTreeMap, fmt, io, pin::Pin, sync::Arc};
 
 use chinwag_protocol::{
     durable::{Change, Entries, LeftRumor, Memory, StoredDepartures, read_eras, read_first_life, read_stays},
-    identity::Gid,
+    identity::{Gid, Nid},
     roster::StoredRoster,
+    rumor::StoredStay,
     values::{Dot, Saved},
 };
 
@@ -45,8 +46,8 @@ pub struct StoredHistory {
     pub first_life: Option<u64>,
     /// When the former process last wrote to it, in microseconds since 1970.
     pub written_at: Option<u64>,
-    /// When the node's stay in each group began, in microseconds since 1970.
-    pub stays: BTreeMap<Gid, i64>,
+    /// The node's stay in each group, with times since 1970.
+    pub stays: BTreeMap<Gid, StoredStay<Nid>>,
     /// When the eras of the shared values began.
     pub eras: BTreeMap<Gid, BTreeMap<Dot, u64>>,
     /// The members that have failed or left.

@@ -15,7 +15,6 @@
 //! | `offered/NAME` | a service of the node itself that it offers, in the wire format |
 //! | `rights/KEY` | the rights of the caller that put the service with this key, unless it had all |
 //! | `gossip/GID` | the horizons of the seen set, if the node has entered the group |
-//! | `stay/GID` | when the node's stay in the group began, unless that was before every rumor |
 //! | `seen/GID/NID/LIFE` | watermark, birth of the youngest, horizon, and `FIRST-LAST@BORN` for each stretch |
 //! | `heard/GID/ID` | the birth of a rumor with an opaque id |
 //!
@@ -103,8 +102,11 @@ pub(super) fn gossip_key(gid: &Gid) -> String {
     format!("gossip/{gid}")
 }
 
-pub(super) fn stay_key(gid: &Gid) -> String {
-    format!("stay/{gid}")
+/// Reads `GID/NID/LIFE`.
+pub(super) fn read_stream(name: &str) -> Option<(Gid, (Nid, u64))> {
+    let mut parts = name.split('/');
+    let gid = Gid::new(parts.next()?).ok()?;
+    Some((gid, (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?)))
 }
 
 impl Entry {
@@ -183,10 +185,7 @@ impl Entry {
                 Entry::Entered { gid, numbered: time(numbered)?, opaque: time(opaque)? }
             }
             "seen/" => {
-                let mut parts = rest.split('/');
-                let gid = Gid::new(parts.next()?).ok()?;
-                let origin = parts.next()?.parse().ok()?;
-                let incarnation = parts.next()?.parse().ok()?;
+                let (gid, (origin, incarnation)) = read_stream(rest)?;
                 Entry::Seen(gid, SeenChange::Life { origin, incarnation, seen: Some(life_of_text(value)?) })
             }
             "heard/" => {
@@ -227,13 +226,13 @@ fn numbers<T: FromStr>(text: &str) -> Option<Vec<T>> {
     text.split_ascii_whitespace().map(|part| part.parse().ok()).collect()
 }
 
-fn life_to_text(SeenLife { watermark, stretches, youngest, horizon }: &SeenLife) -> String {
+pub(super) fn life_to_text(SeenLife { watermark, stretches, youngest, horizon }: &SeenLife) -> String {
     let begin = format!("{watermark} {youngest} {}", Time(*horizon));
     let stretches = stretches.iter().map(|SeenStretch { first, last, born }| format!("{first}-{last}@{born}"));
     joined(std::iter::once(begin).chain(stretches))
 }
 
-fn life_of_text(text: &str) -> Option<SeenLife> {
+pub(super) fn life_of_text(text: &str) -> Option<SeenLife> {
     let mut parts = text.split_ascii_whitespace();
     let watermark = parts.next()?.parse().ok()?;
     let youngest = parts.next()?.parse().ok()?;

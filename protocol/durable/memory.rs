@@ -28,13 +28,6 @@ pub fn read_first_life(entries: &Entries) -> Option<u64> {
     entries.get(FIRST_LIFE)?.parse().ok()
 }
 
-/// Reads when the node's stays began, in microseconds since 1970.
-#[doc(hidden)]
-pub fn read_stays(entries: &Entries) -> BTreeMap<Gid, i64> {
-    let read = |(key, time): (&String, &String)| Some((Gid::new(key.strip_prefix("stay/")?).ok()?, time.parse().ok()?));
-    entries.iter().filter_map(read).collect()
-}
-
 /// Reads the rosters among the entries of a file.
 ///
 /// # Errors

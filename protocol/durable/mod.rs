@@ -35,6 +35,7 @@ mod file;
 mod memory;
 mod recorder;
 mod rumors;
+mod stays;
 #[cfg(test)]
 mod tests;
 mod values;
@@ -45,7 +46,8 @@ pub use entry::{Change, Entries};
 #[allow(deprecated, reason = "programs still use it")]
 pub use file::MAX_FILE_BYTES;
 pub use file::{Contents, FILE_VERSION, FileError, append, apply, create, read};
-pub use memory::{Memory, RESERVED_LIVES, Service, read_first_life, read_rosters, read_stays};
+pub use memory::{Memory, RESERVED_LIVES, Service, read_first_life, read_rosters};
 pub use recorder::Recorder;
 pub use rumors::{LeftRumor, Purpose, read_rumors};
+pub use stays::read_stays;
 pub use values::{read_eras, read_values};

@@ -11,6 +11,7 @@ use super::{
     entry::{self, Change, Entry},
     memory::{Memory, RESERVED_LIVES, Service},
     rumors::{self, LeftRumor},
+    stays::StayLog,
     values,
 };
 use crate::{
@@ -20,15 +21,12 @@ use crate::{
     identity::{Gid, Nid, NodeAddr},
     member_list::AddressBook,
     roster::Rosters,
-    rumor::{Content, Gossip, SeenChange},
+    rumor::{Content, Gossip, SeenChange, SeenChanges, StoredStay},
     swim::{ClusterId, Status, Swim},
     value::Value,
     values::Replica,
     wire::EncodeError,
 };
-
-/// By how many microseconds the stored beginning of a stay may be too early, so that it is not written again and again. A guess.
-const MAX_STAY_ERROR: i64 = 20_000;
 
 /// A group as it was stored. Weak references do not keep a set alive, and a set that is changed gets another address.
 #[derive(Debug, Default)]
@@ -69,8 +67,7 @@ pub struct Recorder {
     /// The keys of the permanent services.
     services: BTreeSet<String>,
     gossip: BTreeMap<Gid, InGroup>,
-    /// When each stay began.
-    stays: BTreeMap<Gid, i64>,
+    stays: StayLog,
     /// The beginnings of keys that go before anything in `pending` comes.
     cleared: BTreeSet<String>,
     /// The values that entries have to get, or `None` for those to remove.
@@ -105,7 +102,7 @@ impl Recorder {
             tags: memory.tags.clone(),
             services: memory.services.iter().map(Service::key).collect(),
             gossip: gossip.collect(),
-            stays: BTreeMap::new(),
+            stays: StayLog::default(),
             cleared: BTreeSet::new(),
             pending: BTreeMap::new(),
         }
@@ -114,8 +111,8 @@ impl Recorder {
     /// Returns the recorder of a file that has these [stays](super::read_stays).
     #[doc(hidden)]
     #[must_use]
-    pub fn with_stays(self, stays: BTreeMap<Gid, i64>) -> Recorder {
-        Recorder { stays, ..self }
+    pub fn with_stays(self, stays: &BTreeMap<Gid, StoredStay<Nid>>) -> Recorder {
+        Recorder { stays: StayLog::of(stays), ..self }
     }
 
     /// Returns the recorder of a file that has these departures, and the rosters of these groups.
@@ -316,10 +313,14 @@ impl Recorder {
 
     /// Records what a node has seen of the gossip in a group. The next process of a node that is no longer a member enters the group anew.
     pub fn gossip<M: Content>(&mut self, gid: &Gid, machine: &mut Gossip<Nid, M>) {
-        self.stay(gid, machine.stay_began());
+        if let Some(change) = self.stays.note_beginning(gid, machine.stay_began()) {
+            self.take_in(change);
+        }
         let before = self.gossip.get(gid).copied();
         let mut state = before.unwrap_or(InGroup { entered: false, numbered: i64::MIN, opaque: i64::MIN });
-        for change in machine.take_changes(self.epoch) {
+        let taken = machine.take_changes_with_prehistories(self.epoch);
+        self.prehistories(gid, &taken);
+        for change in taken.changes {
             match change {
                 SeenChange::Horizons { numbered, opaque } => (state.numbered, state.opaque) = (numbered, opaque),
                 change => drop(self.push(&Entry::Seen(gid.clone(), change))),
@@ -337,21 +338,18 @@ impl Recorder {
         }
     }
 
-    /// Records when a stay began. That time moves only if the clock is set.
-    fn stay(&mut self, gid: &Gid, began: Option<i64>) {
-        match (self.stays.get(gid), began) {
-            (Some(stored), Some(began)) if (0..MAX_STAY_ERROR).contains(&began.saturating_sub(*stored)) => {}
-            (_, Some(began)) => {
-                // the clocks are not read at the same moment, and a beginning must never look too late
-                let began = began.saturating_sub(MAX_STAY_ERROR / 2);
-                self.stays.insert(gid.clone(), began);
-                self.take_in(Change::Set(entry::stay_key(gid), began.to_string()));
+    /// Records the prehistories of the lives that have changed.
+    fn prehistories(&mut self, gid: &Gid, SeenChanges { changes, prehistories }: &SeenChanges<Nid>) {
+        for change in changes {
+            let SeenChange::Life { origin, incarnation, seen } = change else { continue };
+            let stream = (*origin, *incarnation);
+            let change = match prehistories.get(&stream).zip(seen.as_ref()) {
+                Some((prehistory, counted)) => Some(self.stays.note_prehistory(gid, prehistory, counted)),
+                None => self.stays.note_no_prehistory(gid, stream),
+            };
+            if let Some(change) = change {
+                self.take_in(change);
             }
-            (Some(_), None) => {
-                self.stays.remove(gid);
-                self.remove(entry::stay_key(gid));
-            }
-            (None, None) => {}
         }
     }
 
@@ -377,9 +375,11 @@ impl Recorder {
 
     /// Forgets the gossip of groups that the node no longer remembers.
     pub fn forget_gossip(&mut self, remembers: impl Fn(&Gid) -> bool) {
-        let stored = self.gossip.keys().chain(self.stays.keys());
+        let stored = self.gossip.keys().chain(self.stays.groups());
         for gid in BTreeSet::from_iter(stored.filter(|gid| !remembers(gid)).cloned()) {
-            self.stay(&gid, None);
+            for change in self.stays.forget(&gid) {
+                self.take_in(change);
+            }
             self.gossip.remove(&gid);
             self.remove(entry::gossip_key(&gid));
             for beginning in entry::seen_in(&gid) {

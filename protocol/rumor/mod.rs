@@ -113,7 +113,8 @@ pub use flow::intake::Intake;
 pub use flow::order::{Arrival, Order, Place, Step};
 pub use flow::window::{Progress, Window};
 pub use gossip::{Gossip, Memory};
-pub use history::stored::{Remembered, SeenChange, SeenLife, SeenStretch};
+pub(crate) use history::stored::SeenChanges;
+pub use history::stored::{Prehistory, Remembered, SeenChange, SeenLife, SeenStretch, StoredStay};
 #[doc(hidden)]
 pub use message::Extent;
 pub use message::{Answer, Content, Disbelief, History, Id, Page, Request, Rumor, Size, Stretch, Urgency};

@@ -11,7 +11,7 @@ use std::{
 use chinwag_protocol::{
     durable::Recorder,
     identity::{Gid, Nid},
-    rumor::{self, Remembered, Transits},
+    rumor::{self, Remembered, StoredStay, Transits},
     tenure::Tenure,
 };
 use futures_util::{future::LocalBoxFuture, stream::FuturesUnordered};
@@ -79,8 +79,8 @@ pub(crate) struct FormerGossip {
     pub life: u64,
     /// What it has seen, in the groups whose gossip has not started yet.
     pub groups: BTreeMap<Gid, Remembered<Nid>>,
-    /// When its stays in these groups began, in microseconds since 1970.
-    pub stays: BTreeMap<Gid, i64>,
+    /// Its stays in these groups, with times since 1970.
+    pub stays: BTreeMap<Gid, StoredStay<Nid>>,
 }
 
 impl GossipState {
@@ -143,12 +143,12 @@ impl GossipState {
         let founded = state.founded.borrow().contains(gid);
         let mut former = self.former.borrow_mut();
         let start = state.time_of_day().saturating_sub(state.now().as_micros() as u64).cast_signed();
-        let began = former.stays.remove(gid).map(|began| began.saturating_sub(start));
+        let stay = former.stays.remove(gid).map(|stay| StoredStay { began: stay.began.saturating_sub(start), ..stay });
         let machine = match former.groups.remove(gid) {
-            Some(remembered) => rumor::Gossip::resume_stay(me, life, config, remembered, self.epoch, began),
+            Some(remembered) => rumor::Gossip::resume_stay(me, life, config, remembered, self.epoch, stay),
             None if former.life > 0 => {
                 let remembered = Remembered { life: former.life, entered: founded, seen: Vec::new() };
-                rumor::Gossip::resume_stay(me, life, config, remembered, self.epoch, began)
+                rumor::Gossip::resume_stay(me, life, config, remembered, self.epoch, stay)
             }
             None if founded => rumor::Gossip::new(me, life, config),
             None => rumor::Gossip::newcomer(me, life, config),

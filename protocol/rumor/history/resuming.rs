@@ -15,10 +15,10 @@ use std::time::Duration;
 
 use super::{
     former::{Former, Performed},
-    seen::{Birth, Mark, Seen},
+    seen::{Mark, Seen},
     stay::{Claim, Stay},
     store::{Held, Source},
-    stored::{Remembered, SeenChange},
+    stored::{Prehistory, Remembered, SeenChange, SeenChanges, StoredStay},
 };
 use crate::{
     peer_id::PeerId,
@@ -49,11 +49,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         remembered: Remembered<P>,
         epoch: i64,
     ) -> Gossip<P, M> {
-        let began = None;
-        Gossip::resume_stay(me, incarnation, config, remembered, epoch, began)
+        let stay = None;
+        Gossip::resume_stay(me, incarnation, config, remembered, epoch, stay)
     }
 
-    /// Like [`resume`](Self::resume), for a stay that [`began`](Self::stay_began) at a known time, in microseconds since the start of this
+    /// Like [`resume`](Self::resume), for a stay that [began](Self::stay_began) at a known time, in microseconds since the start of this
     /// process. Any other began before every rumor.
     #[doc(hidden)]
     pub fn resume_stay(
@@ -62,21 +62,27 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         config: Arc<GossipConfig>,
         remembered: Remembered<P>,
         epoch: i64,
-        began: Option<i64>,
+        stay: Option<StoredStay<P>>,
     ) -> Gossip<P, M> {
         let mut gossip = Gossip::newcomer(me, incarnation, config);
         for change in remembered.seen {
             gossip.seen.restore(change, epoch);
         }
-        let is_of_earlier_release = began.is_none();
+        let is_of_earlier_release = stay.is_none();
+        // a beginning in the future shows that the clock was set back
+        let stay = stay.filter(|stay| stay.began <= 0);
+        for Prehistory { stream: (origin, incarnation), seen, .. } in
+            stay.iter().flat_map(|stay| stay.prehistories.clone())
+        {
+            gossip.seen.restore(SeenChange::Life { origin, incarnation, seen: Some(seen) }, epoch);
+        }
         gossip.seen.finish_restoring(is_of_earlier_release, &gossip.config);
         let until = micros(gossip.config.retained_age) + 2 * micros(gossip.config.transit);
         let seen = gossip.seen.clone();
         let performed = Some(Performed { until, seen, regained: Seen::default(), has_asked: false });
         gossip.former = Some(Box::new(Former { life: remembered.life, performed }));
-        match began.filter(|began| *began <= 0) {
-            Some(began) => gossip.continue_stay(began),
-            // a beginning in the future shows that the clock was set back
+        match stay {
+            Some(stay) => gossip.continue_stay(stay),
             None if remembered.entered => gossip.stay = Stay::of_founder(),
             None => {}
         }
@@ -88,8 +94,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Continues the stay of the former process. In each stream of which that has seen a rumor from its stay, all further ones are owed.
-    fn continue_stay(&mut self, began: Birth) {
+    fn continue_stay(&mut self, StoredStay { began, prehistories }: StoredStay<P>) {
         self.stay = Stay::of_newcomer(began);
+        for Prehistory { stream: (origin, incarnation), skipped, .. } in prehistories {
+            self.stay.note(&Id::Numbered { origin, incarnation, sequence: skipped }, Claim::Earlier, &self.config);
+        }
         for id in self.seen.first_unseen_of_lives_since(began) {
             self.stay.note(&id, Claim::Owed, &self.config);
         }
@@ -116,6 +125,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Returns how the seen set has changed since the last call. Rumors from before this node entered count as seen, so
     /// that the node does not perform them after a restart. `epoch` is as in [`resume`](Self::resume).
     pub fn take_changes(&mut self, epoch: i64) -> Vec<SeenChange<P>> {
+        self.take_changes_with_prehistories(epoch).changes
+    }
+
+    pub(crate) fn take_changes_with_prehistories(&mut self, epoch: i64) -> SeenChanges<P> {
         let cursors = self.stay.cursors();
         let began = self.stay.beginning().unwrap_or(0);
         self.seen.take_changes(epoch, began, |stream| cursors.map_or(0, |cursors| cursors.skipped(stream)))

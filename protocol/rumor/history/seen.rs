@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use super::stored::{SeenChange, SeenLife, SeenStretch};
+use super::stored::{Prehistory, SeenChange, SeenChanges, SeenLife, SeenStretch};
 use crate::rumor::{config::GossipConfig, message::Id, micros};
 
 /// The birth of a rumor in microseconds since this node's start. It is negative for rumors that are older than the
@@ -71,6 +71,22 @@ impl<P> Default for Changed<P> {
             postponed: BTreeMap::new(),
             passed: BTreeMap::new(),
         }
+    }
+}
+
+impl<P: Copy + Ord> Changed<P> {
+    /// Returns a life as it is stored: with the rumors that were passed and those up to `skipped`, and without those that are postponed.
+    fn storable(&self, key: (P, u64), life: &Life, skipped: u64) -> Life {
+        let mut life = life.clone();
+        life.raise(skipped.max(self.passed.get(&key).copied().unwrap_or(0)));
+        let (origin, incarnation) = key;
+        let id = |sequence| Id::Numbered { origin, incarnation, sequence };
+        for (id, _) in self.postponed.range(id(0)..=id(u64::MAX)) {
+            if let Id::Numbered { sequence, .. } = id {
+                life.unmark(*sequence);
+            }
+        }
+        life
     }
 }
 
@@ -338,30 +354,28 @@ impl<P: Copy + Ord> Seen<P> {
         epoch: i64,
         began: Birth,
         earlier: impl Fn(&(P, u64)) -> u64,
-    ) -> Vec<SeenChange<P>> {
-        let Some(changed) = &mut self.changed else { return Vec::new() };
-        let Changed { lives, opaque, horizons, postponed, passed } = &mut **changed;
+    ) -> SeenChanges<P> {
         let mut changes = Vec::new();
-        for key in std::mem::take(lives) {
-            let (origin, incarnation) = key;
+        let mut prehistories = BTreeMap::new();
+        let Some(changed) = &mut self.changed else { return SeenChanges { changes, prehistories } };
+        for key in std::mem::take(&mut changed.lives) {
             if !self.lives.contains_key(&key) {
-                passed.remove(&key);
+                changed.passed.remove(&key);
             }
-            let before = earlier(&key).max(passed.get(&key).copied().unwrap_or(0));
-            let entry = || Life { youngest: began, horizon: Birth::MIN, ..Life::default() };
-            let life = self.lives.get(&key).map(|life| (**life).clone()).or_else(|| (before > 0).then(entry));
-            let seen = life.map(|mut life| {
-                life.raise(before);
-                let id = |sequence| Id::Numbered { origin, incarnation, sequence };
-                for id in postponed.range(id(0)..=id(u64::MAX)).map(|(id, _)| id) {
-                    if let Id::Numbered { sequence, .. } = id {
-                        life.unmark(*sequence);
-                    }
+            let skipped = earlier(&key);
+            let unheard = || Life { youngest: began, horizon: Birth::MIN, ..Life::default() };
+            let life = self.lives.get(&key).map(|life| (**life).clone()).or_else(|| (skipped > 0).then(unheard));
+            if let Some(life) = life.as_ref().filter(|_| skipped > 0) {
+                let seen = changed.storable(key, life, 0);
+                if seen.watermark < skipped && seen.highest() <= skipped {
+                    prehistories.insert(key, Prehistory { stream: key, skipped, seen: seen.stored(epoch) });
                 }
-                life.stored(epoch)
-            });
+            }
+            let seen = life.map(|life| changed.storable(key, &life, skipped).stored(epoch));
+            let (origin, incarnation) = key;
             changes.push(SeenChange::Life { origin, incarnation, seen });
         }
+        let Changed { opaque, horizons, postponed, .. } = &mut **changed;
         for (id, born) in std::mem::take(opaque) {
             let born = match born {
                 Some(born) if !postponed.contains_key(&Id::Opaque(id.clone())) => Some(shifted(born, epoch)),
@@ -374,7 +388,7 @@ impl<P: Copy + Ord> Seen<P> {
             let opaque = shifted(self.opaque_horizon, epoch);
             changes.push(SeenChange::Horizons { numbered, opaque });
         }
-        changes
+        SeenChanges { changes, prehistories }
     }
 
     /// Takes in what a former process has stored.

@@ -1,6 +1,6 @@
 //! What a node stores of a group's gossip: the form of the seen set outside of the machine.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 /// The rumors of one life of an origin that a node has seen, as it stores them. Times are in microseconds on a clock that
 /// goes on while the node is down.
@@ -65,4 +65,36 @@ pub struct Remembered<P> {
     pub entered: bool,
     /// The seen set.
     pub seen: Vec<SeenChange<P>>,
+}
+
+/// A stay that the former process of a node has stored.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StoredStay<P> {
+    /// When it began, in microseconds.
+    pub began: i64,
+    /// The streams of which a newcomer may still lack rumors with replay.
+    pub prehistories: Vec<Prehistory<P>>,
+}
+
+/// What a node has really seen of a stream in which it has not come beyond the rumors from before its stay.
+///
+/// The [`SeenLife`] of that stream counts all of these as seen, so that earlier releases perform none of them.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Prehistory<P> {
+    /// The origin and its life.
+    pub stream: (P, u64),
+    /// The last sequence from before the stay.
+    pub skipped: u64,
+    /// The rumors that have come.
+    pub seen: SeenLife,
+}
+
+/// How the seen set has changed.
+#[derive(Debug)]
+pub(crate) struct SeenChanges<P> {
+    pub changes: Vec<SeenChange<P>>,
+    /// Those of the changed lives that have one.
+    pub prehistories: BTreeMap<(P, u64), Prehistory<P>>,
 }
