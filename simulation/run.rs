@@ -393,7 +393,7 @@ impl Scenario {
 
     /// The time for which rumors may wait for one that was lost with its origin. On an overlay, most nodes lack the address of the origin.
     /// They cannot tell that it has ended, and wait for as long as rumors are retained. So do all nodes for a member that is gone, and
-    /// may hold the rumor.
+    /// may hold the rumor, and for an origin that has vanished without a verdict.
     fn waiting_time(&self, net: &Net, history: &History) -> Duration {
         let living = || (0..net.len()).filter(|node| net.lives(*node));
         // whether a living node has performed it, in a life that counts
@@ -408,7 +408,12 @@ impl Scenario {
             let another_is_dead = (0..net.len()).any(|node| node != told.node && !net.lives(node));
             has_ended && another_is_dead && !is_held(told, &|node, life| life == net.life(node))
         };
-        let waits = self.overlay != Overlay::Clique && history.told.iter().any(is_lost)
+        let has_vanished =
+            |told: &Told| self.events.iter().any(|event| event.what == Action::Vanish { node: told.node });
+        // a write to a shared value is a rumor, too, and nobody records who has it
+        let may_follow_lost_write = |told: &Told| history.ledger.borrow().writes > 0 && has_vanished(told);
+        let waits = self.watch.is_none() && history.told.iter().any(may_follow_lost_write)
+            || self.overlay != Overlay::Clique && history.told.iter().any(is_lost)
             || history.told.iter().any(may_be_with_a_dead_member);
         if waits { GossipConfig::default().retained_age } else { Duration::ZERO }
     }
