@@ -227,7 +227,9 @@ fn is_denied_after_restart(net: &Net, history: &History, told: &Told) -> bool {
     // a write to a shared value is a rumor, too
     let has_sent = history.ledger.borrow().writes > 0
         || history.told.iter().any(|later| later.node == told.node && later.life > told.life);
-    net.life(told.node) > told.life && (has_sent || !history.watched) && net.state::<Chronicle>().has_separated_nodes()
+    let chronicle = net.state::<Chronicle>();
+    let restart = chronicle.next_start(told.node, told.at);
+    (has_sent || !history.watched) && restart.is_some_and(|restart| chronicle.separates_nodes_after(restart))
 }
 
 /// Finds two messages of one sender to one service that a node has performed in another order than they were sent in.

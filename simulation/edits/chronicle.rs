@@ -127,11 +127,29 @@ impl Chronicle {
         self.has(time, |what| matches!(what, Occurrence::Fault { fault, lasts: true } if *fault == Fault::Pause(node)))
     }
 
-    /// Whether a partition, a cut or a pause has put some node out of reach.
-    pub(crate) fn has_separated_nodes(&self) -> bool {
-        self.has(.., |what| {
-            matches!(what, Occurrence::Fault { fault: Fault::Partition | Fault::Cut(..) | Fault::Pause(_), .. })
-        })
+    /// Returns when a node has first started again since some time.
+    pub(crate) fn next_start(&self, node: usize, since: Duration) -> Option<Duration> {
+        let is_start = |what: &Occurrence| matches!(what, Occurrence::Start { node: started, .. } if *started == node);
+        self.0.borrow().iter().find(|(at, what)| *at >= since && is_start(what)).map(|(at, _)| *at)
+    }
+
+    /// Whether a partition, a cut or a pause keeps some node out of reach at or after a time.
+    pub(crate) fn separates_nodes_after(&self, time: Duration) -> bool {
+        let mut lasting = Vec::new();
+        for (at, what) in self.0.borrow().iter() {
+            if *at >= time && !lasting.is_empty() {
+                break;
+            }
+            match what {
+                Occurrence::Fault { fault: fault @ (Fault::Partition | Fault::Cut(..) | Fault::Pause(_)), lasts } => {
+                    lasting.retain(|other| other != fault);
+                    lasting.extend(lasts.then_some(*fault));
+                }
+                Occurrence::Heal => lasting.retain(|fault| matches!(fault, Fault::Pause(_))),
+                _ => {}
+            }
+        }
+        !lasting.is_empty()
     }
 
     /// Whether a node was killed during a time.
