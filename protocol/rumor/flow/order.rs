@@ -271,10 +271,14 @@ impl<P: Copy, T> Head<'_, P, T> {
     }
 
     /// Estimates the lost messages without the number of the last one that was performed: each missing rumor counts as one.
+    ///
+    /// The former process can have performed rumors between the missing ones, while these waited for their actor.
     fn count_missing(&self, past: &impl Past<P>) -> u64 {
         let Place { previous, number, .. } = self.waiting.arrival.place;
-        let is_missing = |id: Id<P>| !past.has_seen(&id) && past.part(&id) != Part::Earlier;
-        match (1..=previous).rev().take(1 << 16).take_while(|at| is_missing(self.id(*at))).count() as u64 {
+        let earlier = (self.done.lost + 1..=previous).rev().take(1 << 16).map(|sequence| self.id(sequence));
+        let left_to_this_process = earlier.filter(|id| !matches!(past.part(id), Part::Former(_)));
+        match left_to_this_process.take_while(|id| !past.has_seen(id) && past.part(id) != Part::Earlier).count() as u64
+        {
             missing if missing == previous => number,
             missing => missing.min(number),
         }
