@@ -78,6 +78,11 @@ impl Calls {
         members.entry((member, drains)).or_default().clone()
     }
 
+    /// Returns whether a call on any member has no answer yet.
+    pub(crate) fn are_under_way(&self) -> bool {
+        locked(&self.members).values().any(|calls| calls.under_way() > 0)
+    }
+
     /// Returns the members that calls for any member pass over, by actor and method. `name` gives `None` for a member that is gone.
     pub(crate) fn ejected(
         &self,

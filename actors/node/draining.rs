@@ -46,7 +46,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a member of an earlier release gets, which acknowledges nothing. A guess: facts take less than half a second.
 const NOTICE_PERIOD: Duration = Duration::from_millis(500);
 
-/// How often the node looks at its inbox.
+/// How often the node looks at its inbox, and at the calls that any thread of its program can have made.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// How long the node still takes sends after the last answer of a handler, which may have left work to a future or to a plain address of
@@ -83,11 +83,21 @@ pub(super) async fn announce(
     ask_all(state, members, Acknowledgement::Announced, progress, noted).await;
 }
 
-/// Refuses further calls, and waits for those under way and for the one-way messages that have yet to leave.
-pub(super) async fn finish_calls(state: &NodeState, stage: &Stage, acknowledged: &Acknowledged, progress: &Progress) {
+/// Refuses further calls, and waits for those under way in both directions, and for the one-way messages that have yet to leave.
+pub(super) async fn finish_calls(
+    state: &NodeState,
+    wiring: &NodeWiring,
+    acknowledged: &Acknowledged,
+    progress: &Progress,
+) {
+    let stage = &wiring.stage;
     stage.refuse_calls_from_outside();
     let answered = ask_all(state, acknowledged.0.take(), Acknowledgement::Answered, progress, |_| {});
     join(answered, finish_work(state, stage, progress)).await;
+    progress.waits_for("the answers to the calls that this program has made");
+    while wiring.traffic.calls.are_under_way() {
+        state.clock.sleep(POLL_INTERVAL).await;
+    }
     progress.waits_for("calls under way, and one-way messages to other nodes");
     let limiters = || state.admission.limiters().into_iter().chain([&state.budgets.posted]);
     while let Some(busy) = limiters().find(|limiter| limiter.held() > 0) {

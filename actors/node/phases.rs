@@ -230,9 +230,7 @@ impl Phases {
                 pending().await
             }
             Task::Announce => draining::announce(&self.state, &self.wiring, &self.acknowledged, progress).await,
-            Task::FinishCalls => {
-                draining::finish_calls(&self.state, &self.wiring.stage, &self.acknowledged, progress).await
-            }
+            Task::FinishCalls => draining::finish_calls(&self.state, &self.wiring, &self.acknowledged, progress).await,
             Task::CatchUp(name) => {
                 if let Some(part) = part(name) {
                     part.catch_up(progress).await;

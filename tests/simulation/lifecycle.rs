@@ -409,6 +409,24 @@ fn a_drain_waits_for_a_caller_that_is_paused_and_no_call_fails() {
 }
 
 #[test]
+fn a_drain_waits_for_the_answers_to_the_calls_of_its_own_program() {
+    run(2, async |net| {
+        let sink = Sink::default();
+        sink.pause(2_500);
+        net.node(1).offer(sink.offer("sink")).await.unwrap();
+        let actor = town(&net, 0).actor::<Note>("sink", "note");
+        net.advance(Duration::from_secs(2)).await;
+        actor.any().send(Note(0, Vec::new())).await.unwrap();
+        let any = actor.any();
+        let (answer, node) = tokio::join!(any.send(Note(1, vec![7])), async {
+            net.advance(Duration::from_millis(100)).await;
+            drained(&net, 0).await
+        });
+        assert_eq!((answer, node.not_handed_over()), (Ok(1), [].into()));
+    });
+}
+
+#[test]
 fn a_silent_member_gets_a_part_of_the_time_of_a_drain_and_is_named_in_its_result() {
     run(3, async |net| {
         net.node(1).offer(Sink::default().offer("sink")).await.unwrap();
