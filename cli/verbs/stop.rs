@@ -74,7 +74,10 @@ pub(super) async fn run(args: StopArgs, end: End) -> Result<(), Failure> {
     let kept: BTreeMap<_, _> = kept.map(|(part, what)| (part.to_string(), what.as_str().unwrap_or_default())).collect();
     while !has_ended(&client).await {
         if Instant::now() >= until {
-            return Err(Failure::Refused(format!("{} {doing}, and has not ended yet", client.node)));
+            return Err(Failure::Refused(format!(
+                "{} {doing}, and has not ended yet. If it is mounted, its application must stop the server once `Node::stopped` returns",
+                client.node
+            )));
         }
         sleep(POLL_INTERVAL).await;
     }

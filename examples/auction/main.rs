@@ -59,8 +59,10 @@ pub async fn host(address: &str, seed: &str, url: &str, countdown: Duration) -> 
     println!("process {} serves http://{address}/", process::id());
     let signal = shutdown_signal()?;
     let drained = async move {
-        signal.await;
-        node.drain().await;
+        tokio::select! {
+            () = signal => node.drain().await,
+            () = node.stopped() => {}
+        }
     };
     Ok(server.shutdown_signal(drained).run().await?)
 }

@@ -69,15 +69,18 @@ pub fn run(address: &str, city: &str, seeds: &[String]) -> Result<(), Box<dyn Er
         node.offer(inventory).await?;
         node.group("shop").singleton("invoices", Invoices::new).takes_all().start().await?;
 
-        let (shop, mount) = (Shop::new(node.handle()), node.mount());
+        let shop = Shop::new(node.handle());
+        let mount = node.mount();
         let app = move || App::new().app_data(Data::new(shop.clone())).configure(api::routes).configure(mount.clone());
         let server = HttpServer::new(app).on_connect(node.on_connect()).workers(2).bind(address)?;
 
-        // the node needs the server until it has drained
+        // the node needs the server until it has drained, and `chinwag drain` ends it without a signal
         let signal = shutdown_signal()?;
         let drained = async move {
-            signal.await;
-            node.drain().await;
+            tokio::select! {
+                () = signal => node.drain().await,
+                () = node.stopped() => {}
+            }
         };
         server.shutdown_signal(drained).run().await?;
         Ok(())

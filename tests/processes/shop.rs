@@ -16,7 +16,8 @@ use chinwag::NodeAddr;
 
 use crate::{
     documents::unindented,
-    support::{folder::Folder, free, process::OwnedChild, raw, until},
+    support::{folder::Folder, free, process::OwnedChild, raw, until, wait_for},
+    verbs::typed,
 };
 
 /// The environment variable that holds the arguments of a process of the shop.
@@ -101,7 +102,7 @@ async fn two_processes_are_one_shop_and_one_goes_on_when_the_other_dies() {
     let store = format!("sqlite:{}/shop.db", folder.path());
     let seeds = [&in_bern, &in_basel];
     let mut bern = Shop::start(&in_bern, "bern", seeds, &store).await;
-    let basel = Shop::start(&in_basel, "basel", seeds, &store).await;
+    let mut basel = Shop::start(&in_basel, "basel", seeds, &store).await;
     bern.until_stock(20).await;
     basel.until_stock(20).await;
 
@@ -147,4 +148,9 @@ async fn two_processes_are_one_shop_and_one_goes_on_when_the_other_dies() {
 
     #[cfg(unix)]
     crate::axum::drains_at_sigterm(&mut bern.child, &in_bern, &in_basel);
+
+    // the command ends the node without a signal, and the server with it
+    let drained = typed(&format!("drain --connect {in_basel}"), 200);
+    assert_eq!(drained.code, Some(0), "{}", drained.err);
+    assert!(wait_for(|| basel.child.try_wait().unwrap().ok_or("it still runs".to_owned())).success());
 }
