@@ -14,7 +14,7 @@
 use std::{pin::pin, time::Duration};
 
 use chinwag_protocol::{
-    call::{CallError, ErrorKind, FromArguments, Remote, Reply},
+    call::{CallError, ErrorKind, Remote, Reply},
     peer,
     rumor::Urgency,
     value::{Function, Object, Text, Value},
@@ -55,17 +55,10 @@ const JITTER: f64 = 0.1;
 pub(crate) fn service() -> AnyService {
     Service::new("gossip", |_| Timers::default())
         .raw("send", |_, scope, arguments, _| Box::pin(send(scope, arguments)))
-        .raw("at", |timers, scope, arguments, name| {
+        .raw("at", |timers, scope, arguments, _| {
             let timers = timers.clone();
-            // deserializing keeps only the text of a function, and this one may have variables in the engine of this node
-            let itself = match arguments.get(1) {
-                Some(Value::Function(function)) => Some(function.clone()),
-                _ => None,
-            };
-            let read = <(f64, Function)>::from_arguments(name, arguments);
             Box::pin(async move {
-                let (interval, function) = read?;
-                let function = itself.unwrap_or(function);
+                let (interval, function) = interval_and_function(&arguments)?;
                 timers.start(&scope, interval, keep(&function)).await
             })
         })
@@ -96,6 +89,22 @@ async fn send(scope: Scope, arguments: Vec<Value>) -> Reply {
         started: None,
     };
     scope.caller().wiring().actors.gossip.deliver(message).await?
+}
+
+/// Reads the arguments of `at`.
+fn interval_and_function(arguments: &[Value]) -> Result<(f64, Function), CallError> {
+    let argument = |index: usize| arguments.get(index).unwrap_or(&Value::Undefined);
+    let refused = |index: usize, name, expected| {
+        let why = format!("expected {expected}, got {}", argument(index).type_name());
+        CallError::argument("gossip.at", index + 1, name, why)
+    };
+    let interval = argument(0).clone().deserialize().map_err(|_| refused(0, "milliseconds", "a number"))?;
+    let function = match argument(1) {
+        // deserializing keeps only the text of a function, and this one may have variables in the engine of this node
+        Value::Function(function) => function.clone(),
+        other => other.clone().deserialize().map_err(|_| refused(1, "function", "a function"))?,
+    };
+    Ok((interval, function))
 }
 
 /// The options of `send`.

@@ -8,7 +8,7 @@ use std::{
 };
 
 use chinwag_protocol::{
-    call::{CallError, Performed},
+    call::{Call, CallError, ErrorKind, Performed},
     packed::Packed,
 };
 use futures_util::FutureExt as _;
@@ -54,7 +54,16 @@ impl Following {
         let answer = answer.await;
         let call = lock().take();
         if let Some((call, answer)) = call.zip(answer) {
+            let answer = answer.map_err(|why| naming(&call.typed.call, why));
             call.replier.reply(answer.map(Into::into));
         }
     }
+}
+
+/// Makes a timeout name the caller's method. The transport only knows the call that has carried it.
+fn naming(call: &Call, mut why: CallError) -> CallError {
+    if why.kind == ErrorKind::DeadlineExceeded && !why.is_answer() {
+        why.message = format!("{}.{}, which follows one-way messages: {}", call.service, call.method, why.message);
+    }
+    why
 }

@@ -101,7 +101,9 @@ async fn timers_run_until_they_are_stopped() {
         assert_eq!(kind(at), ErrorKind::BadArgument);
     }
     let not_one = node.group("g").call_untyped("gossip", "at", vec![Value::from(5), Value::from("f")]).await;
-    assert_eq!(kind(not_one), ErrorKind::BadArgument);
+    let why = not_one.unwrap_err();
+    assert_eq!(why.kind, ErrorKind::BadArgument);
+    assert!(why.message.contains("argument 2 (function): expected a function, got"), "{why}");
     stop(nodes).await;
 }
 
