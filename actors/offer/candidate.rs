@@ -250,7 +250,8 @@ impl Candidate {
         self.wiring.set_fact(&self.incumbency_key, Some(incumbency)).await?;
         self.wiring.set_fact(&self.key, Some(highest)).await?;
         if let Some(rival) = self.machine.take_outbid() {
-            self.wiring.actors.ask_membership(ShareFacts(rival)).await?;
+            // the step must not fail with this shortcut, because gossip brings the facts to the rival, too
+            let _ = self.wiring.actors.ask_membership(ShareFacts(rival)).await;
         }
         match step {
             Step::Stay => {}
