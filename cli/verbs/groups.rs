@@ -15,7 +15,10 @@ use chinwag::{
 use clap::{Args, Subcommand};
 use futures_util::stream;
 
-use super::{names, plural::counted};
+use super::{
+    names::{self, Place},
+    plural::counted,
+};
 use crate::{
     options::{typed, values},
     output::{
@@ -308,10 +311,12 @@ async fn note_if_unknown(client: &Client, gid: &Gid, targets: &[Target], key: &s
     if !targets.iter().flat_map(|target| &target.sids).any(|sid| sid == key)
         && cluster::members(client).await.is_ok_and(|members| members.iter().all(|member| member.sid != key))
     {
-        note(&format_args!(
-            "{} knows no member {key}. To remove a forgotten one that was started with --group, put {gid} without it",
-            client.node
-        ));
+        let advice = if gid.is_all() {
+            "Other nodes that know it remove it".to_owned()
+        } else {
+            format!("To remove a forgotten one that was started with --group, put {gid} without it")
+        };
+        note(&format_args!("{} knows no member {key}. {advice}", client.node));
     }
 }
 
@@ -355,11 +360,10 @@ type Held = [(&'static str, u64); 5];
 
 /// Asks the connected node what a group holds, or else a member.
 async fn held(client: &Client, gid: &Gid) -> Result<Held, Failure> {
-    let me = client.stated_address().await?;
-    let members = cluster::targets(client, gid).await?;
-    let is_member = members.iter().any(|member| member.node.is_same_node(&me));
-    let other = if is_member { None } else { members.first() };
-    let client = client.of(other.map_or(&client.node, |member| &member.node).clone());
+    let client = client.of(match names::place_in(client, gid).await? {
+        Place::Outside { member: Some(member), .. } => member,
+        Place::Inside | Place::Outside { member: None, .. } => client.node.clone(),
+    });
     let (maps, counters) = names::values(&client, gid).await?;
     let topics = names::of(&client, gid, "topics").await?;
     let sum = |of: &[Value], key| of.iter().filter_map(|entry| entry.get(key)?.as_f64()).sum::<f64>() as u64;

@@ -1,6 +1,6 @@
 //! The names of the topics, maps and counters of a group, with their figures.
 
-use chinwag::{Gid, Value, protocol::value::Object};
+use chinwag::{Gid, NodeAddr, Value, protocol::value::Object};
 
 use super::following::json;
 use crate::{
@@ -30,13 +30,24 @@ pub(super) async fn of(client: &Client, gid: &Gid, key: &str) -> Result<Vec<Valu
 
 /// Checks that the node is a member. An outsider holds nothing of a group, which would otherwise look empty.
 pub(super) async fn require_member(client: &Client, gid: &Gid) -> Result<(), Failure> {
+    let Place::Outside { me, member } = place_in(client, gid).await? else { return Ok(()) };
+    let advice = member.map(|member| format!("; try --connect {member}")).unwrap_or_default();
+    Err(Failure::Refused(format!("{me} is no member of {gid}, and only members have its topics and values{advice}")))
+}
+
+/// Whether the connected node is in a group.
+pub(super) enum Place {
+    Inside,
+    Outside { me: NodeAddr, member: Option<NodeAddr> },
+}
+
+pub(super) async fn place_in(client: &Client, gid: &Gid) -> Result<Place, Failure> {
     let me = client.stated_address().await?;
     let members = cluster::targets(client, gid).await?;
     if members.iter().any(|member| member.node.is_same_node(&me)) {
-        return Ok(());
+        return Ok(Place::Inside);
     }
-    let advice = members.first().map(|member| format!("; try --connect {}", member.node)).unwrap_or_default();
-    Err(Failure::Refused(format!("{me} is no member of {gid}, and only members have its topics and values{advice}")))
+    Ok(Place::Outside { me, member: members.first().map(|member| member.node.clone()) })
 }
 
 /// Returns the maps and the counters.

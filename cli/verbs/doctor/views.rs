@@ -57,6 +57,17 @@ pub(super) async fn examine(
     Ok(())
 }
 
+fn remedy_for_difference(gid: &Gid) -> String {
+    let remedy = if gid.is_all() {
+        // only the members of the group that named such an address know it
+        "remove each address at which no node runs: `chinwag groups rem all SID`. Add each node that runs: `chinwag groups add all HOST:PORT`"
+            .to_owned()
+    } else {
+        format!("put the group again: `chinwag groups put {gid} NODE…`")
+    };
+    format!("If this stays so for more than a minute, {remedy}. A group with an overlay differs on purpose.")
+}
+
 /// Compares the views of a group with that of the node, or with the first one if the node does not know the group.
 fn compare(
     gid: &Gid,
@@ -84,10 +95,7 @@ fn compare(
             differences.iter().filter(|(_, sids)| !sids.is_empty()).map(|(verb, sids)| format!("{verb} {sids}"));
         findings.wrong(
             format!("in the group {gid}, {} {}", target.sids.join(", "), Vec::from_iter(differences).join(" and ")),
-            format!(
-                "If this stays so for more than a minute, put the group again: `chinwag groups put {gid} NODE…`. A group with an overlay \
-                 differs on purpose."
-            ),
+            remedy_for_difference(gid),
         );
     }
     for (target, why) in failed.iter().filter(|(target, _)| sids.contains_key(&target.node.key())) {
