@@ -78,7 +78,7 @@ pub(crate) struct SimulateArgs {
     /// Vary fanout, loss, silent (the share of nodes that have vanished), nodes or payload-bytes: NAME=FIRST..LAST, with :STEP, or NAME=A,B,C
     #[arg(long, value_name = "NAME=VALUES", value_parser = sweep::parse, conflicts_with_all = COMPARISON_CONFLICTS)]
     pub(super) sweep: Option<Sweep>,
-    /// Write a row for every run
+    /// Write a row for every run, with - to standard output instead of the table
     #[arg(long, value_name = "FILE", value_parser = values::path(), conflicts_with_all = COMPARISON_CONFLICTS)]
     pub(super) csv: Option<PathBuf>,
     /// Print figures as JSON

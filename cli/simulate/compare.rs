@@ -1,6 +1,11 @@
 //! `chinwag simulate --protocol`, `--sweep` and `--csv`: the same seeds for several protocols and settings.
 
-use std::{fmt::Write as _, process::ExitCode, time::Duration};
+use std::{
+    fmt::Write as _,
+    path::Path,
+    process::ExitCode,
+    time::{Duration, Instant},
+};
 
 use chinwag_simulation::{
     Overlay, SimulationError,
@@ -26,6 +31,8 @@ struct Case {
     value: f64,
     spread: Spread,
     runs: Vec<Run>,
+    /// The sum of the times that the runs have taken.
+    wall: Duration,
 }
 
 /// Returns the time until the last node that was reached, in mean latencies.
@@ -43,28 +50,47 @@ pub(super) fn measure(args: &SimulateArgs, spread: &Spread) -> Result<ExitCode, 
             setting.set(&mut spread, *value)?;
         }
         spread.check()?;
-        let case =
-            |protocol: &Protocol| Case { protocol: *protocol, value: *value, spread: spread.clone(), runs: Vec::new() };
+        let case = |protocol: &Protocol| Case {
+            protocol: *protocol,
+            value: *value,
+            spread: spread.clone(),
+            runs: Vec::new(),
+            wall: Duration::ZERO,
+        };
         cases.extend(protocols.iter().map(case));
     }
     if args.csv.is_some() && args.csv == args.plot {
         return Err(SimulateError::Invalid("the rows and the plot need a file each".to_owned()));
     }
     let (_, plot) = args.open_files()?;
-    let csv = args.csv.as_deref().map(OutputFile::open).transpose()?;
+    let prints_rows = args.csv.as_deref() == Some(Path::new("-"));
+    if prints_rows && args.json {
+        return Err(SimulateError::Invalid("the rows and JSON cannot share standard output".to_owned()));
+    }
+    let csv = args.csv.as_deref().filter(|_| !prints_rows).map(OutputFile::open).transpose()?;
 
     let one = |number: u64| {
         let case = cases.get((number / args.runs) as usize)?;
-        Some(case.protocol.run(&case.spread, number % args.runs))
+        let began = Instant::now();
+        Some(case.protocol.run(&case.spread, number % args.runs).map(|run| (run, began.elapsed())))
     };
     let runs = each(args.runs.saturating_mul(cases.len() as u64), "runs", one, |run| matches!(run, Some(Err(_))));
-    let mut runs = runs.into_iter().flatten().collect::<Result<Vec<Run>, SimulationError>>()?.into_iter();
+    let mut runs = runs.into_iter().flatten().collect::<Result<Vec<_>, SimulationError>>()?.into_iter();
     for case in &mut cases {
-        case.runs = runs.by_ref().take(args.runs as usize).collect();
+        for (run, wall) in runs.by_ref().take(args.runs as usize) {
+            case.runs.push(run);
+            case.wall += wall;
+        }
     }
 
     let setting = args.sweep.as_ref().map(|Sweep(setting, _)| *setting);
-    print(&if args.json { json(&cases.iter().map(Row::of).collect::<Vec<_>>())? } else { table(&cases, setting) })?;
+    if prints_rows {
+        print(&rows(&cases))?;
+    } else if args.json {
+        print(&json(&cases.iter().map(Row::of).collect::<Vec<_>>())?)?;
+    } else {
+        print(&table(&cases, setting))?;
+    }
     if let Some(csv) = csv {
         csv.write(rows(&cases))?;
     }
@@ -88,7 +114,7 @@ struct Row {
 
 impl Row {
     fn of(case: &Case) -> Row {
-        Row { protocol: case.protocol.to_string(), report: case.spread.report(&case.runs, Duration::ZERO) }
+        Row { protocol: case.protocol.to_string(), report: case.spread.report(&case.runs, case.wall) }
     }
 }
 

@@ -372,6 +372,8 @@ fn a_sweep_prints_each_case_writes_each_run_and_plots_each_protocol() {
     assert_eq!(incomplete, [("chinwag", false), ("push", true), ("push-pull", false), ("flood", false)]);
     let rows = std::fs::read_to_string(&csv).unwrap();
     assert_eq!(rows.lines().map(|row| row.split(',').count()).collect::<Vec<_>>(), [16; 1 + 2 * 4 * 3]);
+    assert!(cases.iter().all(|case| case["wall_seconds"].as_f64() > Some(0.0)), "{out}");
+    assert_eq!(simulate(&[&compare[..], &["--sweep", "fanout=1..2", "--csv", "-"]].concat()).1, rows);
     let polygons = || std::fs::read_to_string(&plot).unwrap().matches("<polygon").count();
     assert_eq!(polygons(), 4 * 4);
 
