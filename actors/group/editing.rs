@@ -112,7 +112,7 @@ impl Editing {
         members: Arc<Group>,
     ) -> Result<Editing, CallError> {
         let stamping = StampEdit { edit: edit.clone(), among: among.clone() };
-        let StampedEdit { order, follows, replaced } = scope.caller().wiring().actors.groups.deliver(stamping).await?;
+        let StampedEdit { order, follows, unlisted } = scope.caller().wiring().actors.groups.deliver(stamping).await?;
         let among = among.unwrap_or_else(|| edit.gid().clone());
         let includes_self = order.is_of_follower() || follows && among == *edit.gid();
         Ok(Editing {
@@ -123,7 +123,7 @@ impl Editing {
             order,
             among,
             members,
-            followers: Arc::new(replaced),
+            followers: Arc::new(unlisted),
             includes_self,
             is_of_operator: false,
         })

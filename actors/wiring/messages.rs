@@ -221,8 +221,8 @@ pub(crate) struct StampedEdit {
     pub order: Order,
     /// Whether this node holds the group as its members do.
     pub follows: bool,
-    /// The members that a put removes, and that the view on which it is called does not list.
-    pub replaced: Group,
+    /// The nodes that a put brings in or removes, and that the view on which it is called does not list.
+    pub unlisted: Group,
 }
 
 /// Gives an order a later stamp, because a member has objected.

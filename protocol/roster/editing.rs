@@ -93,18 +93,23 @@ impl Rosters {
         !config.gid.is_all() && self.local_set(&config.gid).is_some_and(|local| local.digest() == set.digest())
     }
 
-    /// Returns the live members that a shared put removes, and that this node no longer lists because it has put the new set locally.
+    /// Returns the live nodes that a shared put concerns, and that this node does not list: those that it brings in, and those that it
+    /// removes after this node has put the new set locally.
     ///
-    /// They have to be called, too. A comparison takes seconds, and a member that is put back before that never learns that it was out.
+    /// They have to be called, too, because a comparison takes seconds. A newcomer would send to the former members meanwhile, and a member
+    /// that is put back before that would never learn that it was out.
     #[doc(hidden)]
-    pub fn replaced_by(&self, edit: &Edit, order: &Order, groups: &Groups) -> Group {
-        let gid = edit.gid();
-        let is_shared = self.is_watching && order.audience == Audience::Members;
-        let Some(roster) = self.rosters.get(gid).filter(|_| is_shared && self.repeats_local_put(edit)) else {
+    pub fn unlisted_in(&self, edit: &Edit, order: &Order, groups: &Groups) -> Group {
+        let Edit::Put(config, NodeSet::Nodes(set)) = edit else { return Group::default() };
+        let gid = &config.gid;
+        if !self.is_watching || order.audience != Audience::Members {
             return Group::default();
-        };
+        }
+        let replaced = self.rosters.get(gid).filter(|_| self.repeats_local_put(edit));
+        let is_concerned =
+            |nid: &Nid| set.contains(nid) || replaced.is_some_and(|roster| roster.shares(nid, &self.declarations));
         let all = groups.get(&Gid::all()).unwrap_or_default();
-        all.only(|node| roster.shares(&node.nid, &self.declarations) && !groups.lists(gid, &node.nid))
+        all.only(|node| is_concerned(&node.nid) && !groups.lists(gid, &node.nid))
     }
 
     /// Returns whether this node is outside a group that still exists after an edit.

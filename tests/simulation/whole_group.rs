@@ -99,6 +99,22 @@ fn an_outsider_that_has_put_a_group_follows_the_edits_of_its_members() {
 }
 
 #[test]
+fn a_put_on_the_group_has_reached_its_new_members_when_it_answers() {
+    let test = five().run(|net| async move {
+        call(&net, 0, "all", "put", set(&net, &[0, 1])).await;
+        let mut caller = 0;
+        for members in [&[3, 4][..], &[0, 1], &[2], &[1, 2, 3]] {
+            call(&net, caller, CREW, "put", set(&net, members)).await;
+            for node in members {
+                assert_eq!(view(&net, *node, CREW).await.as_deref(), Some(members), "node {node}");
+            }
+            caller = members[0];
+        }
+    });
+    test.unwrap();
+}
+
+#[test]
 fn a_local_put_and_the_same_on_the_group_reach_the_members_that_they_replace() {
     for sets in [[&[1][..], &[2], &[1]], [&[1, 2], &[2, 3], &[1, 2]], [&[0, 1, 3], &[0, 1], &[0, 1, 3]]] {
         let test = five().run(|net| async move {

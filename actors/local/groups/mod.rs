@@ -210,8 +210,8 @@ impl Handler<StampEdit> for Groups {
             rosters.aim_at_forgotten(&edit, &mut order, membership.borrow().swim(), &views);
         }
         let follows = rosters.follows(edit.gid(), &views);
-        let replaced = rosters.replaced_by(&edit, &order, &views);
-        MessageResult(StampedEdit { order, follows, replaced })
+        let unlisted = rosters.unlisted_in(&edit, &order, &views);
+        MessageResult(StampedEdit { order, follows, unlisted })
     }
 }
 
