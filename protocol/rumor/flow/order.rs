@@ -522,11 +522,12 @@ impl<P: Copy + Ord, T> Order<P, T> {
         }
     }
 
-    /// Keeps how far a life has come. Its first message needs no memory, so that one rumor costs a large group none.
+    /// Keeps how far a life has come. Its first rumor needs no memory, so that one rumor costs a large group none. The first one in
+    /// a group that was put again does, because no replay from before the deletion may follow it.
     fn save(&mut self, origin: P, life: u64, done: Done, config: &GossipConfig) {
         match self.done.get_mut(&(origin, life)) {
             Some(known) => *known = done,
-            None if done.number > Some(1) || done.lost > 0 || done.number.is_none() && done.sequence > 0 => {
+            None if done.number > Some(1) || done.lost > 0 || done.sequence > u64::from(done.number.is_some()) => {
                 self.remember(origin, life, done, config);
             }
             None => {}
