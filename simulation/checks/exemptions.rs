@@ -130,6 +130,14 @@ pub(crate) enum Exemption {
     ///
     /// `docs/semantics.md`: "its gap may also count some from before it entered"
     UndatedRumor,
+    /// The newcomer's clocks disagree on the length of its stay, because its time of day has jumped.
+    ///
+    /// `docs/semantics.md`: "its clock was set forward"
+    ClockWasSetForward,
+    /// The group has had so many origins that the member has dropped what it had performed of one, and counts that in a gap.
+    ///
+    /// `docs/limits.md`: "Nothing, or else a gap"
+    RecordIsFull,
 
     // Calls and delays.
     /// A start was slow during a fault, other than one member that hangs.

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use chinwag_protocol::call::DEFAULT_DEADLINE;
+use chinwag_protocol::{bounds::Bounded, call::DEFAULT_DEADLINE};
 
 use super::{future::CheckFuture, reports::use_up, stays::Stays};
 use crate::{
@@ -270,6 +270,12 @@ fn has_gap_after_leaving(timeline: &Timeline, node: usize) -> bool {
     gaps.any(|gap| timeline.faults(gap.at, gap.at).any(|span| span.fault == Fault::Left(node)))
 }
 
+/// Whether the clock of a node has become wrong or right after some time.
+fn has_clock_jumped(timeline: &Timeline, node: usize, after: Duration) -> bool {
+    let mut wrong = timeline.faults(after, Duration::MAX).filter(|span| span.fault == Fault::Clock(node));
+    wrong.any(|span| span.from > after || (after..Duration::MAX).contains(&span.to))
+}
+
 fn was_refused(net: &Net, history: &History, told: &Told) -> bool {
     history.exempts(Exemption::RefusedWhileJoining, net.state::<RefusedTells>().0.borrow().contains(&*told.message))
         || history.exempts(
@@ -313,8 +319,13 @@ pub(super) fn false_gaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
             };
             let is_told = is_told && could_ask;
             let has_left = has_gap_after_leaving(&timeline, node);
+            let has_jumped = has_clock_jumped(&timeline, node, began);
             drop(timeline);
-            let is_due = |started: Duration| started >= began || history.exempts(Exemption::UndatedRumor, !is_told);
+            let is_due = |started: Duration| {
+                started >= began
+                    || history.exempts(Exemption::UndatedRumor, !is_told)
+                    || history.exempts(Exemption::ClockWasSetForward, has_jumped)
+            };
             let is_missed = |message: &str| {
                 !heard.contains(message) && net.reach(message).curve.first().is_none_or(|(first, _)| is_due(*first))
             };
@@ -356,7 +367,12 @@ pub(super) fn false_gaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
                 + canaries
                 + of_streams as usize;
             let has_heard_lies = (0..net.len()).any(|origin| origin != node && was_lied_about(net, origin, net.now()));
-            if reported > missed as u64 && !history.exempts(Exemption::MemberLies, has_heard_lies) {
+            let origins = BTreeSet::from_iter(journal.entries.iter().map(|entry| entry.process));
+            let is_record_full = origins.len() >= net.0.settings.bounds.or(Bounded::Origins, usize::MAX);
+            if reported > missed as u64
+                && !history.exempts(Exemption::MemberLies, has_heard_lies)
+                && !history.exempts(Exemption::RecordIsFull, is_record_full)
+            {
                 return Some(format!("node {node} has reported a gap of {reported} rumors, and has missed {missed}"));
             }
         }
