@@ -30,7 +30,7 @@ fn style(protocol: Protocol) -> (RGBColor, u32) {
 /// The measurements of one protocol.
 pub(super) struct Band {
     protocol: Protocol,
-    /// For each x, the values below which 10%, 50% and 90% of the runs are.
+    /// For each x, the median between the lowest and the highest value, without a tenth of the runs at each end.
     points: Vec<(f64, [f64; 3])>,
 }
 
@@ -38,8 +38,9 @@ impl Band {
     pub(super) fn of(protocol: Protocol, runs: impl IntoIterator<Item = (f64, Vec<f64>)>) -> Band {
         let point = |(x, mut values): (f64, Vec<f64>)| {
             values.sort_by(f64::total_cmp);
-            let rank = |percent: usize| (values.len() * percent).div_ceil(100).saturating_sub(1);
-            (x, [10, 50, 90].map(|percent| values.get(rank(percent)).copied().unwrap_or_default()))
+            let last = values.len().saturating_sub(1);
+            let left_out = values.len() / 10;
+            (x, [left_out, last / 2, last - left_out].map(|rank| values.get(rank).copied().unwrap_or_default()))
         };
         Band { protocol, points: runs.into_iter().map(point).collect() }
     }

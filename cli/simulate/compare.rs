@@ -99,7 +99,11 @@ pub(super) fn measure(args: &SimulateArgs, spread: &Spread) -> Result<ExitCode, 
             Some(setting) => by_value(&cases, protocols, setting),
             None => vec![by_time(&cases)],
         };
-        let details = format!("the median of {}, and the band of 80% of them", number(args.runs, "run"));
+        let payload = match setting {
+            Some(Setting::PayloadBytes) => String::new(),
+            _ => format!("payload {}, ", number(spread.payload_bytes, "byte")),
+        };
+        let details = format!("{payload}the median of {}, and the band of 80% of them", number(args.runs, "run"));
         plot.draw(bands::Panels { title: title(spread, setting), details, panels })?;
     }
     Ok(ExitCode::SUCCESS)
@@ -147,7 +151,7 @@ fn table(cases: &[Case], setting: Option<Setting>) -> String {
     let crossings = if has_zones(cases) { "\ncrossings: the payloads that went from one zone to another" } else { "" };
     format!(
         "{table}\nlatencies: to the last node, the median of the complete runs; mean: the latencies to the average node\n\
-         requests and payloads: for each node, until the last one has the rumor{crossings}"
+         reached, requests and payloads: means of all runs; the last two for each node, until the last one has the rumor{crossings}"
     )
 }
 
@@ -247,7 +251,7 @@ fn by_value(cases: &[Case], protocols: &[Protocol], setting: Setting) -> Vec<Pan
     };
     let crossings =
         has_zones(cases).then(|| panel(Axis::linear("payloads between zones"), |_, run| run.crossings as f64));
-    [reached, complete, panel(Axis::logarithmic("latencies to the last reached"), latencies), payloads]
+    [reached, complete, panel(Axis::logarithmic("latencies, also if incomplete"), latencies), payloads]
         .into_iter()
         .chain(crossings)
         .collect()

@@ -48,8 +48,10 @@ pub(super) fn of_runs(spread: &Spread, runs: &[Run], report: &Report) -> Plot {
     };
     let loss = (spread.loss * 10_000.0).round() / 100.0;
     let title = format!("{}, {}, fan-out {named}, loss {loss}%", number(spread.nodes, "node"), spread.overlay);
+    let zones =
+        spread.zones.map(|zones| format!(", {} between {} zones", zones.latency, zones.count)).unwrap_or_default();
     let details = format!(
-        "latency {}, payload {}, {} (seeds from {})",
+        "latency {}{zones}, payload {}, {} (seeds from {})",
         spread.latency,
         number(spread.payload_bytes, "byte"),
         number(report.runs, "run"),
@@ -65,6 +67,7 @@ pub(super) fn of_runs(spread: &Spread, runs: &[Run], report: &Report) -> Plot {
     }
     let (soonest, axis) =
         if logarithmic { (LOG_AXIS_START, ", logarithmic; the send is at its left end") } else { (0.0, "") };
+    let between = if spread.zones.is_some() { " between zones" } else { "" };
     let faint = Stroke::Solid(BLACK.mix((6.0 / lines.len().max(1) as f64).clamp(0.12, 0.8)).stroke_width(1));
     let thick = BLACK.stroke_width(2);
     let dashed = Stroke::Dashed(8, 5, thick);
@@ -79,7 +82,7 @@ pub(super) fn of_runs(spread: &Spread, runs: &[Run], report: &Report) -> Plot {
         details,
         span: soonest..longest,
         logarithmic,
-        times: format!("one-way latencies since the send{axis}"),
+        times: format!("one-way latencies{between} since the send{axis}"),
         precision: 10.0,
         shares: "share of nodes that have the message",
         lines: lines
@@ -90,7 +93,7 @@ pub(super) fn of_runs(spread: &Spread, runs: &[Run], report: &Report) -> Plot {
         key: vec![
             (72, measured, Stroke::Solid(BLACK.mix(0.5).into())),
             (282, "theory: a clique, passed on once by each".to_owned(), dashed),
-            (592, format!("the fan-out's limit: {:.2}%", limit * 100.0), dotted),
+            (592, format!("its limit at this fan-out: {:.2}%", limit * 100.0), dotted),
         ],
     }
 }

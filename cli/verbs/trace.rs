@@ -20,7 +20,7 @@ use crate::{
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   chinwag trace
-  chinwag trace 8bc87195543731af41b69c3e253ebb111bff7122f9e1b323d35a18cbbb3d79ee:1763841270123:7
+  chinwag trace 8bc87195543731af41b69c3e253ebb111bff7122f9e1b323d35a18cbbb3d79ee/1763841270123/7
 
 Each node remembers how its last 64 messages came to it. HOP says how many nodes had passed the message on, AFTER how long nodes had held \
 it by then, without the time on the network, and AGAIN how many times it came once more.")]
