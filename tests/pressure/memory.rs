@@ -56,7 +56,7 @@ fn burst(process: &Process, request: &[u8]) -> (u64, Vec<TcpStream>) {
 async fn resident_memory_shrinks_after_a_peak() {
     let text = format!("[{:?}]", "x".repeat(1_000_000));
     let objects: Vec<_> =
-        (0..8_000).map(|i| serde_json::json!({"number": i, "text": "longer than is inline"})).collect();
+        (0..16_000).map(|i| serde_json::json!({"number": i, "text": "longer than is inline"})).collect();
     let values = serde_json::json!([objects]).to_string();
     // one large value, and many small values
     for (what, body) in [("text", &text), ("values", &values)] {

@@ -7,6 +7,7 @@ use chinwag_simulation::scenario::{Action, Bounded, Scenario};
 use crate::saved::read_all;
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn open_faults_are_found() {
     for (file, scenario) in read_all("open") {
         let violations = scenario.run(false).unwrap().violations;
