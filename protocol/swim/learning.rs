@@ -176,6 +176,10 @@ impl<P: PeerId> Swim<P> {
         if before == Some(Status::Failed) && after.is_known() && incarnation.life == life && !was_stored {
             member.believed_from = second(now + self.config.probe_interval * RETURNING).saturating_add(1);
         }
+        if incarnation.life != life && life > 0 {
+            // the former process can still answer
+            self.void_welcomes(&peer);
+        }
         self.drift.changed = now;
         self.count(standing, at);
         if after.is_known() && matches!(before, None | Some(Status::Pending)) {
@@ -236,7 +240,11 @@ impl<P: PeerId> Swim<P> {
         if let Ok(at) = self.position(peer) {
             self.members[at].errands.welcome = true;
         }
-        // The answer to a welcome that is under way does not count for this one.
+        self.void_welcomes(peer);
+    }
+
+    /// Lets the answers to the welcomes that are under way not count for the next one.
+    fn void_welcomes(&mut self, peer: &P) {
         for flight in self.flights.values_mut().filter(|flight| flight.peer == *peer) {
             flight.welcome = false;
         }

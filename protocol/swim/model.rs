@@ -296,11 +296,13 @@ fn judge(checker: &impl Checker<Group>) -> usize {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn one_of_three_nodes_is_silent() {
     assert!(check(Group { missed: &[2], turns: 1, crash: false }) > 1_000);
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn one_of_three_nodes_crashes_and_restarts() {
     assert!(check(Group { missed: &[2], turns: 0, crash: true }) > 1_000);
 }

@@ -67,6 +67,7 @@ fn a_peer_that_was_never_heard_from_is_unreachable_until_it_answers() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn peers_that_were_put_are_asked_within_the_budget_and_members_share_the_work() {
     // 200 nodes are put everywhere at once, and none hears news. This determines when each begins to ask.
     let mut turns: Vec<Duration> = (0..200)
