@@ -20,6 +20,9 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// A longer time without an answer or a failed question shows that this node itself has stood still. A guess.
 const STANDSTILL: Duration = Duration::from_secs(10);
 
+/// The least pause between two questions to a member that is left behind, outside of rounds. A guess.
+const RECHECK: Duration = Duration::from_secs(1);
+
 /// The most questions under way. A guess.
 const MAX_OPEN_QUESTIONS: usize = 256;
 
@@ -54,6 +57,8 @@ pub struct Window<P> {
     round: Option<Round<P>>,
     /// The last answers of the members that are left behind.
     left_behind: BTreeMap<P, Option<u64>>,
+    /// When the own rumor was started about which they were last asked outside of a round.
+    rechecked: Duration,
     /// The progress of this node itself while it is behind, and since when it has been the same.
     own: Option<(u64, Duration)>,
 }
@@ -104,6 +109,7 @@ impl<P> Default for Window<P> {
             since: None,
             round: None,
             left_behind: Default::default(),
+            rechecked: Duration::ZERO,
             own: None,
         }
     }
@@ -197,7 +203,7 @@ impl<P: Copy + Ord> Window<P> {
 
     /// Returns the members to ask now, each with the place after the last rumor that it should have.
     pub fn questions(&mut self, now: Duration, is_member: impl Fn(&P) -> bool) -> Vec<(P, Place)> {
-        let Some(Round { mark, open, .. }) = &mut self.round else { return Vec::new() };
+        let Some(Round { mark, open, .. }) = &mut self.round else { return self.recheck(now, is_member) };
         open.retain(|member, _| is_member(member));
         let room = MAX_OPEN_QUESTIONS.saturating_sub(open.values().filter(|asked| asked.due.is_none()).count());
         let due = open
@@ -208,6 +214,17 @@ impl<P: Copy + Ord> Window<P> {
         open.retain(|member, asked| asked.due.is_some() || !self.left_behind.contains_key(member));
         self.end_round();
         questions
+    }
+
+    /// Asks the members that are left behind about a rumor that has just started. The next round may be far off, and a member that has
+    /// returned by then must not find the origin running ahead of it.
+    fn recheck(&mut self, now: Duration, is_member: impl Fn(&P) -> bool) -> Vec<(P, Place)> {
+        if self.left_behind.is_empty() || self.last_start < self.rechecked + RECHECK || self.pause(now) > RECHECK {
+            return Vec::new();
+        }
+        self.rechecked = self.last_start;
+        self.left_behind.retain(|member, _| is_member(member));
+        self.left_behind.keys().take(MAX_OPEN_QUESTIONS).map(|member| (*member, self.next)).collect()
     }
 
     /// Takes the answer to a question about `mark`. Returns whether the member is left behind from now on.
@@ -302,5 +319,27 @@ mod tests {
             assert!(!ask(&mut window, STALL, second));
             assert_eq!(send(&mut window, STALL) > 0, sends, "{second:?}");
         }
+    }
+
+    #[test]
+    fn a_member_that_returns_between_two_rounds_is_waited_for_in_the_next() {
+        let config = GossipConfig { retained_count: 40, ..GossipConfig::default() };
+        let start_one = |window: &mut Window<u8>, now| {
+            let place = window.place(now, 1, &config);
+            window.started(now, (place, place.previous + 1), 1, 10);
+        };
+        let mut window = Window::default();
+        for _ in 0..10 {
+            start_one(&mut window, Duration::ZERO);
+        }
+        assert!(window.admits(Duration::ZERO, &config, || 1..=2));
+        assert!(!ask(&mut window, Duration::ZERO, Progress::Silent) && ask(&mut window, STALL, Progress::Silent));
+        let later = STALL * 2;
+        start_one(&mut window, later);
+        ask(&mut window, later, Progress::Reached);
+        assert!(window.questions(later, |_| true).is_empty());
+        assert!(send(&mut window, later) > 0);
+        assert!(!ask(&mut window, later, Progress::Silent));
+        assert_eq!(send(&mut window, later), 0);
     }
 }
