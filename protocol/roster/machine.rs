@@ -49,8 +49,10 @@ pub struct Rosters {
     pub(super) clock: u64,
     /// The time since the node started.
     pub(super) now: Duration,
-    /// When this node, alone until then, was brought into a cluster. Zero for every other node.
+    /// When this node was last brought into `all`, after being alone or removed. Zero for every other node.
     pub(super) introduced: Duration,
+    /// Whether a shared edit has removed this node from `all`.
+    pub(super) is_removed_from_all: bool,
     /// The time of the last stamp that this node has made.
     pub(super) last_time: u64,
     /// The view that was deleted last. A del may arrive twice, or after a comparison has brought it.
@@ -135,6 +137,7 @@ impl Rosters {
             clock: 0,
             now: Duration::ZERO,
             introduced: Duration::ZERO,
+            is_removed_from_all: false,
             last_time: 0,
             last_deleted: None,
             version: 0,

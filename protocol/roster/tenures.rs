@@ -51,6 +51,9 @@ impl Rosters {
 
     /// Brings the tenure up to date after a view has come or gone, or the seat of this node may have changed.
     pub(super) fn update_tenure(&mut self, gid: &Gid, groups: &Groups) {
+        if gid.is_all() {
+            return self.update_tenure_in_all(gid);
+        }
         let is_listed = groups.lists(gid, &self.me);
         let has_lost_seat = groups.has(gid) && !is_listed && self.has_lost_seat(gid);
         let is_removed = !groups.has(gid) || self.has_left_gossip(gid) || has_lost_seat;
@@ -61,6 +64,15 @@ impl Rosters {
             if is_removed { Tenure::Removed } else { roster.tenure.with_view(self.now, is_listed, is_own_view) };
         if std::mem::replace(&mut roster.tenure, tenure) != tenure && is_removed && groups.has(gid) {
             self.services.entered.insert(gid.clone());
+        }
+    }
+
+    /// Begins a new tenure when this node returns to `all`, so that it is not owed the rumors of the time between.
+    fn update_tenure_in_all(&mut self, all: &Gid) {
+        let is_removed = self.has_removed(all, &self.me);
+        if std::mem::replace(&mut self.is_removed_from_all, is_removed) && !is_removed {
+            self.introduced = self.now;
+            self.services.entered.insert(all.clone());
         }
     }
 }
