@@ -223,9 +223,12 @@ impl Editing {
     /// Returns the node that the edit adds, if it needs the whole group.
     fn newcomer(&self, before: &Group, replies: &GroupReply) -> Option<NodeAddr> {
         let Edit::Add(gid, node) = &self.edit else { return None };
-        let has_answered = self.members.sid_of(&node.key()).is_some_and(|sid| replies.values.contains_key(sid));
+        let answer = self.members.sid_of(&node.key()).and_then(|sid| replies.values.get(sid));
+        // a node that the caller had only added locally has made a group of itself
+        let is_alone = |view: &Value| before.len() > 1 && view.as_object().is_some_and(|view| view.len() == 1);
+        let has_group = before.contains(&node.key()) && answer.is_some_and(|view| !is_alone(view));
         let is_made = !replies.values.is_empty() && (self.among == *gid || self.among.is_all());
-        (self.is_of_operator || is_made && !(has_answered && before.contains(&node.key()))).then(|| node.clone())
+        (self.is_of_operator || is_made && !has_group).then(|| node.clone())
     }
 
     /// Returns a node that holds the group with the edit: this one if it was called, because the view of an outsider may be old.

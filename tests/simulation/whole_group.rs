@@ -99,6 +99,39 @@ fn an_outsider_that_has_put_a_group_follows_the_edits_of_its_members() {
 }
 
 #[test]
+fn a_local_add_and_the_same_on_the_group_give_the_new_member_the_whole_group() {
+    let test = five().run(|net| async move {
+        for on in ["local", CREW] {
+            call(&net, 0, on, "put", set(&net, &[0, 1, 2])).await;
+        }
+        for on in ["local", CREW] {
+            call(&net, 0, on, "add", net.addr(3).to_value()).await;
+        }
+        assert_eq!(view(&net, 3, CREW).await, Some(vec![0, 1, 2, 3]));
+    });
+    test.unwrap();
+}
+
+#[test]
+fn a_node_that_returns_to_all_performs_no_rumor_of_the_time_between() {
+    let test = five().run(|net| async move {
+        let all = net.node(0).group("all");
+        let tell = async |message: &str| {
+            drop(all.gossip().send((message,), &Remote::new("record", "hear")).await.unwrap());
+            net.advance(Duration::from_secs(3)).await;
+        };
+        tell("before").await;
+        drop(all.groups().rem("all", net.addr(3).sid().as_str()).await.unwrap());
+        tell("between").await;
+        drop(all.groups().add("all", net.addr(3)).await.unwrap());
+        tell("after").await;
+        let heard = Vec::from_iter(net.heard(3).into_iter().map(|heard| heard.message.to_string()));
+        assert_eq!(heard, ["before", "after"]);
+    });
+    test.unwrap();
+}
+
+#[test]
 fn a_put_on_the_group_has_reached_its_new_members_when_it_answers() {
     let test = five().run(|net| async move {
         call(&net, 0, "all", "put", set(&net, &[0, 1])).await;
@@ -115,6 +148,7 @@ fn a_put_on_the_group_has_reached_its_new_members_when_it_answers() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_local_put_and_the_same_on_the_group_reach_the_members_that_they_replace() {
     for sets in [[&[1][..], &[2], &[1]], [&[1, 2], &[2, 3], &[1, 2]], [&[0, 1, 3], &[0, 1], &[0, 1, 3]]] {
         let test = five().run(|net| async move {
@@ -133,6 +167,7 @@ fn a_local_put_and_the_same_on_the_group_reach_the_members_that_they_replace() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_command_through_a_stranger_edits_a_group_whose_members_are_all_away() {
     for method in ["del", "rem"] {
         let test = five().disk(Disk::new(2, Latency::Constant(1))).run(|net| async move {
