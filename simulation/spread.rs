@@ -262,6 +262,8 @@ impl Spread {
             runs.iter().filter_map(|run| Some(run.convergence?.as_secs_f64() * 1_000.0 / latency)).collect();
         latencies.sort_by(f64::total_cmp);
         let payloads = mean(&|run| run.payloads as f64);
+        let spreading = Vec::from_iter(runs.iter().filter(|run| run.reached > 1));
+        let delays_ms: f64 = spreading.iter().map(|run| run.mean_delay().as_secs_f64() * 1_000.0).sum();
         let receivers = mean(&|run| run.reached.saturating_sub(1).into());
         let converged = Percentiles::of(&latencies);
         Report {
@@ -282,7 +284,7 @@ impl Spread {
             requests_per_node: mean(&|run| run.requests as f64) / nodes,
             rmr: (receivers > 0.0).then(|| payloads / receivers - 1.0),
             ldh: mean(&|run| run.last_hop.into()),
-            mean_delay_latencies: mean(&|run| run.mean_delay().as_secs_f64() * 1_000.0 / latency),
+            mean_delay_latencies: delays_ms / latency / spreading.len().max(1) as f64,
             convergence_ticks: converged.as_ref().map(|converged| converged.mean / TICK),
             convergence_latencies: converged,
             wall_seconds: wall.as_secs_f64(),
@@ -331,7 +333,7 @@ pub struct Report {
     pub rmr: Option<f64>,
     /// The mean of the last delivery hop.
     pub ldh: f64,
-    /// The [mean delay](Run::mean_delay) in mean one-way latencies, over all runs.
+    /// The [mean delay](Run::mean_delay) in mean one-way latencies, over the runs that have reached another node.
     pub mean_delay_latencies: f64,
     /// The time from the send to the last delivery in mean one-way latencies, or `None` if no run was complete.
     pub convergence_latencies: Option<Percentiles>,

@@ -12,7 +12,7 @@ use clap::{Args, builder::ArgPredicate};
 
 use super::{
     output::{OutputFile, SimulateError},
-    sweep::{self, Protocol, Sweep},
+    sweep::{self, Protocol, Setting, Sweep},
 };
 use crate::options::values;
 
@@ -22,6 +22,10 @@ const RUMOR_ARGUMENTS: [&str; 11] =
 
 /// The arguments that conflict with a comparison of rumors.
 const COMPARISON_CONFLICTS: [&str; 3] = ["membership", "trace", "html"];
+
+/// The default number of nodes, and size of the message.
+const NODES: usize = 100;
+const PAYLOAD_BYTES: usize = 4_096;
 
 /// The default latency between zones.
 const ZONE_LATENCY: Latency = Latency::Constant(40);
@@ -41,13 +45,13 @@ const FORMATS: [&str; 13] =
   chinwag simulate --swarm 100")]
 pub(crate) struct SimulateArgs {
     /// Number of nodes
-    #[arg(long, default_value_t = 100, allow_negative_numbers = true)]
+    #[arg(long, default_value_t = NODES, allow_negative_numbers = true)]
     pub(super) nodes: usize,
     /// Number of peers that a rumor is first sent to: a number, or log, log+N, sqrt or all of the nodes that the sender knows
     #[arg(long, default_value = "log", value_parser = values::word::<Fanout>)]
     pub(super) fanout: Fanout,
     /// Size of the message
-    #[arg(long, value_name = "BYTES", value_parser = values::size, default_value_t = 4_096, allow_negative_numbers = true)]
+    #[arg(long, value_name = "BYTES", value_parser = values::size, default_value_t = PAYLOAD_BYTES, allow_negative_numbers = true)]
     pub(super) payload_bytes: usize,
     /// Share of one-way messages to lose, 0 to less than 1, such as 0.1 or 10%
     #[arg(long, value_name = "SHARE", value_parser = values::share, default_value_t = 0.0, allow_negative_numbers = true)]
@@ -137,7 +141,23 @@ impl SimulateArgs {
         if self.zone_latency != ZONE_LATENCY && self.zones.is_none() {
             return needs("--zone-latency", "--zones");
         }
-        Ok(())
+        match &self.sweep {
+            Some(Sweep(setting, _)) if self.has_changed(*setting) => {
+                Err(SimulateError::Invalid(format!("--{} cannot stand beside its own sweep", setting.name())))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns whether the option of a setting differs from its default.
+    fn has_changed(&self, setting: Setting) -> bool {
+        match setting {
+            Setting::Fanout => self.fanout != Fanout::default(),
+            Setting::Loss => self.loss != 0.0,
+            Setting::Silent => false,
+            Setting::Nodes => self.nodes != NODES,
+            Setting::PayloadBytes => self.payload_bytes != PAYLOAD_BYTES,
+        }
     }
 
     /// What is to be written down of the first run.

@@ -172,12 +172,13 @@ fn rows(cases: &[Case]) -> String {
             let last = run.curve.last().map_or(0, |(at, _)| at.as_millis());
             let crossings = spread.zones.map(|_| format!(",{}", run.crossings)).unwrap_or_default();
             let zones = spread.zones.map(|zones| format!(",{},\"{}\"", zones.count, zones.latency)).unwrap_or_default();
+            let mean_ms = run.mean_delay().as_secs_f64() * 1_000.0;
+            let mean_ms = if run.reached > 1 { format!("{mean_ms:.2}") } else { String::new() };
             // writing to a string cannot fail
             let _ = writeln!(
                 text,
                 "{protocol},{nodes},{overlay},{fanout},{payload_bytes},{loss},\"{latency}\",{seed},{reached},{complete},{last},\
-                 {last_hop},{requests},{payloads}{crossings},{:.2},{}{zones}",
-                run.mean_delay().as_secs_f64() * 1_000.0,
+                 {last_hop},{requests},{payloads}{crossings},{mean_ms},{}{zones}",
                 spread.silent
             );
         }

@@ -186,6 +186,7 @@ fn invalid_arguments_print_one_line() {
         (&["--kills", "3", "--runs", "2"], "--kills needs --membership"),
         (&["--seconds", "3", "--protocol", "push"], "--seconds needs --membership"),
         (&["--kinds", "puts", "--nodes", "5"], "--kinds needs --swarm"),
+        (&["--fanout", "3", "--sweep", "fanout=1..2"], "--fanout cannot stand beside its own sweep"),
         (&["--formed", "--runs", "2"], "--formed needs --incident"),
         (&["--zone-latency", "constant:9", "--membership"], "--zone-latency needs --zones"),
         (&["--latency", "constant:0.5"], "whole milliseconds"),
@@ -245,6 +246,7 @@ fn every_seed_of_a_swarm_keeps_the_guarantees() {
 
 /// Small networks show most faults, and take a fraction of the time. What adds further nodes is left to the test above.
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn many_small_networks_keep_the_guarantees() {
     let seeds = number("CHINWAG_SEED_COUNT", sized(2, 32));
     let kinds = [
@@ -270,6 +272,7 @@ fn many_small_networks_keep_the_guarantees() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_scenario_is_replayed_from_a_file() {
     let scenario = file("scenario.json");
     let write = |text: &str| std::fs::write(&scenario, text).unwrap();
@@ -357,6 +360,16 @@ fn messages_of_a_crashed_node_are_counted_as_not_told() {
     let (code, out, _) = simulate(&["--scenario", path]);
     assert_eq!(code, Some(0));
     assert!(out.contains("0 messages told") && out.contains("1 message not told"), "{out}");
+}
+
+#[test]
+fn runs_that_reach_nobody_have_no_mean_delay() {
+    let arguments = ["--protocol", "push", "--nodes", "5", "--fanout", "1", "--loss", "70%", "--runs", "20"];
+    let (_, json, _) = simulate(&[&arguments[..], &["--json"]].concat());
+    let cases: Value = serde_json::from_str(&json).unwrap();
+    assert!(cases[0]["mean_delay_latencies"].as_f64().unwrap() >= 1.0, "{cases}");
+    let (_, rows, _) = simulate(&[&arguments[..], &["--csv", "-"]].concat());
+    assert!(rows.lines().any(|row| row.ends_with(",,0")), "{rows}");
 }
 
 #[test]
