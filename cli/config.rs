@@ -1,5 +1,7 @@
 //! `chinwag config`: the settings with which a node would start, and where each comes from.
 
+use std::fs::File;
+
 use chinwag::{Builder, ConfigError, Node, StartError};
 use clap::Args;
 
@@ -64,6 +66,11 @@ fn check_start(mut node: NodeArgs, settings: &[Setting]) -> Result<(), Failure> 
     read_config(&mut node, ConfigInput::Whole).map_err(Failure::Misuse)?;
     let offers = outside::offers(&node.offer, node.limits.max_message)
         .map_err(|why| Failure::Misuse(mistakes::of_options(why, &["offer"], settings)))?;
+    if let Some(file) = &node.join_file
+        && let Err(why) = File::open(file)
+    {
+        note(&format!("the node will wait for its file of seeds, {}: {why}", file.display()));
+    }
     let builder = Node::builder().config(configuration(node).map_err(refused)?).service(Lines::default().service());
     let builder = offers.into_iter().fold(builder, Builder::offer);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();

@@ -182,13 +182,7 @@ impl Client {
         if let Err(why) = call.check_names() {
             return Err(Failure::Misuse(named(&why)));
         }
-        let answering = self.try_call(call, self.timeout);
-        let answer = if self.says_that_it_waits {
-            patiently(|| format!("waiting for {}", self.node), answering).await
-        } else {
-            answering.await
-        };
-        match answer {
+        match self.call_patiently(call).await {
             Ok(answer) => Ok(answer),
             Err(why) => Err(self.failure(&why).await),
         }
@@ -197,6 +191,16 @@ impl Client {
     /// Calls a service of the node itself.
     pub(crate) async fn ask(&self, service: &str, method: &str, arguments: Vec<Value>) -> Result<Value, Failure> {
         self.call(Call::new(Gid::local(), service, method, arguments)).await.map(Answer::into_value)
+    }
+
+    /// Makes a call within the timeout of the command, and shows that it waits.
+    pub(crate) async fn call_patiently(&self, call: Call) -> Result<Answer, CallError> {
+        let answering = self.try_call(call, self.timeout);
+        if self.says_that_it_waits {
+            patiently(|| format!("waiting for {}", self.node), answering).await
+        } else {
+            answering.await
+        }
     }
 
     /// Lets the node call a service of another one.

@@ -6,7 +6,7 @@ use std::{
 };
 
 use chinwag::{
-    Answer, Call, CallError, Gid, NodeAddr, Remote, Value,
+    Answer, Call, CallError, ErrorKind, Gid, NodeAddr, Remote, Value,
     protocol::{group::Group, identity::Nid, routing::is_match, value::Object},
 };
 use futures_util::{Stream, StreamExt as _, stream};
@@ -88,7 +88,17 @@ pub(crate) fn now() -> f64 {
 
 /// Returns the members that a node knows, in the order of their SIDs.
 pub(crate) async fn members(client: &Client) -> Result<Vec<Member>, Failure> {
-    let list = client.ask("membership", "list", Vec::new()).await?;
+    let list = match client.call_patiently(Call::new(Gid::local(), "membership", "list", Vec::new())).await {
+        Ok(list) => list.into_value(),
+        Err(why) if why.kind == ErrorKind::UnknownService => {
+            return Err(Failure::Refused(format!(
+                "this command needs the list of members, and {} keeps none: it runs with `--membership off`, or is no chinwag node; \
+                 `chinwag groups get all` shows its view",
+                client.node
+            )));
+        }
+        Err(why) => return Err(client.failure(&why).await),
+    };
     let entries = list.as_object().into_iter().flat_map(Object::iter);
     let mut members = entries.map(|(sid, entry)| Member::read(sid, entry)).collect::<Result<Vec<_>, _>>()?;
     members.sort_by(|one, other| one.sid.cmp(&other.sid));

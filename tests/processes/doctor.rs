@@ -91,6 +91,15 @@ fn members_that_fail_hang_or_were_never_there_are_found() {
 }
 
 #[test]
+fn a_node_without_membership_is_named_as_such() {
+    let node = Process::start(&["--port", "0", "--membership", "off"]);
+    for command in ["doctor", "members"] {
+        let printed = typed(&format!("{command} --connect {}", node.node), 400);
+        assert!(printed.code == Some(1) && printed.err.contains("--membership off"), "{}", printed.err);
+    }
+}
+
+#[test]
 fn a_running_member_that_is_made_to_leave_is_found_and_can_join_again() {
     let [first, second] =
         pair(&["--group", "g"], |seed| node_command(&["--port", "0", "--group", "g", "--join", seed]));
@@ -123,6 +132,7 @@ fn members_that_see_different_groups_are_found() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn two_members_that_cannot_reach_each_other_are_named_until_the_link_has_healed() {
     let first = Process::start(&["--port", "0"]);
     let at = first.node.to_string();

@@ -57,6 +57,14 @@ fn the_check_writes_nothing_and_passes_beside_the_running_node() {
     check();
 }
 
+#[test]
+fn the_check_names_a_file_of_seeds_that_is_not_there_yet() {
+    let folder = Folder::new("no-seeds");
+    let file = folder.0.join("seeds");
+    let output = run(&["config", "--check", "--port", "0", "--join-file", file.to_str().unwrap()]);
+    assert!(output.status.success() && text(&output.stderr).contains("will wait for its file of seeds"), "{output:?}");
+}
+
 /// Returns each numeric option of a node, with the values at both ends of its type.
 fn extremes() -> Vec<(String, &'static str)> {
     let help = text(&run(&["node", "--help"]).stdout);

@@ -212,6 +212,8 @@ impl Membership {
                 };
                 match wiring.actors.gossip.deliver(message).await {
                     Ok(Err(busy)) if busy.kind == ErrorKind::Busy => clock.sleep(BUSY_PAUSE).await,
+                    // `all` ends only with the node
+                    Ok(Err(why)) if why.kind == ErrorKind::UnknownGroup => break,
                     Ok(Err(why)) => {
                         // A later comparison spreads what this broadcast did not.
                         log::warn!(
