@@ -289,6 +289,12 @@ impl Net {
         self.0.timeline.borrow_mut().set(self.now(), fault, lasts);
     }
 
+    fn note_clock(&self, index: usize) {
+        let skew = self.skew(index);
+        self.0.timeline.borrow_mut().set_offset(self.now(), index, skew.offset);
+        self.note(Fault::Clock(index), !skew.is_right());
+    }
+
     fn begin_fault(&self, fault: Fault) {
         let lasts = true;
         self.note(fault, lasts);

@@ -3,7 +3,7 @@
 #[cfg(test)]
 mod tests;
 
-use std::{rc::Rc, time::Duration};
+use std::{collections::BTreeMap, rc::Rc, time::Duration};
 
 use chinwag_protocol::{
     call::{Call, Performed, Remote},
@@ -23,7 +23,10 @@ use super::{
         history::{History, Sent, Told},
         timeline::Fault,
     },
-    edits::{calls, chronicle::Occurrence},
+    edits::{
+        calls,
+        chronicle::{Chronicle, Occurrence},
+    },
     gid,
     machine::runtime,
     scenario::{Action, Audience, Demand, Edit, GroupChange, Link, SETTLED, Scenario, TICK, strike::strike},
@@ -617,7 +620,13 @@ fn work(net: &Net, history: &mut History, node: usize, how: Sending, handler: Ha
 fn put(net: &Net, history: &mut History, group: &str, on: &[usize], members: &[usize]) {
     let members: Vec<usize> = members.iter().copied().filter(|member| net.lives(*member)).collect();
     let on = on.iter().copied().filter(|on| net.is_up(*on));
-    net.chronicle(Occurrence::Puts { group: group.to_owned(), on: on.clone().collect(), members: members.clone() });
+    let puts = Occurrence::Puts {
+        group: group.to_owned(),
+        on: on.clone().collect(),
+        members: members.clone(),
+        answered: BTreeMap::new(),
+    };
+    let place = net.state::<Chronicle>().add(net.now(), puts);
     for on in on {
         history.put(net, group, on, &members);
         let named: Vec<String> = members.iter().map(usize::to_string).collect();
@@ -625,10 +634,12 @@ fn put(net: &Net, history: &mut History, group: &str, on: &[usize], members: &[u
         let set: Group = members.iter().map(|member| net.addr(*member)).collect();
         let node = net.node(on);
         let group = group.to_owned();
+        let net = net.clone();
         runtime::spawn(async move {
-            if let Err(why) = node.groups().put(group.as_str(), set).await {
+            match node.groups().put(group.as_str(), set).await {
+                Ok(_) => net.state::<Chronicle>().finish_put(place, net.now(), on),
                 // the node may have ended meanwhile
-                log::debug!(target: "chinwag::simulation", "{node:?} could not put {group}: {why}");
+                Err(why) => log::debug!(target: "chinwag::simulation", "{node:?} could not put {group}: {why}"),
             }
         });
     }

@@ -73,8 +73,14 @@ impl Death<'_> {
 
     fn failure_after_farewell(&self) -> Option<String> {
         let timeline = self.net.timeline();
-        let mut failures =
-            self.reports().filter(|notice| notice.fate == Fate::Failed && self.vacant.contains(&notice.at));
+        // a node that has just started can still hear of the failure of an earlier process
+        let is_of_earlier_life = |failure: &Notice| {
+            let mut farewells = self.notices.iter().filter(|notice| notice.fate == Fate::Left);
+            farewells.any(|farewell| farewell.incarnation.life > failure.incarnation.life)
+        };
+        let mut failures = self.reports().filter(|notice| {
+            notice.fate == Fate::Failed && self.vacant.contains(&notice.at) && !is_of_earlier_life(notice)
+        });
         let failure = failures.find(|notice| {
             // a member that has missed the farewell passes its verdict on
             let mut faults = timeline.faults(self.life.stopping.min(self.life.ended), self.life.ended + SPREAD);

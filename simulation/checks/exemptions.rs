@@ -152,6 +152,10 @@ pub(crate) enum Exemption {
     ///
     /// `docs/semantics.md`: "When an unreachable member lags by half of the retained rumors, the origin waits"
     FloodDuringFault,
+    /// Rumors have expired sooner than a flood can go around a cut.
+    ///
+    /// `docs/semantics.md`: "if it is away for longer than the others"
+    RetentionIsShort,
     /// A member had a backlog at that time.
     ///
     /// `docs/semantics.md`: "wait without a deadline if a member lags"

@@ -62,8 +62,7 @@ impl Statuses {
             status(node, peer).is_none()
                 && status(peer, node).is_none_or(|status| *status == Status::Failed && net.life(node) > 0)
         };
-        (is_new(one, other) || is_new(other, one))
-            && !net.neighbours().reachable(one as u32, |node| net.is_up(node as usize)).contains(&(other as u32))
+        (is_new(one, other) || is_new(other, one)) && !are_connected(net, one, other)
     }
 }
 
@@ -109,6 +108,17 @@ fn may_have_merged(net: &Net, history: &History, node: usize) -> bool {
 fn has_retired(net: &Net, history: &History, member: usize, put: &Put) -> bool {
     let has_stopped = net.state::<Chronicle>().has_stopped(member, put.at);
     history.exempts(Exemption::StoppedWithoutDisk, has_stopped && !net.has_disk(member))
+}
+
+/// Whether a member has restarted without its state, and the members that it was given connect it to a node only through dead ones.
+fn has_restarted_apart(net: &Net, history: &History, member: usize, node: usize) -> bool {
+    let is_blank = net.remembers(member) > 0 && history.joined(net, member).is_none();
+    history.exempts(Exemption::OverlayMayBeCut, is_blank && !are_connected(net, member, node))
+}
+
+/// Whether running nodes connect two nodes in the overlay.
+fn are_connected(net: &Net, one: usize, other: usize) -> bool {
+    net.neighbours().reachable(one as u32, |node| net.is_up(node as usize)).contains(&(other as u32))
 }
 
 fn refuses_others(net: &Net, history: &History, seed: usize) -> bool {
@@ -195,7 +205,10 @@ pub(super) fn puts<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
                     return Some(format!("in {gid}, node {on} has node {other}, which was not put there"));
                 }
                 // without membership, no node is removed from a group
-                if named && !held && (!history.watched || stays && !has_retired(net, history, *other, put)) {
+                let must_stay = || {
+                    stays && !has_retired(net, history, *other, put) && !has_restarted_apart(net, history, *other, on)
+                };
+                if named && !held && (!history.watched || must_stay()) {
                     return Some(format!("in {gid}, node {on} misses node {other}, which is alive"));
                 }
                 if held

@@ -270,12 +270,6 @@ fn has_gap_after_leaving(timeline: &Timeline, node: usize) -> bool {
     gaps.any(|gap| timeline.faults(gap.at, gap.at).any(|span| span.fault == Fault::Left(node)))
 }
 
-/// Whether the clock of a node has become wrong or right after some time.
-fn has_clock_jumped(timeline: &Timeline, node: usize, after: Duration) -> bool {
-    let mut wrong = timeline.faults(after, Duration::MAX).filter(|span| span.fault == Fault::Clock(node));
-    wrong.any(|span| span.from > after || (after..Duration::MAX).contains(&span.to))
-}
-
 fn was_refused(net: &Net, history: &History, told: &Told) -> bool {
     history.exempts(Exemption::RefusedWhileJoining, net.state::<RefusedTells>().0.borrow().contains(&*told.message))
         || history.exempts(
@@ -317,9 +311,9 @@ pub(super) fn false_gaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
                 // the timeline does not follow this node, so the origin can be any other
                 !net.state::<Chronicle>().has_another_ended(node, began)
             };
-            let is_told = is_told && could_ask;
             let has_left = has_gap_after_leaving(&timeline, node);
-            let has_jumped = has_clock_jumped(&timeline, node, began);
+            let is_told = is_told && could_ask && !has_left;
+            let has_jumped = timeline.was_set_forward(node, began);
             drop(timeline);
             let is_due = |started: Duration| {
                 started >= began

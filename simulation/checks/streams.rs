@@ -2,6 +2,8 @@
 
 use std::{future::ready, time::Duration};
 
+use chinwag_protocol::bounds::Bounded;
+
 use super::{future::CheckFuture, reports::use_up, rumors::account_for_rumors};
 use crate::{
     Net,
@@ -36,6 +38,8 @@ pub(super) fn lagging_members<'a>(net: &'a Net, history: &'a History) -> CheckFu
     let journal = history.journal.borrow();
     let timeline = net.timeline();
     let streams = Streams::of(net);
+    let retained = net.0.settings.bounds.get(Bounded::RetainedSeconds);
+    let expire_early = retained.is_some_and(|seconds| Duration::from_secs(seconds.into()) < KEEPING_UP);
     let mut floods = journal.entries.iter().filter(|entry| entry.what == Operation::Flood);
     Box::pin(ready(floods.find_map(|entry| {
         let due = entry.start + KEEPING_UP + FLOOD_LATENCIES * history.latency;
@@ -53,7 +57,8 @@ pub(super) fn lagging_members<'a>(net: &'a Net, history: &'a History) -> CheckFu
             let is_late = (lacking > 0 || last > due)
                 && !history.exempts(Exemption::BeforeEntry, !was_ready)
                 && !history.exempts(Exemption::SlowMember, streams.slow_until() > entry.start)
-                && !history.exempts(Exemption::FloodDuringFault, !has_third);
+                && !history.exempts(Exemption::FloodDuringFault, !has_third)
+                && !history.exempts(Exemption::RetentionIsShort, expire_early && !faults.is_empty() && last <= due);
             is_late
                 .then(|| format!("node {node} lacks {lacking} messages of {entry}, and had its last one at {last:?}"))
         })

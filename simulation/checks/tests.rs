@@ -32,6 +32,7 @@ fn nodes_report_every_part_of_the_load_that_must_empty() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn probes_for_others_are_unfinished_only_until_each_node_was_without_one() {
     let far = Simulation::realistic(1).nodes(8).latency(Latency::Constant(250));
     let test = far.run(|net| async move {

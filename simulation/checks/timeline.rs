@@ -136,12 +136,24 @@ pub(crate) struct Timeline {
     pub losses: BTreeMap<Process, Losses>,
     /// When the sides of the network have changed, and the side of each node since. Without a partition, there are none.
     pub sides: Vec<(Duration, Vec<u32>)>,
+    /// The offsets that the clock of each node has had, in milliseconds, and since when.
+    offsets: BTreeMap<usize, Vec<(Duration, i64)>>,
     spans: Vec<Span>,
 }
 
 impl Timeline {
     pub(crate) fn new(seeds: Vec<usize>) -> Timeline {
         Timeline { seeds, ..Timeline::default() }
+    }
+
+    pub(crate) fn set_offset(&mut self, now: Duration, node: usize, offset: i64) {
+        self.offsets.entry(node).or_default().push((now, offset));
+    }
+
+    /// Whether the clock of a node was set forward at or after a time.
+    pub(crate) fn was_set_forward(&self, node: usize, since: Duration) -> bool {
+        let offsets = self.offsets.get(&node).map_or(&[][..], Vec::as_slice);
+        offsets.iter().zip(offsets.iter().skip(1)).any(|((_, before), (at, offset))| *at >= since && offset > before)
     }
 
     /// Whether a fault lasts now.

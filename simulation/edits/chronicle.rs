@@ -2,7 +2,7 @@
 
 use std::{
     cell::RefCell,
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     ops::{Range, RangeBounds},
     time::Duration,
 };
@@ -47,6 +47,8 @@ pub(crate) enum Occurrence {
         group: String,
         on: BTreeSet<usize>,
         members: Vec<usize>,
+        /// When the put has returned on each node. A member enters the group before that.
+        answered: BTreeMap<usize, Duration>,
     },
 }
 
@@ -89,7 +91,14 @@ impl Chronicle {
         }
     }
 
-    /// Returns a number that rises with each occurrence and each answer.
+    /// Records that one of the local puts at a place has returned.
+    pub(crate) fn finish_put(&self, place: usize, at: Duration, node: usize) {
+        if let Some((_, Occurrence::Puts { answered, .. })) = self.0.borrow_mut().get_mut(place) {
+            answered.insert(node, at);
+        }
+    }
+
+    /// Returns a number that rises with each occurrence and each answer to an edit.
     pub(crate) fn version(&self) -> usize {
         let all = self.0.borrow();
         all.len()
@@ -101,7 +110,9 @@ impl Chronicle {
         let all = self.0.borrow();
         let admissions = all.iter().filter_map(|(at, what)| match what {
             Occurrence::Edit(call) if call.change.admitted().contains(&node) => Some(*at..call.ended.unwrap_or(*at)),
-            Occurrence::Puts { members, .. } if members.contains(&node) => Some(*at..*at),
+            Occurrence::Puts { members, answered, .. } if members.contains(&node) => {
+                Some(*at..*answered.get(&node).unwrap_or(at))
+            }
             _ => None,
         });
         admissions.collect()

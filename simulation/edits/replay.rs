@@ -134,7 +134,7 @@ impl<'a> Replay<'a> {
                     self.edit(during, call, later);
                 }
             }
-            Occurrence::Puts { group, on, members } => {
+            Occurrence::Puts { group, on, members, .. } => {
                 self.name(at..at, members, on);
                 if group == self.group {
                     self.put_on_each(at, on, members);

@@ -272,7 +272,7 @@ impl Net {
         }
         if index < self.0.seeded || !self.0.observed.is_empty() {
             self.0.timeline.borrow_mut().start(self.now(), (index, self.life(index)), self.remembers(index));
-            self.note(Fault::Clock(index), !self.skew(index).is_right());
+            self.note_clock(index);
             let net = self.clone();
             self.spawn_on(index, async move { net.until_ready(index, Duration::MAX).await });
             self.spawn_on(index, self.clone().note_events(index));

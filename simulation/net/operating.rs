@@ -97,7 +97,7 @@ impl Net {
         self.0.network.event(format_args!("jump {index} {offset}"));
         self.0.clocks.borrow_mut().insert(index, skew);
         self.slot(index, |slot| slot.clock.jump(offset));
-        self.note(Fault::Clock(index), !skew.is_right());
+        self.note_clock(index);
         Ok(())
     }
 }
