@@ -139,6 +139,7 @@ fn an_unknown_group_is_an_error_without_effect() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_group_past_the_limit_is_refused_until_another_one_is_deleted() {
     let mut groups = Groups::new(node(1));
     let put = |groups: &mut Groups, number: usize| {

@@ -274,6 +274,7 @@ fn requests_of_gossip_match_the_vectors() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_message_that_no_answer_could_carry_is_refused() {
     let message = |argument: Value, mid: Option<Value>| Message {
         mid,

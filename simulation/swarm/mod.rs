@@ -256,6 +256,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
     fn a_permanently_broken_link_is_found_and_shrunk_to() {
         let tell = |at, node| ScenarioEvent { at, what: Action::Tell { node, bytes: 0 } };
         let nodes = sized(4, 8);

@@ -38,6 +38,7 @@ fn blocker() -> (mpsc::Sender<()>, Blocker) {
 }
 
 #[actix::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn a_handler_that_blocks_the_nodes_thread_is_named_in_a_warning() {
     let (logged, caller, blocked, (_release, blocker)) = (Logged::from_now(), node().await, node().await, blocker());
     blocked.offer(Offer::supervised("oven", move |_| blocker.clone()).handles::<Block>("bake")).await.unwrap();

@@ -158,6 +158,7 @@ async fn a_forged_message_that_arrives_first_does_not_displace_the_real_one() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn messages_of_made_up_origins_leave_places_to_those_of_members() {
     let nodes = town(8).await;
     let [victim, other, liar] = &nodes[..] else { panic!("three nodes") };

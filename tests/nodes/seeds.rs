@@ -40,6 +40,7 @@ async fn until_waiting(node: &Node, reason: &str) {
 }
 
 #[actix::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn a_node_waits_until_its_file_of_seeds_is_there_and_right() {
     let folder = Folder::new("seeds");
     fs::create_dir_all(folder.path()).unwrap();

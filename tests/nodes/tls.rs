@@ -656,6 +656,7 @@ async fn an_application_with_tls_serves_a_node_to_members_alone() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn plain_requests_and_stalled_handshakes_keep_nobody_out() {
     let authority = Authority::new();
     let node = at("127.0.0.1", authority.signs("node", &["127.0.0.1"])).start().await.unwrap();

@@ -63,6 +63,7 @@ async fn a_member_catches_up_on_more_than_its_longest_message() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn a_higher_limit_allows_longer_rumors_and_a_member_without_it_reports_the_transfer() {
     const LENGTH: usize = 9 << 20;
     let log = Logged::from_now();

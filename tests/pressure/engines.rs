@@ -227,6 +227,7 @@ async fn a_busy_function_that_is_called_on_new_connections_keeps_no_other_caller
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn a_few_callers_cannot_take_all_timers_and_callbacks() {
     // a function must reach the limit on callbacks before that on its time, even on a slow machine
     let process = Process::start(&["--port", "0", "--script-time", "10s"]);

@@ -53,6 +53,7 @@ fn burst(process: &Process, request: &[u8]) -> (u64, Vec<TcpStream>) {
 
 #[tokio::test]
 #[cfg_attr(not(all(target_os = "linux", target_env = "gnu")), ignore = "needs /proc and the allocator of glibc")]
+#[cfg_attr(all(target_os = "linux", target_env = "gnu", not(feature = "long-tests")), ignore = "long")]
 async fn resident_memory_shrinks_after_a_peak() {
     let text = format!("[{:?}]", "x".repeat(1_000_000));
     let objects: Vec<_> =

@@ -413,6 +413,7 @@ async fn few_short_bodies_of_large_values_wait_to_be_decoded() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn a_node_answers_others_while_it_decodes_a_large_body_or_answer() {
     let large = || format!("[null,[{}0]]", "{},".repeat(900_000));
     let talker = peer(move |mut stream| {
@@ -473,6 +474,7 @@ async fn large_requests_of_gossip_that_a_peer_does_not_answer_take_bounded_memor
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn a_head_or_a_body_that_does_not_arrive_in_time_is_answered() {
     let node = with(|_| {}).await;
     let request = patient("/local/counter/read", "[]", 50);
@@ -570,6 +572,7 @@ fn a_thousand_connections_that_stall_delay_no_other_caller() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn messages_that_hang_keep_no_calls_out() {
     let (node, other) = (with(|settings| settings.messages_in_flight = 8).await, with(|_| {}).await);
     let both = [node.addr().clone(), other.addr().clone()];

@@ -69,6 +69,7 @@ fn a_query_reaches_a_member_through_another_one() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn nodes_are_cut_off_reunited_paused_and_killed() {
     let [first, mut second, third] = three_nodes();
     let at = [&first.node, &second.node, &third.node];
@@ -119,6 +120,7 @@ async fn up_4() -> Process {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn the_nodes_of_up_lose_and_delay_messages_and_repeat_a_scenario_of_the_simulator() {
     let up = up_4().await;
     let at = &up.node;

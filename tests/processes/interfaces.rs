@@ -10,6 +10,7 @@ use crate::support::{
 };
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn an_interface_or_a_subnet_yields_its_best_address() {
     if has_programs(&["ip"]) {
         unshared(&["--net"], "interfaces::with_several_addresses");

@@ -57,6 +57,7 @@ fn a_malformed_request_is_logged_at_debug_level() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_node_whose_log_nobody_reads_keeps_answering() {
     let mut command = node_command(&["--port", "0"]);
     command.env("RUST_LOG", "trace").stderr(Stdio::piped());
@@ -244,6 +245,7 @@ async fn what_a_shipped_function_prints_is_on_standard_output_whatever_the_log_l
 
 #[cfg(feature = "scripts")]
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn a_script_whose_output_nobody_reads_does_not_block_its_node() {
     let node = free();
     let port = node.port().to_string();

@@ -6,6 +6,7 @@ use crate::support::{
 };
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_answers_of_a_group_become_one_value_and_the_missing_members_are_named() {
     let nodes = [(); 3].map(|()| Process::start(&["--port", "0"]));
     let living = nodes.each_ref().map(|process| process.node.to_string());

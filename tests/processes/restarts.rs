@@ -113,6 +113,7 @@ fn start(seed: &Node, folder: PathBuf) -> Member {
 
 /// `CHINWAG_KILLS=200` is the run by hand.
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn a_process_that_is_killed_while_it_writes_performs_nothing_twice() {
     let folder = Folder::new("kills");
     fs::create_dir_all(&folder.0).unwrap();

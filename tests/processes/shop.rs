@@ -97,6 +97,7 @@ fn the_guide_quotes_the_example_as_it_is() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn two_processes_are_one_shop_and_one_goes_on_when_the_other_dies() {
     let (in_bern, in_basel, folder) = (free(), free(), Folder::new("shop"));
     let store = format!("sqlite:{}/shop.db", folder.path());

@@ -88,6 +88,7 @@ fn the_commands_that_up_suggests_reach_its_nodes() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn a_parent_logs_many_children_in_few_lines_and_they_repeat_nothing() {
     const CHILDREN: usize = 70;
     let mut child = node_command(&["--port", "0"]).stderr(Stdio::piped()).spawn().unwrap();

@@ -72,6 +72,7 @@ async fn tell(net: &Net, gid: &str, message: &str) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_member_that_was_away_and_a_node_that_was_added_meanwhile_know_each_other() {
     // what `chinwag groups add` does
     let add = async |net: &Net| {
@@ -93,6 +94,7 @@ fn a_member_that_was_away_and_a_node_that_was_added_meanwhile_know_each_other() 
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_change_on_all_members_reaches_the_one_that_was_away() {
     let sees = |members: Option<&'static [usize]>| {
         async move |net: &Net| assert_eq!(view(net, AWAY, "g").await.as_deref(), members)
@@ -142,6 +144,7 @@ fn views_that_differ_on_purpose_stay_different_when_a_member_returns() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_dead_member_that_is_removed_is_no_longer_failed_and_may_start_again() {
     run(async |net| {
         net.vanish(AWAY);

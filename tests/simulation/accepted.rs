@@ -97,6 +97,7 @@ fn failing(kind: ErrorKind, runs: &Worker) -> Service<Worker> {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_rumor_whose_handler_passes_on_a_refusal_runs_once_and_is_counted() {
     let kinds = [ErrorKind::Busy, ErrorKind::UnknownService, ErrorKind::NoOffer, ErrorKind::Stopping, ErrorKind::Stale];
     for kind in kinds {
@@ -281,6 +282,7 @@ fn a_pause_of_the_node_does_not_use_up_the_time_that_a_rumor_waits_for_its_actor
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn rumors_for_a_missing_service_take_bounded_memory_and_the_rest_is_reported_at_once() {
     on_three_nodes(async |net| {
         net.advance(30 * SECOND).await;

@@ -369,6 +369,7 @@ fn a_node_can_crash_itself() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn each_run_of_a_swarm_has_state_of_its_own() {
     #[derive(Default)]
     struct Starts(RefCell<Vec<(usize, u32)>>);

@@ -61,6 +61,7 @@ fn nodes_that_die_halfway_lose_nobody_a_rumor() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_member_that_two_others_cannot_reach_has_their_rumors_without_a_comparison() {
     let run = Simulation::realistic(1).nodes(12).without_scripts().latency(Latency::Constant(5)).run(async |net| {
         net.advance(Duration::from_secs(sized(8, 20))).await;
@@ -79,6 +80,7 @@ fn a_member_that_two_others_cannot_reach_has_their_rumors_without_a_comparison()
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn slow_nodes_make_a_burst_slow_and_add_little_to_its_frames() {
     let burst = |each| {
         let run = Simulation::realistic(1).nodes(sized(8, 20)).without_scripts().run(async |net| {

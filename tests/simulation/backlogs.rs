@@ -34,6 +34,7 @@ async fn waiting(net: &Net, node: usize) -> String {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_backlog_of_an_actor_that_is_gone_fails_after_one_wait_and_is_counted() {
     const MESSAGES: usize = 20_000;
     with_sinks(Simulation::realistic(1), 2, async |net, sinks| {
@@ -81,6 +82,7 @@ fn the_backlog_of_an_actor_that_returns_in_time_is_performed_in_order() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_pause_of_the_node_does_not_use_up_the_time_that_a_backlog_waits_for_its_actor() {
     const MESSAGES: usize = 10_000;
     with_sinks(Simulation::realistic(1), 2, async |net, sinks| {
@@ -104,6 +106,7 @@ fn a_pause_of_the_node_does_not_use_up_the_time_that_a_backlog_waits_for_its_act
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn rumors_for_an_actor_that_is_gone_hold_up_none_for_another() {
     with_sinks(with_short_windows(), 3, async |net, sinks| {
         let other = Sink::default();
@@ -128,6 +131,7 @@ fn rumors_for_an_actor_that_is_gone_hold_up_none_for_another() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_drain_beside_a_slow_member_gives_the_others_all_and_ends_the_call_that_waits() {
     with_sinks(with_short_windows(), 4, async |net, sinks| {
         sinks[3].pause(100);
@@ -155,6 +159,7 @@ fn a_drain_beside_a_slow_member_gives_the_others_all_and_ends_the_call_that_wait
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn calls_that_are_pending_end_with_their_node_and_say_whether_they_have_left() {
     for end in [Net::stop, Net::crash] {
         with_sinks(with_short_windows(), 2, async |net, sinks| {
@@ -186,6 +191,7 @@ fn calls_that_are_pending_end_with_their_node_and_say_whether_they_have_left() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_producer_does_not_wait_for_an_actor_that_it_lacks() {
     let messages = sized(2_000, 20_000);
     // the window of the origin shrinks with the stream

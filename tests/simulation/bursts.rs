@@ -44,6 +44,7 @@ fn one_message_of_each_reaches_all(nodes: usize) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn one_message_of_each_of_many_nodes_reaches_all() {
     one_message_of_each_reaches_all(sized(30, 80));
 }
@@ -56,6 +57,7 @@ fn one_message_of_each_of_a_thousand_nodes_reaches_all() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn messages_larger_than_a_megabyte_reach_all_nodes() {
     let result = network(3, sized(4, 8)).loss(0.2).run(|net| async move {
         let messages: Vec<String> =

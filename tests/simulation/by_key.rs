@@ -135,6 +135,7 @@ fn a_trusted_cache_loses_writes_when_the_group_scales_out_and_in() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_trusted_cache_loses_writes_when_members_restart() {
     assert!(lost(trusting, restart) > 0);
 }

@@ -204,6 +204,7 @@ async fn correct(machines: &mut [Machine; 4], wrong: usize, restarts: bool, case
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_member_that_is_restarted_with_a_wrong_clock_is_back_once_the_clock_is_right() {
     let offsets = sized(vec![3 * HOUR], vec![-DAY, 80 * MINUTE, 3 * HOUR]);
     with_wrong_clocks(&offsets, async |network, ahead, has_disks, restarts, case| {
@@ -221,6 +222,7 @@ fn a_member_that_is_restarted_with_a_wrong_clock_is_back_once_the_clock_is_right
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_cluster_whose_first_node_has_a_wrong_clock_is_whole_once_the_clock_is_right() {
     let offsets = sized(vec![-DAY], vec![-DAY, 110 * MINUTE, DAY]);
     with_wrong_clocks(&offsets, async |network, ahead, has_disks, restarts, case| {
@@ -238,6 +240,7 @@ fn a_cluster_whose_first_node_has_a_wrong_clock_is_whole_once_the_clock_is_right
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_cluster_whose_clocks_are_all_ahead_stays_whole_when_they_are_corrected() {
     with_wrong_clocks(&[3 * HOUR], async |network, ahead, has_disks, restarts, case| {
         let mut machines = machines(network, has_disks, true);
@@ -278,6 +281,7 @@ fn a_node_that_is_refused_for_its_clock_says_so_and_is_not_ready() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn clocks_that_jump_on_running_nodes_change_no_life() {
     in_virtual_time(async |network| {
         let mut machines = machines(&network, false, true);

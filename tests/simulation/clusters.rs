@@ -43,6 +43,7 @@ async fn size(node: &NodeHandle, gid: &str) -> usize {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_newcomer_and_more_than_258_members_learn_of_each_other() {
     in_virtual_time(async |network| {
         let seed = network.start_life(&at(1), 1, Settings::default());
@@ -60,6 +61,7 @@ fn a_newcomer_and_more_than_258_members_learn_of_each_other() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn members_that_only_one_node_reports_are_dropped_and_have_no_vote() {
     // The bound is that of a typical run: seeds 2 to 8 take two to three seconds, and seed 1 takes seven.
     Testbed::run(2, async |network| {
@@ -87,6 +89,7 @@ fn members_that_only_one_node_reports_are_dropped_and_have_no_vote() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_node_killed_at_any_time_after_a_put_is_removed_by_all() {
     for after in [0, 50, 200, 500, 1_000, 2_000] {
         in_virtual_time(async |network| {
@@ -118,6 +121,7 @@ fn a_node_killed_at_any_time_after_a_put_is_removed_by_all() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_nonexistent_member_stays_as_unreachable_and_delays_no_call() {
     in_virtual_time(async |network| {
         let node = network.start_life(&at(1), 1, Settings::default());
@@ -148,6 +152,7 @@ fn a_nonexistent_member_stays_as_unreachable_and_delays_no_call() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_node_of_another_cluster_at_the_address_of_a_dead_member_is_a_stranger() {
     in_virtual_time(async |network| {
         let (east, west) = (cluster(&network, 1..=3).await, cluster(&network, 11..=13).await);
@@ -171,6 +176,7 @@ fn a_node_of_another_cluster_at_the_address_of_a_dead_member_is_a_stranger() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_newcomer_takes_no_cluster_id_from_gossip_before_its_membership_starts() {
     in_virtual_time(async |network| {
         let (east, west) = (cluster(&network, 1..=3).await, cluster(&network, 11..=12).await);
@@ -195,6 +201,7 @@ fn a_newcomer_takes_no_cluster_id_from_gossip_before_its_membership_starts() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_relay_that_reaches_a_node_of_another_cluster_does_not_confirm_the_member() {
     in_virtual_time(async |network| {
         let (east, west) = (cluster(&network, 1..=4).await, cluster(&network, 11..=13).await);
@@ -236,6 +243,7 @@ fn a_comparison_without_a_put_or_join_merges_no_clusters() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_put_of_a_node_of_another_cluster_merges_the_clusters() {
     in_virtual_time(async |network| {
         let (east, west) = (cluster(&network, 1..=4).await, cluster(&network, 11..=14).await);
@@ -296,6 +304,7 @@ fn a_node_that_restarts_at_once_without_a_seed_returns_to_its_groups() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_news_that_removes_one_member_readmits_another_to_its_groups() {
     in_virtual_time(async |network| {
         let nodes = cluster(&network, 1..=4).await;
@@ -375,6 +384,7 @@ fn a_restarted_node_reports_its_groups_to_the_member_that_readmits_it() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_restarted_node_asks_the_member_that_readmits_it_even_if_it_joins_through_another() {
     in_virtual_time(async |network| {
         let nodes = cluster(&network, 1..=5).await;
@@ -413,6 +423,7 @@ fn a_node_whose_clock_was_set_back_is_readmitted_in_a_later_life() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_node_that_serves_as_a_seed_keeps_trying_its_own_seed() {
     in_virtual_time(async |network| {
         let node = network.start_life(&at(2), 1, joining(&at(1)));
@@ -451,6 +462,7 @@ fn a_node_stops_trying_itself_as_a_seed() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_newcomer_receives_two_hundred_large_groups_in_pages() {
     in_virtual_time(async |network| {
         let seed = network.start_life(&at(1), 1, Settings::default());

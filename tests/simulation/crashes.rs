@@ -121,6 +121,7 @@ fn dropped_after(end: fn(&Net, usize)) -> BTreeSet<&'static str> {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_kill_runs_no_destructor_of_the_application_and_a_clean_end_runs_all() {
     for kill in [Net::crash, Net::vanish, Net::restart] {
         assert_eq!(dropped_after(kill), [].into());

@@ -34,6 +34,7 @@ async fn remove(net: &Net, member: usize) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_seed_that_pauses_at_any_moment_of_a_join_has_the_newcomer_in_its_group() {
     for moment in (5..130).step_by(sized(40, 10)) {
         formed(Simulation::realistic(1).latency(Latency::Constant(10)), 2, async |net| {

@@ -34,6 +34,7 @@ async fn gossip_count(node: &NodeHandle, gid: &str) -> GroupReply {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn more_groups_can_be_put_and_deleted_in_turn_than_at_once() {
     nodes(2)
         .run(|net| async move {
@@ -107,6 +108,7 @@ fn requests_and_timers_of_a_deleted_group_do_not_reach_its_replacement() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_sender_whose_message_waits_during_the_deletion_receives_an_error() {
     let group = GroupConfig::new(Gid::new("g").unwrap()).with("subset", "all");
     nodes(301)

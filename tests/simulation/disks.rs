@@ -17,6 +17,7 @@ fn a_restarted_node_does_not_undo_an_operators_put() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn nodes_that_start_for_the_first_time_with_disks_are_one_cluster() {
     holds(
         r#"{"seed": 35, "nodes": 16, "overlay": "line", "latency": "lognormal:1,0.5", "watch": 200,
@@ -27,6 +28,7 @@ fn nodes_that_start_for_the_first_time_with_disks_are_one_cluster() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_newcomer_lets_a_member_return_that_was_away_when_it_came() {
     for seed in [1, 3, 19, 20] {
         let divided = 1_000 + 10 * seed;
@@ -60,6 +62,7 @@ fn a_node_whose_clock_is_behind_lets_a_member_return_that_left() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_node_whose_clock_is_an_hour_behind_hears_a_member_that_had_to_contradict_lies() {
     holds(
         r#"{"seed": 9138, "nodes": 22, "latency": "constant:1", "watch": 230,
@@ -89,6 +92,7 @@ fn a_node_that_forgot_its_state_and_the_time_is_told_of_its_cluster() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_node_that_returns_does_not_follow_a_former_member_into_another_cluster() {
     // node 0 returns while the network is divided, and then first reaches the process that has replaced node 6
     holds(
@@ -145,6 +149,7 @@ fn a_node_that_returns_to_a_group_that_it_had_not_stored_learns_of_it() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_node_that_was_away_while_its_peers_drew_ids_for_the_cluster_unites_them() {
     // node 5 is the only link between two halves, and stops before the cluster has an id
     holds(

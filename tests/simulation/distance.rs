@@ -78,6 +78,7 @@ fn trace(number: usize) -> TraceParent {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn one_way_messages_do_not_wait_for_round_trips() {
     takes_round_trips(6.0, 2, async |net, sinks| {
         let sink = sink(net);
@@ -91,6 +92,7 @@ fn one_way_messages_do_not_wait_for_round_trips() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn one_way_messages_of_different_requests_travel_together_and_keep_their_traces() {
     takes_round_trips(4.0, 2, async |net, _| {
         let arrived = Arc::<Mutex<Vec<CallContext>>>::default();
@@ -129,6 +131,7 @@ fn mix(sink: &RemoteRecipient<Note>, numbers: Range<usize>) -> impl Future<Outpu
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn calls_between_one_way_messages_keep_their_order_and_wait_for_no_acknowledgement() {
     takes_round_trips(3.0, 2, async |net, sinks| {
         let began = net.now();
@@ -167,6 +170,7 @@ fn calls_behind_one_way_messages_go_on_with_them_after_a_restart_or_a_refusal() 
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_call_behind_one_way_messages_keeps_its_deadline_and_is_never_repeated() {
     with_sinks(at_latency(40), 2, async |net, sinks| {
         sinks[1].pause(20_000);
@@ -243,6 +247,7 @@ fn a_lone_one_way_message_does_not_wait_for_the_one_before_it() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_window_that_waits_for_its_actor_holds_one_call_and_is_not_sent_again() {
     with_sinks(at_latency(40).bandwidth(100_000_000), 2, async |net, sinks| {
         sinks[1].pause(20_000);
@@ -258,6 +263,7 @@ fn a_window_that_waits_for_its_actor_holds_one_call_and_is_not_sent_again() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_full_window_survives_broken_links_and_is_counted_when_its_receiver_is_restarted() {
     with_sinks(at_latency(40), 2, async |net, sinks| {
         (0..MANY).for_each(|number| sink(net).do_send(small(number)).unwrap());
@@ -279,6 +285,7 @@ fn a_full_window_survives_broken_links_and_is_counted_when_its_receiver_is_resta
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_window_that_a_receiver_cannot_perform_before_it_stops_is_counted_by_its_sender() {
     with_sinks(at_latency(40), 2, async |net, sinks| {
         sinks[1].pause(20_000);
@@ -312,6 +319,7 @@ fn a_post_of_an_earlier_release_is_answered_with_its_stream_once_it_is_in_the_ma
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn spread_does_not_wait_for_round_trips_and_keeps_its_order_with_gossip() {
     takes_round_trips(4.0, 3, async |net, sinks| {
         let all = all(net);
@@ -326,6 +334,7 @@ fn spread_does_not_wait_for_round_trips_and_keeps_its_order_with_gossip() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn spread_waits_for_room_while_a_member_is_slow() {
     let mut settings = chinwag::Settings::default();
     settings.retained_rumors = 16;
@@ -354,6 +363,7 @@ fn a_node_that_drains_delivers_what_spread_has_accepted() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn spread_refuses_at_once_what_gossip_refuses_for_its_size() {
     with_sinks(at_latency(1), 2, async |net, sinks| {
         let (all, large) = (all(net), || Note(0, vec![0; 7 << 20]));
@@ -396,6 +406,7 @@ fn spread_needs_no_membership() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_far_subscriber_does_not_cap_a_topic() {
     // these fill 24 batches
     const COUNT: usize = 312;
@@ -419,6 +430,7 @@ fn a_far_subscriber_does_not_cap_a_topic() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_far_newcomer_pulls_several_pages_of_values_at_a_time() {
     let catch_up = |megabytes: u32| {
         let mut settings = chinwag::Settings::default();
@@ -445,6 +457,7 @@ fn a_far_newcomer_pulls_several_pages_of_values_at_a_time() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn far_members_repair_what_a_partition_has_kept_from_them() {
     for latency in [300, 125] {
         holds(&format!(
@@ -456,6 +469,7 @@ fn far_members_repair_what_a_partition_has_kept_from_them() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_paused_member_delays_a_stream_for_the_others_by_one_wait_for_a_receipt() {
     let nodes = sized(5, 6);
     for paused in 1..sized(2, 6) {
@@ -483,6 +497,7 @@ fn a_paused_member_delays_a_stream_for_the_others_by_one_wait_for_a_receipt() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_large_rumor_on_slow_lines_reaches_each_member_once() {
     const BYTES: usize = 400_000;
     for nodes in [4, 12] {
@@ -498,6 +513,7 @@ fn a_large_rumor_on_slow_lines_reaches_each_member_once() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn members_report_the_gap_of_an_origin_that_has_ended_and_wait_for_a_silent_one() {
     with_sinks(at_latency(40).bandwidth(125_000), 4, async |net, sinks| {
         let group = net.node(0).with_deadline(Duration::from_millis(100)).group(GROUP);

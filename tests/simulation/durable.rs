@@ -221,6 +221,7 @@ fn a_node_that_was_stopped_performs_what_it_missed_and_nothing_twice() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn messages_that_wait_for_their_turn_are_performed_after_a_restart() {
     for ending in ["stop", "drain", "crash"] {
         in_virtual_time(async |network| {
@@ -435,6 +436,7 @@ fn a_member_that_is_gone_for_good_does_not_remain_after_a_restart() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_member_returns_to_its_groups_although_the_node_that_it_joins_through_ends() {
     for (stops, pause) in (0..40).step_by(10).flat_map(|pause| [(false, pause), (true, pause)]) {
         println!("stopped before: {stops}; the other ends {pause} ms after the start");
@@ -458,6 +460,7 @@ fn a_member_returns_to_its_groups_although_the_node_that_it_joins_through_ends()
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn more_restarts_than_a_node_remembers_lives_repeat_no_rumor() {
     in_virtual_time(async |network| {
         let mut cluster = Cluster::of(network, 3).await;
@@ -481,6 +484,7 @@ fn more_restarts_than_a_node_remembers_lives_repeat_no_rumor() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn nodes_at_rest_write_nothing() {
     in_virtual_time(async |network| {
         let cluster = Cluster::of(network, 3).await;
@@ -495,6 +499,7 @@ fn nodes_at_rest_write_nothing() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_node_runs_on_with_a_full_disk_and_says_so() {
     in_virtual_time(async |network| {
         let mut cluster = Cluster::of(network, 2).await;
@@ -568,6 +573,7 @@ fn a_service_that_is_put_permanently_is_there_after_a_restart_unless_it_was_remo
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_returning_node_is_neither_ready_nor_listed_until_a_member_has_reached_it() {
     for is_member_ready in [true, false] {
         in_virtual_time(async |network| {
@@ -592,6 +598,7 @@ fn a_returning_node_is_neither_ready_nor_listed_until_a_member_has_reached_it() 
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_returning_node_that_answers_only_at_the_address_of_a_seed_is_not_listed() {
     for has_state in [true, false] {
         in_virtual_time(async |network| {

@@ -23,6 +23,7 @@ fn edited_groups_end_as_their_operator_has_said() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_usual_swarm_draws_every_edit_for_every_audience() {
     let scenarios = (0..sized(1_000, 2_000)).map(Scenario::drawn).filter(|scenario| *scenario == drawn(scenario.seed));
     let text = String::from_iter(scenarios.map(|scenario| scenario.to_json()));
@@ -37,6 +38,7 @@ fn the_usual_swarm_draws_every_edit_for_every_audience() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_deletion_that_cannot_reach_a_member_is_found_and_shrunk() {
     let text = r#"{"seed": 1, "nodes": 2, "latency": "constant:1", "seeds": [0], "watch": 1000, "events": [
         {"at": 0, "do": "break", "from": 0, "to": 1},

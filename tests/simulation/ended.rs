@@ -104,6 +104,7 @@ async fn check_end(node: &NodeHandle, other: &NodeAddr, end: impl Future<Output 
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_simulated_node_refuses_work_after_any_end() {
     for end in [Net::drain, Net::stop, Net::crash, Net::vanish] {
         Simulation::test(

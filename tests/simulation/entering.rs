@@ -51,6 +51,7 @@ fn network(seed: u64, nodes: usize) -> Simulation {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_message_sent_before_the_put_is_not_performed_and_one_sent_after_it_is() {
     for (config, performs_old) in [(group("club"), false), (group("club").with("replay", true), true)] {
         let result = network(1, 10).run(|net| async move {
@@ -136,6 +137,7 @@ fn a_restart_is_a_new_entry_and_a_healed_partition_is_not() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_newcomer_passes_on_messages_that_it_did_not_perform() {
     let result = network(4, 4).run(|net| async move {
         net.partition([[3]]);
@@ -207,6 +209,7 @@ fn a_put_is_answered_at_once_with_refusing_members_and_after_300_ms_with_silent_
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn messages_of_a_node_whose_clock_was_set_back_are_performed() {
     for seed in 1..=sized(1, 5) {
         let result = network(seed, 6).run(|net| async move {

@@ -134,6 +134,7 @@ fn newcomers_know_the_tags_of_all_and_all_know_theirs() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_tags_of_a_member_go_with_it_and_a_restarted_node_has_none() {
     in_virtual_time(async |network| {
         let (first, second, third) = (start(&network, 1, 1), start(&network, 2, 1), start(&network, 3, 1));
@@ -153,6 +154,7 @@ fn the_tags_of_a_member_go_with_it_and_a_restarted_node_has_none() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn after_a_partition_the_latest_tags_of_each_node_prevail() {
     let nodes: usize = sized(4, 10);
     let half = nodes / 2;
@@ -213,6 +215,7 @@ fn members_state_their_load_and_show_tags_over_the_wire() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn tags_cost_no_request_at_rest() {
     in_virtual_time(async |network| {
         let nodes = [1, 2, 3, 4, 5].map(|port| start(&network, port, 1));

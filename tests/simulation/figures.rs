@@ -31,6 +31,7 @@ fn the_figures_of_a_rumor_follow_from_its_run() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn idle_comparisons_are_not_counted_even_if_they_are_lost() {
     let run = Simulation::new(3).nodes(10).loss(0.3).run(|net| async move {
         net.tell(0, "news");
@@ -48,6 +49,7 @@ fn idle_comparisons_are_not_counted_even_if_they_are_lost() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_same_seed_gives_the_same_figures_of_membership() {
     let experiment = |seed| {
         let mut experiment = Experiment::new(6);
@@ -76,6 +78,7 @@ fn the_same_seed_gives_the_same_figures_of_membership() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_false_removal_is_counted() {
     // it pauses for longer than any suspicion lasts
     let mut experiment = Experiment::new(3);

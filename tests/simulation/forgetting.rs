@@ -62,6 +62,7 @@ fn assert_within(factor: u64, comparison: &Comparison) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn an_aged_cluster_costs_at_most_twice_what_a_new_one_does() {
     for workers in sized(vec![10], vec![30, 120]) {
         let aging = age(workers, 4 * workers);
@@ -99,6 +100,7 @@ fn a_record_keeps_its_status_and_age_over_restarts_with_a_wrong_clock() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_node_that_was_cut_off_before_its_restart_is_ready_with_all_members() {
     let test = with_disk(Simulation::realistic(1).nodes(12).seeds([1]), 0).run(async |net| {
         net.partition([[0]]);
@@ -136,6 +138,7 @@ fn a_partition_that_outlasts_the_expiry_heals_without_a_seed() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_forgotten_member_returns_to_its_declared_groups_unless_a_put_has_left_it_out() {
     let test = forgetful(Simulation::realistic(1).nodes(3).seeds([0])).run(async |net| {
         join(&net, 1, 0, &[GROUP, CREW]).await;
@@ -154,6 +157,7 @@ fn a_forgotten_member_returns_to_its_declared_groups_unless_a_put_has_left_it_ou
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_dormant_deletion_reaches_a_member_after_all_others_have_restarted_without_disks() {
     for is_declared in [false, true] {
         let test = Simulation::realistic(1).nodes(3).seeds([0, 1]).run(async |net| {
@@ -181,6 +185,7 @@ fn a_dormant_deletion_reaches_a_member_after_all_others_have_restarted_without_d
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_seed_holds_a_declared_group_while_a_member_can_return() {
     let test = forgetful(Simulation::realistic(1).nodes(3).seeds([0])).run(async |net| {
         join(&net, 2, 0, &[CREW]).await;
@@ -221,6 +226,7 @@ fn edits_wait_within_a_bound_and_only_for_members_that_can_return() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_node_that_was_removed_from_all_leaves_its_groups_while_it_hangs() {
     let test = with_disk(Simulation::realistic(1).nodes(4), 0).run(async |net| {
         net.node(0).call(Gid::all(), "groups", "rem", vec!["all".into(), sid(&net, 3)]).await.unwrap();

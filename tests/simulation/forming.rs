@@ -188,6 +188,7 @@ fn the_cost_of_stopping_all_members_grows_with_the_logarithm() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn members_that_stop_together_seldom_take_each_other_for_failed() {
     let (_, relays) = cost_of_stopping(20, 1);
     assert!(relays <= 1.0, "each member has asked for {relays:.1} probes");

@@ -44,6 +44,7 @@ fn a_lone_rumor_takes_a_push_and_a_receipt_for_each_member_also_after_a_pause() 
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn in_rounds_twice_as_many_rumors_take_hardly_more_frames_and_arrive_in_time() {
     let frames = |pause: u64| {
         let group = GroupConfig::new(GROUP.parse().unwrap()).with("round", 80);

@@ -127,8 +127,9 @@ fn positions_outlast_a_rolling_restart_and_are_no_gap_for_newcomers() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_member_that_is_added_again_has_missed_nothing_of_the_time_between() {
-    for restarts_while_out in [false, true].into_iter().skip(sized(1, 0)) {
+    for restarts_while_out in [false, true] {
         on_nodes(async |net| {
             let town = net.node(0).group(net.group());
             send(net, 0, 2).await;

@@ -56,11 +56,13 @@ fn a_third_is_cut_off() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_node_that_loses_most_messages_has_no_other_removed() {
     recovery(Incident::Loss, sized(5, 18), 15.0);
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_restart_does_not_slow_the_median_rumor() {
     let Recovery { rumor_ms, rumor_at_rest_ms, .. } = recovery(Incident::Churn, sized(5, 18), 10.0);
     assert!(rumor_ms.unwrap() <= 2.0 * rumor_at_rest_ms.unwrap(), "{rumor_ms:?}, {rumor_at_rest_ms:?}");
@@ -79,6 +81,7 @@ fn a_cluster_that_begins_formed_recovers_and_has_no_start() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn ten_times_the_deaths_take_at_most_three_times_the_rumors() {
     let rumors = |nodes: usize, deaths: usize| {
         let running =

@@ -94,6 +94,7 @@ fn a_hundred_newcomers_at_once_cost_few_requests() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn newcomers_that_wait_for_a_slow_seed_do_not_refuse_each_other() {
     in_virtual_time(async |network| {
         network.delay("sync", Duration::from_millis(1_500));

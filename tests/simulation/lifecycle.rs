@@ -140,6 +140,7 @@ fn a_node_with_a_disk_becomes_ready_although_its_only_fellow_member_hangs() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_read_is_refused_while_all_holders_are_silent_until_an_operator_declares_the_node_ready() {
     in_virtual_time(async |testbed| {
         let _nodes = cluster(&testbed, 2).await;
@@ -272,6 +273,7 @@ fn a_newcomer_whose_sponsor_crashes_stops_waiting_when_the_silent_seed_ends_or_a
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_newcomer_whose_sponsor_crashes_waits_for_no_seed_if_a_member_is_ready() {
     after_the_crash_of_a_sponsor(4, async |net| {
         assert!(net.until_ready(2, Duration::from_secs(5)).await);
@@ -500,6 +502,7 @@ fn a_node_that_returns_is_a_member_also_for_one_that_has_restarted_meanwhile() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn messages_pass_a_cut_link_through_a_third_node() {
     for cut_first in [false, true] {
         run(5, async |net| {
@@ -596,6 +599,7 @@ fn a_node_whose_resolver_fails_waits_and_one_whose_seed_has_no_address_starts_al
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_starting_node_waits_for_its_least_number_of_members_also_if_it_remembers_them() {
     let mut settings = chinwag::Settings::from(Settings::default());
     settings.membership.min_members = 3;
@@ -615,6 +619,7 @@ fn a_starting_node_waits_for_its_least_number_of_members_also_if_it_remembers_th
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_node_that_drains_with_a_delay_is_not_ready_and_serves_until_that_is_over() {
     let mut settings = chinwag::Settings::from(Settings::default());
     settings.drain_delay = Duration::from_secs(20);

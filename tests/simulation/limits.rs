@@ -139,6 +139,7 @@ fn holes() -> Vec<Value> {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_member_whose_messages_hang_keeps_out_no_other_member() {
     in_virtual_time(async |network| {
         let node = start(&network, 3).await;

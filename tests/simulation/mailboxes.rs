@@ -257,6 +257,7 @@ fn a_drain_waits_for_a_handler_that_has_answered_and_waits_in_its_context() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_drain_that_cannot_wait_for_the_handlers_reports_it() {
     for jobs in [72, 300] {
         on_nodes(3, async |net| {
@@ -270,6 +271,7 @@ fn a_drain_that_cannot_wait_for_the_handlers_reports_it() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn outgoing_messages_do_not_prolong_a_drain_and_all_accepted_ones_arrive() {
     on_nodes(3, async |net| {
         let last = chain(&net, 30, 10).await;
@@ -314,6 +316,7 @@ fn the_messages_of_a_session_that_stops_are_counted_at_once() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_partition_closes_no_address() {
     on_nodes(3, async |net| {
         let session = session(&net, &Clerk::default()).await;
@@ -330,6 +333,7 @@ fn a_partition_closes_no_address() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_subscriber_that_is_steady_or_answers_late_gets_all_messages_in_time() {
     // the large jobs exceed the 1 MiB that a subscriber can be behind
     let jobs: u32 = sized(50, 100);
@@ -350,6 +354,7 @@ fn a_subscriber_that_is_steady_or_answers_late_gets_all_messages_in_time() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn any_ejects_a_failing_member_without_zones_and_says_so() {
     on_nodes(4, async |net| {
         for node in 1..4 {

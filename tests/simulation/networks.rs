@@ -56,6 +56,7 @@ fn the_survivor_of_a_pair_stays_out_of_a_cluster_that_gets_the_address_of_its_pe
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_newcomer_with_a_long_list_of_seeds_is_ready_only_with_the_values() {
     for seed in 1..=sized(1, 3) {
         run(simulation(seed, 6, |_| {}).absent_seeds(300), async |net| {
@@ -97,6 +98,7 @@ fn nodes_share_more_groups_than_one_list_of_a_message_holds() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn departed_members_make_room_and_a_full_cluster_says_that_it_is() {
     run(simulation(1, 10, |settings| settings.detection.members = 2), async |net| {
         start(net, [0, 1], 0).await;
@@ -141,6 +143,7 @@ fn an_absent_member_keeps_its_groups_while_more_nodes_pass_than_are_remembered()
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_hung_member_is_removed_although_some_members_cannot_vote() {
     for (nodes, without_vote) in [(3, 1), (5, 1), (5, 2)] {
         run(simulation(1, nodes, |_| {}), async |net| {
@@ -156,6 +159,7 @@ fn a_hung_member_is_removed_although_some_members_cannot_vote() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn nodes_that_go_together_have_left_and_none_has_failed() {
     for (seed, nodes) in [(1, 12), (2, 12), (3, 30)] {
         run(simulation(seed, nodes, |_| {}), async |net| {

@@ -69,6 +69,7 @@ fn links_that_break_neither_lose_nor_repeat_one_way_messages() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_slow_actor_makes_its_sender_wait_and_delays_no_other_actor() {
     with_sinks(Simulation::realistic(3), 2, async |net, sinks| {
         let quick = Sink::default();

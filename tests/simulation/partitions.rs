@@ -76,6 +76,7 @@ fn a_partition_that_heals_becomes_one_group_again() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_long_partition_that_heals_becomes_one_group_again() {
     becomes_one_group_after(7, seconds(sized(100, 600)));
 }
@@ -98,6 +99,7 @@ fn a_crashed_node_is_removed_and_readmitted_when_it_restarts() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn no_live_node_is_removed_while_a_third_of_all_messages_is_lost() {
     let nodes: usize = sized(6, 12);
     let result = network(1, nodes).loss(0.3).run(|net| async move {
@@ -111,6 +113,7 @@ fn no_live_node_is_removed_while_a_third_of_all_messages_is_lost() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_node_that_pauses_for_less_than_the_suspicion_time_is_not_removed() {
     let result = network(3, 10).run(|net| async move {
         let everyone: Vec<usize> = (0..10).collect();
@@ -133,6 +136,7 @@ pub(crate) fn holds(scenario: &str) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_newcomer_learns_of_a_member_that_was_cut_off_when_it_returns() {
     holds(
         r#"{"seed": 1, "nodes": 6, "beside": [1], "latency": "constant:2", "watch": 200, "demands": ["groups"], "events": [
@@ -144,6 +148,7 @@ fn a_newcomer_learns_of_a_member_that_was_cut_off_when_it_returns() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_restarted_node_learns_of_a_group_member_that_was_cut_off_when_it_returns() {
     holds(
         r#"{"seed": 1, "nodes": 6, "latency": "constant:2", "watch": 200, "demands": ["groups"], "events": [
@@ -166,6 +171,7 @@ fn a_put_merges_no_clusters_if_its_members_end_at_once() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_restarted_node_takes_a_group_as_another_restarted_node_knows_it() {
     holds(
         r#"{"seed": 5446, "nodes": 10, "overlay": "line", "latency": "constant:19", "watch": 380, "demands": ["groups"],
@@ -177,6 +183,7 @@ fn a_restarted_node_takes_a_group_as_another_restarted_node_knows_it() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_restarted_node_learns_groups_that_its_seed_does_not_know() {
     holds(
         r#"{"seed": 1, "nodes": 6, "latency": "constant:2", "watch": 200, "demands": ["groups"], "events": [
@@ -191,6 +198,7 @@ fn a_restarted_node_learns_groups_that_its_seed_does_not_know() {
 /// A node was restarted and still joins, at 49% loss, through members that it knows. One of them is restarted and joins
 /// another cluster, which is no reason to merge the two.
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_restarted_node_does_not_merge_its_cluster_with_one_that_a_member_has_joined_meanwhile() {
     holds(sized(
         r#"{"seed": 14585, "nodes": 4, "overlay": "star", "beside": [2], "latency": "lognormal:9,0.5", "watch": 203,
@@ -214,6 +222,7 @@ fn a_restarted_node_does_not_merge_its_cluster_with_one_that_a_member_has_joined
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_node_that_dies_after_it_has_contradicted_a_lie_to_some_is_removed_by_all() {
     // three nodes never hear from node 8 itself that its turn is 1,163
     holds(
@@ -224,6 +233,7 @@ fn a_node_that_dies_after_it_has_contradicted_a_lie_to_some_is_removed_by_all() 
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn clusters_need_not_merge_if_the_node_that_was_to_merge_them_ends_in_a_partition() {
     // node 2 cannot reach node 4 between the put and its restart
     holds(
@@ -246,6 +256,7 @@ fn a_forged_message_does_not_displace_the_real_one_with_its_number() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn members_list_each_other_as_indirect_while_the_link_between_them_is_cut() {
     let result = network(1, 4).run(|net| async move {
         let indirect = async || {

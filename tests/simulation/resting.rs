@@ -31,6 +31,7 @@ async fn rest(seconds: u64) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn nodes_at_rest_send_one_probe_a_second_and_compare_nothing_else() {
     in_virtual_time(async |network| {
         let _nodes = group_at_rest(&network).await;

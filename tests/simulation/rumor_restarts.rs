@@ -53,6 +53,7 @@ async fn restart(net: &Net, node: usize, sink: &Sink) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn nodes_that_restart_together_and_reach_no_older_member_repeat_no_rumor_and_miss_no_new_one() {
     with_sinks(Simulation::new(1), 4, async |net, sinks| {
         for number in 0..20 {
@@ -74,6 +75,7 @@ fn nodes_that_restart_together_and_reach_no_older_member_repeat_no_rumor_and_mis
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_restarted_node_performs_no_older_rumor_of_a_member_that_was_cut_off() {
     with_sinks(Simulation::new(2), 3, async |net, sinks| {
         net.partition([[0]]);
@@ -121,6 +123,7 @@ fn a_newcomer_reports_no_gap_for_rumors_from_before_it_and_counts_only_those_tha
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_node_that_enters_during_a_partition_counts_no_earlier_rumor_of_the_other_side_in_its_gap() {
     for before_the_partition in [0, 3] {
         let mut settings = Settings::default();
@@ -148,6 +151,7 @@ fn a_node_that_enters_during_a_partition_counts_no_earlier_rumor_of_the_other_si
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn rumors_that_wait_for_a_method_are_not_overtaken_when_it_comes() {
     let count: usize = sized(330, 600);
     with_sinks(with_disks(2), 2, async |net, _| {
@@ -165,6 +169,7 @@ fn rumors_that_wait_for_a_method_are_not_overtaken_when_it_comes() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_rumor_that_waited_at_a_crash_is_performed_before_later_ones() {
     with_sinks(with_disks(2), 2, async |net, sinks| {
         net.restart(1);
@@ -181,6 +186,7 @@ fn a_rumor_that_waited_at_a_crash_is_performed_before_later_ones() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn nodes_that_all_stop_with_a_backlog_perform_it_in_order_after_their_restart() {
     for is_bundled in [false, true] {
         with_sinks(with_disks(2), 2, async |net, sinks| {
@@ -215,6 +221,7 @@ fn nodes_that_all_stop_with_a_backlog_perform_it_in_order_after_their_restart() 
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_node_that_stops_while_it_is_cut_off_spreads_its_rumors_after_its_restart() {
     with_sinks(with_disks(1), 3, async |net, sinks| {
         net.partition([[0]]);
@@ -246,6 +253,7 @@ fn a_drain_waits_until_another_member_has_the_rumors_of_the_node() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_member_that_the_origin_cannot_reach_slows_no_rumor() {
     let count = sized(40, 100);
     with_sinks(Simulation::new(5), 5, async |net, sinks| {
@@ -266,6 +274,7 @@ fn a_member_that_the_origin_cannot_reach_slows_no_rumor() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_rumor_that_has_waited_in_a_socket_is_not_new_to_a_node_that_has_restarted_since() {
     with_sinks(Simulation::new(6), 3, async |net, sinks| {
         send(&net, 0, "note", 0).await;
@@ -283,6 +292,7 @@ fn a_rumor_that_has_waited_in_a_socket_is_not_new_to_a_node_that_has_restarted_s
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_first_push_of_a_peer_does_not_look_young_after_a_long_pause() {
     let repeats = |seed: &u64| {
         let cluster = Simulation::realistic(*seed).nodes(8).seeds([0]).latency(Latency::Constant(2));
@@ -321,6 +331,7 @@ fn the_first_push_of_a_peer_does_not_look_young_after_a_long_pause() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_pulled_rumor_does_not_look_young_after_a_long_pause() {
     let repeats = |seed: &u64| {
         let cluster = Simulation::realistic(*seed).nodes(3).seeds([0]).latency(Latency::Constant(2)).traced();
@@ -383,6 +394,7 @@ fn a_node_that_is_paused_soon_after_its_restart_repeats_no_rumor_and_misses_no_n
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn an_origin_of_many_rumors_does_not_wait_for_a_member_behind_a_cut_link() {
     let mut settings = Settings::default();
     settings.retained_rumors = 32;
@@ -402,6 +414,7 @@ fn an_origin_of_many_rumors_does_not_wait_for_a_member_behind_a_cut_link() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_drain_reports_the_rumors_that_no_member_is_left_to_take() {
     with_sinks(Simulation::new(8), 3, async |net, _| {
         send(&net, 1, "note", 0).await;
@@ -417,6 +430,7 @@ fn a_drain_reports_the_rumors_that_no_member_is_left_to_take() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_new_process_does_not_perform_the_pushes_that_waited_for_its_host() {
     let scenario: chinwag_simulation::scenario::Scenario = serde_json::from_str(
         r#"{"seed": 40734, "nodes": 3, "overlay": "clique", "latency": "uniform:1..5", "realistic": true, "seeds": [0, 1, 2], "watch": 1000,

@@ -53,6 +53,7 @@ pub(crate) async fn until_together(net: &Net, gid: &str, nodes: &[usize], most: 
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_seed_that_ends_and_starts_again_becomes_a_member_again() {
     for end in [Net::stop, Net::crash, Net::vanish] {
         run(1, 4, async |net| {
@@ -99,6 +100,7 @@ fn joining_again_through_a_restarted_seed_undoes_no_change_of_an_operator() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_partition_heals_soon_after_many_nodes_have_died() {
     let nodes = sized(18, 43);
     run(1, nodes, async |net| {
@@ -112,7 +114,7 @@ fn a_partition_heals_soon_after_many_nodes_have_died() {
             (first..first + 5).for_each(|node| net.crash(node));
             until_together(&net, "g", &[1, 2], BOUND).await;
         }
-        for apart in [0, 20, 400].into_iter().take(sized(2, 3)) {
+        for apart in [0, 20, 400] {
             net.partition([[1]]);
             until_together(&net, "g", &[1], 4 * BOUND).await;
             until_together(&net, "g", &[2], 4 * BOUND).await;
@@ -124,6 +126,7 @@ fn a_partition_heals_soon_after_many_nodes_have_died() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_newcomer_never_lists_a_node_that_was_gone_before_it_came() {
     run(1, 9, async |net| {
         (0..3).for_each(|node| start(&net, node, &[0]));
@@ -157,6 +160,7 @@ fn start_named(network: &Testbed, port: u16) -> NodeHandle {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn islands_behind_one_name_merge_and_then_ask_the_name_rarely() {
     in_virtual_time(async |network| {
         let mut nodes = Vec::new();
@@ -182,6 +186,7 @@ fn islands_behind_one_name_merge_and_then_ask_the_name_rarely() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn swarms_of_nodes_with_the_same_seeds_keep_the_guarantees() {
     let swarm = Swarm::new().nodes(2).kinds([Kind::Seeds]);
     let drawn = (1..).filter(|seed| (1..=8).contains(&swarm.scenario(*seed).beside.len()));
@@ -238,6 +243,7 @@ fn silent_seeds_delay_a_newcomer_by_one_timeout_if_another_seed_is_settled() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_silent_seed_keeps_new_nodes_waiting_until_it_answers_or_an_operator_overrides() {
     for overrides in [false, true] {
         in_virtual_time(async |network| {
@@ -282,6 +288,7 @@ fn a_cluster_that_starts_from_nothing_becomes_ready_together_or_in_order() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn seeds_that_restart_together_are_ready_only_with_the_members_that_ran_on() {
     for (away, restarted) in [(0, 1), (300, 2), (5_000, 1), (20_000, 2)] {
         for says_farewell in [false, true] {

@@ -132,6 +132,7 @@ fn counted(net: &Net, node: usize) -> usize {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_rolling_restart_fails_no_call_on_a_singleton_and_keeps_its_messages_in_order() {
     let cluster = |simulation: Simulation| {
         simulation.nodes(3).build_nodes(|net, _| {
@@ -210,6 +211,7 @@ fn an_early_address_reaches_a_singleton_also_after_it_has_travelled() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_drain_takes_messages_while_earlier_work_runs_and_no_longer() {
     on_nodes(2, async |net| {
         let flooded = Player::default();
@@ -231,6 +233,7 @@ fn a_drain_takes_messages_while_earlier_work_runs_and_no_longer() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_drain_waits_for_a_started_actor_and_delivers_the_goodbyes() {
     on_nodes(2, async |net| {
         let last = Player::default();
@@ -297,6 +300,7 @@ fn an_actor_that_sends_itself_the_cause_of_its_panic_is_replaced_ever_more_slowl
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn an_unnamed_address_closes_when_its_process_has_ended_and_not_when_it_leaves() {
     let kill_and_restart = |net: &Net, node| {
         net.crash(node);
@@ -317,6 +321,7 @@ fn an_unnamed_address_closes_when_its_process_has_ended_and_not_when_it_leaves()
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn sessions_that_hang_delay_no_other_actor() {
     on_nodes(2, async |net| {
         let healthy = Player::default();
@@ -339,6 +344,7 @@ fn sessions_that_hang_delay_no_other_actor() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_broadcast_takes_one_request_for_each_session_however_many_there_are() {
     for count in [200, crate::support::form::sized(2_000, 20_000)] {
         on_nodes(2, async |net| {

@@ -54,6 +54,7 @@ fn messages_reach_the_subscribing_nodes_alone_once_and_in_order() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_slow_subscriber_makes_publishers_wait_and_misses_nothing() {
     let count = sized(100, 200);
     run(Simulation::realistic(2), 2, async |net| {
@@ -71,6 +72,7 @@ fn a_slow_subscriber_makes_publishers_wait_and_misses_nothing() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_subscriber_gets_a_gap_for_a_partition_a_crash_and_another_type_but_none_for_a_stop() {
     run(Simulation::realistic(3), 4, async |net| {
         let room = |node| town(&net, node).topic::<usize>("room");
@@ -129,6 +131,7 @@ fn entries_disappear_with_the_verdict_return_with_their_node_and_leave_no_ghost(
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_key_stays_removed_for_a_member_that_was_away_longer_than_removals_are_kept() {
     let mut settings = Settings::default();
     settings.retained_age = Duration::from_secs(20);
@@ -262,6 +265,7 @@ fn every_address_of_one_member_sends_in_order_and_is_a_recipient() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn small_networks_keep_the_promises_of_topics_and_values() {
     let swarm = Swarm::new().nodes(4).kinds([Kind::Silent, Kind::Restarts, Kind::Clocks, Kind::Disks, Kind::Sharing]);
     let shares = |seed: &u64| swarm.scenario(*seed).to_json().contains("\"do\":\"share\"");
@@ -270,6 +274,7 @@ fn small_networks_keep_the_promises_of_topics_and_values() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn routine_comparisons_with_a_silent_member_make_no_calls_on_third_nodes() {
     let calls = Simulation::realistic(3).nodes(5).run(async |net| {
         town(&net, 0).map::<u8, u8>("flags").set(1, 1).await.unwrap();

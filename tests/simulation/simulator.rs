@@ -101,6 +101,7 @@ fn a_trace_follows_nested_calls_through_the_network() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_day_of_drains_and_returns_gives_the_same_trace_each_time() {
     let small = Swarm::realistic().nodes(3).kinds([Kind::Drains]);
     let shortest = (0..10).map(|seed| small.scenario(seed)).min_by_key(|day| day.events.last().map(|event| event.at));
@@ -112,6 +113,7 @@ fn a_day_of_drains_and_returns_gives_the_same_trace_each_time() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_same_seed_gives_the_same_trace() {
     let run = |seed| {
         let simulation =
@@ -160,6 +162,7 @@ fn a_call_takes_the_latency_there_and_back() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn messages_are_lost_independently() {
     let simulation = silent(5).nodes(2).loss(0.3);
     let (answered, counts) = simulation
@@ -349,12 +352,13 @@ fn the_timers_of_a_paused_node_are_late() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_timers_of_a_fast_clock_fire_early() {
     let simulation = |rate| {
         let fast = Skew::none(0).rate(rate);
         Simulation::new(1).nodes(2).latency(Latency::Constant(10)).clock(fast)
     };
-    for (rate, patience) in [(1.0, 500), (1.25, 400), (0.8, 625)].into_iter().skip(sized(1, 0)) {
+    for (rate, patience) in [(1.0, 500), (1.25, 400), (0.8, 625)] {
         let run = simulation(rate).run(|net| async move {
             // the timeout of an answer that does not come
             net.cut(0, 1);

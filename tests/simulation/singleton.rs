@@ -123,6 +123,7 @@ fn one_instance_runs_on_the_first_member_and_moves_when_that_fails_or_resigns() 
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn each_side_of_a_partition_runs_an_instance_and_the_last_one_has_the_greatest_term() {
     with_schedulers(async |net, instances| {
         let order = order(&net);
@@ -184,6 +185,7 @@ fn a_singleton_that_nobody_can_run_is_an_error_at_once() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_node_that_does_not_know_its_members_starts_no_instance_however_long_that_lasts() {
     let run = Simulation::realistic(1).nodes(2).seeds([0]).run(async |net| {
         net.advance(Duration::from_secs(5)).await;
@@ -206,6 +208,7 @@ fn a_node_that_does_not_know_its_members_starts_no_instance_however_long_that_la
 
 /// The manual states the longest overlap.
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn with_more_than_half_as_the_least_number_only_the_larger_side_keeps_an_instance() {
     let mut longest = Duration::ZERO;
     for seed in 0..crate::support::number("CHINWAG_SEED_COUNT", sized(1, 6)) {

@@ -79,6 +79,7 @@ fn large_rumors_one_way_messages_and_calls_arrive() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_subscriber_gets_large_messages_without_a_gap() {
     on_slow_links(async |net| {
         let topic = |node: usize| net.node(node).group(GROUP).topic::<String>("films");

@@ -147,6 +147,7 @@ fn nodes_that_are_spawned_by_members_that_miss_each_other_list_each_other() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_swarm_edits_groups_and_each_ends_as_it_was_asked() {
     let kinds = [Kind::Edits].into();
     let spawns = |scenario: &Scenario| {

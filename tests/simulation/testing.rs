@@ -120,6 +120,7 @@ fn a_report_calls_an_unnamed_actor_by_its_type() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_panic_at_a_start_fails_the_test() {
     let test = |describe: fn(Simulation) -> Simulation| report_of(|| Simulation::test(0..1, describe, async |_| {}));
     assert_says(&test(|cluster| cluster.on_node_start(async |_, _| panic!("no start"))), &["no start"]);
@@ -129,6 +130,7 @@ fn a_panic_at_a_start_fails_the_test() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn an_expected_panic_passes_has_to_happen_and_excuses_no_other() {
     let test = |text: &str, expected: &str| {
         let describe = |cluster: Simulation| cluster.build_nodes(with_diary).expect_panic(expected);
@@ -262,6 +264,7 @@ fn the_seed_decides_the_order_of_what_is_due_at_one_instant_unless_the_run_is_no
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_builder_gives_a_simulated_node_its_groups_settings_limits_parts_and_disk() {
     struct Warm(NodeHandle);
     impl Part for Warm {
@@ -340,6 +343,7 @@ async fn is_whole(net: Net) -> Result<(), String> {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_wrong_state_that_lasts_a_second_long_after_the_last_event_is_found_shrunk_and_saved() {
     let describe = |swarm: Swarm| {
         let slow = async |net: Net, _| {
@@ -363,6 +367,7 @@ fn a_wrong_state_that_lasts_a_second_long_after_the_last_event_is_found_shrunk_a
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn an_action_or_a_check_that_never_ends_is_reported() {
     let test = |describe: fn(Swarm) -> Swarm| {
         report_of(|| Swarm::test(0..1, |swarm| describe(quiet(swarm).time_limit(SECOND))))
@@ -376,6 +381,7 @@ fn an_action_or_a_check_that_never_ends_is_reported() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn actions_wait_for_the_start_of_each_life_or_for_its_time() {
     type Started = RefCell<BTreeSet<(usize, u32)>>;
     let describe = |swarm: Swarm| {
@@ -413,6 +419,7 @@ fn a_swarm_fails_if_something_never_happens_or_it_cannot_run() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn an_application_with_a_slow_start_endless_work_and_true_gaps_passes() {
     struct Slow;
     impl Part for Slow {
@@ -442,6 +449,7 @@ fn an_application_with_a_slow_start_endless_work_and_true_gaps_passes() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn days_have_the_limits_of_the_application_and_the_faults_and_sizes_that_it_asks_for() {
     let days = |swarm: Swarm| Vec::from_iter((0..200).map(|seed| swarm.scenario(seed)));
     for swarm in [Swarm::new(), Swarm::realistic()] {

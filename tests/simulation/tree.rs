@@ -229,6 +229,7 @@ fn requests_of_the_caller(net: &Net) -> usize {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_large_group_is_put_on_all_its_members_as_one_text() {
     // a set of up to 128 members travels as a value
     let nodes = sized(130, large());

@@ -80,6 +80,7 @@ fn realistic_nodes_learn_the_zones_and_count_the_bytes_between_them() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_rolling_restart_sends_few_more_copies_between_zones() {
     with_sinks(in_zones(3), sized(6, 30), async |net, _| {
         let before = net.counts();
@@ -101,6 +102,7 @@ fn a_rolling_restart_sends_few_more_copies_between_zones() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_newcomer_fetches_values_from_its_own_zone() {
     with_sinks(in_zones(3), 6, async |net, _| {
         net.stop(5);
@@ -125,6 +127,7 @@ fn a_newcomer_fetches_values_from_its_own_zone() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_replicated_write_waits_for_another_zone_while_the_view_has_one() {
     with_sinks(in_zones(2), 4, async |net, _| {
         let map = |node: usize| net.node(node).group(GROUP).map::<String, u32>("map");
@@ -183,6 +186,7 @@ fn calls_for_any_member_stay_in_their_zone_until_it_drains_or_is_silent() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn calls_for_any_member_leave_a_near_one_that_is_slow_and_return_when_it_has_recovered() {
     with_sinks(in_zones(3), 6, async |net, all| {
         net.node(0).withdraw("sink").await.unwrap();
@@ -204,6 +208,7 @@ fn calls_for_any_member_leave_a_near_one_that_is_slow_and_return_when_it_has_rec
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn one_way_messages_for_any_member_leave_a_near_one_that_is_silent() {
     with_sinks(in_zones(3), 6, async |net, all| {
         net.node(0).withdraw("sink").await.unwrap();
@@ -230,6 +235,7 @@ fn cut_two_zones(net: &Net) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_zone_that_is_cut_off_gets_rumors_through_the_third_one() {
     let messages: usize = sized(1_500, 20_000);
     let mut settings = chinwag::Settings::default();
@@ -290,6 +296,7 @@ fn slow_handlers_of_all_zones_share_the_work_of_one_zones_callers() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_lost_zone_returns_and_a_node_restarts_in_another() {
     holds(
         r#"{"seed": 1, "nodes": 6, "latency": "constant:1", "zones": {"count": 3, "latency": "constant:40"}, "realistic": true,

@@ -275,6 +275,7 @@ fn cycles<'a>(edges: &BTreeMap<&'a Path, BTreeSet<&'a Path>>) -> Vec<Vec<&'a Pat
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn no_files_of_a_crate_import_each_other_in_a_cycle() {
     // the tests belong to the package in cli/
     let root = &Path::new(env!("CARGO_MANIFEST_DIR")).join("..");

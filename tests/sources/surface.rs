@@ -206,6 +206,7 @@ impl Named<'_> {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn public_signatures_name_no_type_of_an_unstable_crate() {
     let unstable = unstable();
     let mentions_one = |text: &str| unstable.iter().any(|name| text.contains(&format!("{name}::")));

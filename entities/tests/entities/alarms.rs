@@ -30,6 +30,7 @@ fn an_alarm_fires_once_and_not_early_unless_it_is_cancelled() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn alarms_that_came_due_while_no_host_ran_fire_at_a_bounded_rate() {
     in_bank(
         |entities| entities.alarms_per_second(sized(8, 20)),
@@ -76,6 +77,7 @@ fn an_alarm_is_not_early_when_the_time_of_the_store_comes_late() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn an_alarm_that_fails_and_fires_again_does_not_repeat_its_call_whatever_the_order_of_a_hash_map() {
     in_bank(as_it_is, async |bank| {
         let rates = Rates((0..20).map(|rate| (rate.to_string(), 1.0)).collect());
@@ -87,6 +89,7 @@ fn an_alarm_that_fails_and_fires_again_does_not_repeat_its_call_whatever_the_ord
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn due_rows_that_no_host_can_serve_delay_no_other_alarm_and_fire_once_one_can() {
     // more than the 250 rows of a page
     let rows: u64 = sized(260, 600);

@@ -64,6 +64,7 @@ fn a_full_outbox_refuses_only_new_messages_from_outside_and_a_circle_of_full_one
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn work_that_multiplies_without_end_stops_at_the_hard_bound_and_is_reported_as_stuck() {
     in_bank(
         |entities| entities.outbox_limit(4),
@@ -99,6 +100,7 @@ fn a_call_waits_for_few_messages_however_many_senders_there_are() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn waiting_messages_are_rarely_written_use_nothing_of_the_rate_of_alarms_and_outlast_their_host() {
     for senders in sized(vec![40], vec![20, 900]) {
         in_bank(
@@ -126,6 +128,7 @@ fn waiting_messages_are_rarely_written_use_nothing_of_the_rate_of_alarms_and_out
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_message_that_is_dropped_while_it_waits_for_its_turn_never_runs() {
     in_bank(as_it_is, async |bank| {
         bank.occupy("bob", 5).await;
@@ -140,6 +143,7 @@ fn a_message_that_is_dropped_while_it_waits_for_its_turn_never_runs() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_stuck_message_has_the_timeout_or_the_panic_of_its_handler_and_a_long_wait_is_reported() {
     in_bank(as_it_is, async |bank| {
         bank.occupy("busy", 100).await;
@@ -156,6 +160,7 @@ fn a_stuck_message_has_the_timeout_or_the_panic_of_its_handler_and_a_long_wait_i
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_messages_of_many_senders_leave_an_outbox_the_room_that_its_own_ones_need() {
     in_bank(
         |entities| entities.outbox_limit(2),

@@ -166,6 +166,7 @@ fn a_message_is_retried_while_a_handler_of_its_sender_runs() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_message_that_a_running_handler_has_cancelled_stays_and_one_that_has_left_is_not_cancelled() {
     for is_committed in [true, false] {
         in_bank(as_it_is, async |bank| {

@@ -44,6 +44,7 @@ fn no_call_fails_or_waits_long_when_a_host_drains_dies_or_falls_silent() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn no_call_fails_in_a_rolling_restart_a_short_outage_or_commits_with_unknown_outcomes() {
     in_bank(as_it_is, async |bank| {
         let day = async {

@@ -79,8 +79,9 @@ fn a_message_arrives_after_a_kill_although_its_sender_is_written_all_the_time() 
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_message_runs_once_although_a_paused_host_sends_it_after_its_receiver_has_forgotten_it_or_was_purged() {
-    for is_purged in [false, true].into_iter().skip(sized(1, 0)) {
+    for is_purged in [false, true] {
         in_bank(as_it_is, async |bank| {
             let to = bank.key("bob", "ada", false);
             let (paused, receiving) = (bank.host_of("ada"), bank.host_of(&to));
@@ -151,6 +152,7 @@ fn a_message_waits_neither_for_a_busy_receiver_of_many_others_nor_for_its_busy_s
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_message_that_fails_is_tried_ever_more_rarely_and_the_next_one_arrives_once_it_is_dropped() {
     for failing in [vec![Panic], vec![Sleep(1_000), Panic]] {
         in_bank(as_it_is, async |bank| {
@@ -219,6 +221,7 @@ fn one_entity_takes_the_messages_of_a_hundred_senders_in_writes_that_do_not_grow
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_write_costs_at_most_three_times_that_of_a_new_key_whatever_its_past() {
     in_bank(as_it_is, async |bank| {
         let from = |node: usize, key: &str| bank.net.node(node).group(GROUP).entity::<Account>(key);
@@ -273,6 +276,7 @@ fn ids_and_messages_outlast_the_upgrade_of_the_tables_and_a_change_of_their_host
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_key_keeps_its_last_ids_for_a_day_and_the_store_no_more_of_them() {
     in_bank(
         |entities| entities.idle_after(Duration::from_secs(1)),

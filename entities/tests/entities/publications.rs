@@ -56,6 +56,7 @@ fn only_the_committed_run_of_a_call_publishes_and_in_the_order_of_the_commits() 
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_publication_whose_commit_has_an_unknown_outcome_is_counted_and_never_doubled() {
     in_bank(as_it_is, async |bank| {
         let mut balances = subscribe(&bank, "balances").await;

@@ -163,6 +163,7 @@ fn is_found(flaw: Flaw) -> bool {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_check_fails_when_reads_skip_the_store() {
     assert!(is_found(Flaw::ReadsSkipTheStore));
 }

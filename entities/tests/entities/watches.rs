@@ -84,6 +84,7 @@ fn a_watch_has_the_last_version_within_three_seconds_of_the_end_of_its_host() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn any_number_of_watchers_cost_one_run_for_each_change_and_distinct_message() {
     for count in [8, sized(64, 10_000)] {
         in_bank(as_it_is, async |bank| {

@@ -82,7 +82,7 @@ fn arcs_take_one_request_for_each_node_and_few_hops_at_any_size() {
 
 #[test]
 fn arcs_pass_silent_nodes_and_loss_in_few_latencies() {
-    for (share, ninetieth) in [(0.1, 24.0), (0.3, 45.0)].into_iter().take(sized(1, 2)) {
+    for (share, ninetieth) in [(0.1, 24.0), (0.3, 45.0)] {
         for bytes in sized(vec![4096], vec![200, 4096]) {
             let most = Most { payloads: NO_BOUND, requests: NO_BOUND, median: NO_BOUND, ninetieth, ticks: NO_BOUND };
             hold(&Scenario { dead: share, ..scenario(100, 0.0, bytes) }, sized(10, 50), &most);

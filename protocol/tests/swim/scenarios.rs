@@ -155,6 +155,7 @@ fn leaving_is_not_a_failure_and_passive_peers_are_watched() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_news_of_an_incident_grow_with_the_affected_nodes_alone() {
     for incident in INCIDENTS.into_iter().filter(|incident| sized(*incident != "churn", true)) {
         // Both churns need a second victim, which returns just when members look for the first one, and so is reported by several.

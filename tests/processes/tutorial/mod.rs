@@ -65,6 +65,7 @@ fn letters(text: &str) -> String {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_simulated_test_fails_with_the_report_that_the_page_shows() {
     let output = Command::new(env::current_exe().unwrap())
         .args(["--exact", "tutorial::simulated::a_note_survives_a_restart", "--ignored", "--nocapture"])
