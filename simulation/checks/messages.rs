@@ -256,11 +256,21 @@ pub(super) fn overtaken_messages<'a>(net: &'a Net, history: &'a History) -> Chec
     })
 }
 
-/// Whether a newcomer that `began` at some time could still ask the origin when it reported a gap.
-fn could_ask_origin(net: &Net, timeline: &Timeline, gap: &ReportedGap, began: Duration) -> bool {
+/// Whether a newcomer that `began` at some time could still ask the origin in the round trips before it reported a gap.
+fn could_ask_origin(net: &Net, history: &History, gap: &ReportedGap, began: Duration) -> bool {
+    let timeline = net.timeline();
+    let asker = gap.process.0;
+    let is_cut = |origin: usize| {
+        let mut faults = timeline.faults(gap.at.saturating_sub(history.trips()), gap.at);
+        faults.any(|span| span.fault == Fault::Cut(asker.min(origin), asker.max(origin)))
+    };
+    // without the time to go around a cut, the gap comes before the answer
+    let expire_early = net.0.settings.bounds.get(Bounded::RetainedSeconds).is_some();
     let mut lives = timeline.lives.iter().filter(|((origin, _), _)| net.addr(*origin).nid() == gap.origin);
     lives.all(|((origin, _), life)| {
-        !(began..=gap.at).contains(&life.ended) && !timeline.are_apart(gap.process.0, *origin, gap.at, gap.at)
+        !(began..=gap.at).contains(&life.ended)
+            && !timeline.are_apart(asker, *origin, gap.at, gap.at)
+            && !(expire_early && is_cut(*origin))
     })
 }
 
@@ -306,7 +316,7 @@ pub(super) fn false_gaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
                 || seeds.any(|((seed, _), life)| life.ready <= began && entered < life.ended && !is_paused(*seed));
             let mut gaps = timeline.gaps.iter().filter(|gap| gap.process.0 == node && gap.at >= began);
             let could_ask = if first_life.is_some() {
-                gaps.all(|gap| could_ask_origin(net, &timeline, gap, began))
+                gaps.all(|gap| could_ask_origin(net, history, gap, began))
             } else {
                 // the timeline does not follow this node, so the origin can be any other
                 !net.state::<Chronicle>().has_another_ended(node, began)

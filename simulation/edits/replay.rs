@@ -393,7 +393,7 @@ impl<'a> Replay<'a> {
                     }
                 }
             }
-            GroupChange::Add { member } if extent != Extent::Local => self.admit(&order, member),
+            GroupChange::Add { member } if extent != Extent::Local => self.admit(&order, member, call.on),
             GroupChange::Del if extent != Extent::Shared => {
                 for node in confirmed {
                     self.doubt_local_edits(*node);
@@ -441,9 +441,9 @@ impl<'a> Replay<'a> {
     }
 
     /// Follows how an added node gets the group. Through a narrowed view, it may get any set.
-    fn admit(&mut self, order: &Order, member: usize) {
-        // a member that has not answered is given the whole group, too
-        if !self.intent.is_member(member) || !order.holders.contains_key(&member) {
+    fn admit(&mut self, order: &Order, member: usize, on: Audience) {
+        // a member that has not answered, or that a command names, is given the whole group, too
+        if !self.intent.is_member(member) || !order.holders.contains_key(&member) || on == Audience::Command {
             self.doubt_local_edits(member);
             self.added[member] = Some(order.ended);
         }
