@@ -405,11 +405,11 @@ impl Scenario {
                 net.heard(node).iter().any(|heard| counts(node, heard.life) && *heard.message == *told.message)
             })
         };
-        let is_lost = |told: &Told| !net.lives(told.node) && !is_held(told, &|_, _| true);
+        let has_ended = |told: &Told| !net.lives(told.node) || net.life(told.node) != told.life;
+        let is_lost = |told: &Told| has_ended(told) && !is_held(told, &|node, life| life >= net.remembers(node));
         let may_be_with_a_dead_member = |told: &Told| {
-            let has_ended = !net.lives(told.node) || net.life(told.node) != told.life;
             let another_is_dead = (0..net.len()).any(|node| node != told.node && !net.lives(node));
-            has_ended && another_is_dead && !is_held(told, &|node, life| life == net.life(node))
+            has_ended(told) && another_is_dead && !is_held(told, &|node, life| life == net.life(node))
         };
         let has_vanished =
             |told: &Told| self.events.iter().any(|event| event.what == Action::Vanish { node: told.node });

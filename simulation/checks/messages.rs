@@ -268,9 +268,8 @@ fn could_ask_origin(net: &Net, history: &History, gap: &ReportedGap, began: Dura
     let expire_early = net.0.settings.bounds.get(Bounded::RetainedSeconds).is_some();
     let mut lives = timeline.lives.iter().filter(|((origin, _), _)| net.addr(*origin).nid() == gap.origin);
     lives.all(|((origin, _), life)| {
-        !(began..=gap.at).contains(&life.ended)
-            && !timeline.are_apart(asker, *origin, gap.at, gap.at)
-            && !(expire_early && is_cut(*origin))
+        let is_out_of_reach = timeline.are_apart(asker, *origin, gap.at, gap.at) || expire_early && is_cut(*origin);
+        !(began..=gap.at).contains(&life.ended) && !is_out_of_reach
     })
 }
 
