@@ -93,6 +93,12 @@ impl Schedule {
         self.search.as_ref().is_some_and(|search| !search.has_witness)
     }
 
+    /// Returns whether the search needs a witness, and has no member left whose silence would make it look for one.
+    #[doc(hidden)]
+    pub fn awaits_outsider(&self) -> bool {
+        self.search.as_ref().is_some_and(Search::doubts_removal) && self.awaited().next().is_none()
+    }
+
     /// Notes that a node outside of the group has answered.
     pub fn note_witness(&mut self) {
         if let Some(search) = &mut self.search {

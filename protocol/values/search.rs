@@ -123,10 +123,13 @@ impl Search {
         if self.is_brief {
             self.outcomes.len() >= peers.min(MAX_ASKED)
         } else {
-            self.outcomes.len() >= peers
-                && (self.has_witness || !self.has_lost_silent_member)
-                && !self.outcomes.values().any(is_unknown)
+            self.outcomes.len() >= peers && !self.doubts_removal() && !self.outcomes.values().any(is_unknown)
         }
+    }
+
+    /// Returns whether a silent member was removed while this node may have been the one that was cut off.
+    pub(super) fn doubts_removal(&self) -> bool {
+        !self.is_brief && self.has_lost_silent_member && !self.has_witness
     }
 
     /// Iterates over the members whose last comparison has failed.

@@ -45,6 +45,9 @@ use crate::{
 /// The pause after a question that the actor of membership could not take. A guess.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
+/// The pause after no node of the cluster has answered. A guess.
+const WITNESS_PAUSE: Duration = Duration::from_secs(1);
+
 /// Returns the values of a group, and starts their task unless it runs. A new replica begins with `saved`.
 pub(crate) fn hub(wiring: &Arc<NodeWiring>, gid: &Gid, saved: Saved) -> Arc<Hub<Values>> {
     let (hub, is_new) = wiring.hubs.values.find_or(gid, || {
@@ -150,6 +153,7 @@ async fn run(mut view: View<Values>) {
     let mut swept = view.hub.now();
     let mut under_way = FuturesUnordered::new();
     let mut confirming = FuturesUnordered::new();
+    let mut witnessing = FuturesUnordered::new();
     loop {
         let due = view.hub.with(|values| values.member_since.map(|_| values.schedule.due()));
         let hub = view.hub.clone();
@@ -166,6 +170,7 @@ async fn run(mut view: View<Values>) {
                 view.wiring.hubs.touch();
             }
             Some(is_confirmed) = confirming.next() => hub.with(|values| values.schedule.take_confirmation(is_confirmed)),
+            Some(()) = witnessing.next() => {}
             () = waking => {}
             // this may be somebody who has only begun to wait
             () = hub.work.notified() => has_news = false,
@@ -199,6 +204,9 @@ async fn run(mut view: View<Values>) {
             if hub.with(|values| values.schedule.request_confirmation(&members)) {
                 confirming.push(confirm_members(view.wiring.clone()));
             }
+            if witnessing.is_empty() && hub.with(|values| values.schedule.awaits_outsider()) {
+                witnessing.push(seek_witness(view.wiring.clone(), hub.clone()));
+            }
         }
         drop(hub);
         if has_news {
@@ -207,6 +215,15 @@ async fn run(mut view: View<Values>) {
         if is_needless(&view) && view.wiring.hubs.values.remove_unused(&view.hub) {
             return;
         }
+    }
+}
+
+/// Asks whether any node of the cluster answers, and pauses if none does.
+async fn seek_witness(wiring: Arc<NodeWiring>, hub: Arc<Hub<Values>>) {
+    if has_witness(&wiring, wiring.nid).await {
+        hub.with(|values| values.schedule.note_witness());
+    } else {
+        wiring.time.clock.sleep(WITNESS_PAUSE).await;
     }
 }
 
