@@ -141,16 +141,11 @@ impl SimulateArgs {
         if self.zone_latency != ZONE_LATENCY && self.zones.is_none() {
             return needs("--zone-latency", "--zones");
         }
-        match &self.sweep {
-            Some(Sweep(setting, _)) if self.has_changed(*setting) => {
-                Err(SimulateError::Invalid(format!("--{} cannot stand beside its own sweep", setting.name())))
-            }
-            _ => Ok(()),
-        }
+        Ok(())
     }
 
     /// Returns whether the option of a setting differs from its default.
-    fn has_changed(&self, setting: Setting) -> bool {
+    pub(super) fn has_changed(&self, setting: Setting) -> bool {
         match setting {
             Setting::Fanout => self.fanout != Fanout::default(),
             Setting::Loss => self.loss != 0.0,

@@ -24,6 +24,7 @@ use super::{
     sweep::{Protocol, Setting, Sweep},
     table::number,
 };
+use crate::system::ending::note;
 
 /// The runs of one protocol with one value of the sweep.
 struct Case {
@@ -43,6 +44,9 @@ fn latencies(spread: &Spread, run: &Run) -> f64 {
 /// Runs every protocol with every value of the sweep.
 pub(super) fn measure(args: &SimulateArgs, spread: &Spread) -> Result<ExitCode, SimulateError> {
     let protocols = if args.protocol.is_empty() { &[Protocol::Chinwag] } else { &args.protocol[..] };
+    if let Some(Sweep(setting, _)) = args.sweep.as_ref().filter(|Sweep(setting, _)| args.has_changed(*setting)) {
+        note(&format!("--{} has no effect beside its own sweep", setting.name()));
+    }
     let mut cases = Vec::new();
     for value in args.sweep.as_ref().map_or(&[0.0][..], |Sweep(_, values)| values) {
         let mut spread = spread.clone();

@@ -186,7 +186,6 @@ fn invalid_arguments_print_one_line() {
         (&["--kills", "3", "--runs", "2"], "--kills needs --membership"),
         (&["--seconds", "3", "--protocol", "push"], "--seconds needs --membership"),
         (&["--kinds", "puts", "--nodes", "5"], "--kinds needs --swarm"),
-        (&["--fanout", "3", "--sweep", "fanout=1..2"], "--fanout cannot stand beside its own sweep"),
         (&["--formed", "--runs", "2"], "--formed needs --incident"),
         (&["--zone-latency", "constant:9", "--membership"], "--zone-latency needs --zones"),
         (&["--latency", "constant:0.5"], "whole milliseconds"),
@@ -360,6 +359,12 @@ fn messages_of_a_crashed_node_are_counted_as_not_told() {
     let (code, out, _) = simulate(&["--scenario", path]);
     assert_eq!(code, Some(0));
     assert!(out.contains("0 messages told") && out.contains("1 message not told"), "{out}");
+}
+
+#[test]
+fn an_option_beside_its_own_sweep_is_named() {
+    let (code, _, error) = simulate(&["--nodes", "5", "--runs", "1", "--fanout", "3", "--sweep", "fanout=1..2"]);
+    assert!(code == Some(0) && error.contains("--fanout has no effect"), "{error}");
 }
 
 #[test]
