@@ -15,7 +15,7 @@ use super::{
     output::{SimulateError, json, print, print_timed},
     table,
 };
-use crate::{options::files, output::waiting::Steps};
+use crate::{options::files, output::waiting::Steps, system::ending::note};
 
 /// Runs the scenario of a file.
 pub(super) fn replay(args: &SimulateArgs, file: &Path) -> Result<ExitCode, SimulateError> {
@@ -26,10 +26,12 @@ pub(super) fn replay(args: &SimulateArgs, file: &Path) -> Result<ExitCode, Simul
     if let Some(trace) = trace {
         trace.write(args.written(&file.to_string_lossy(), &outcome.trace))?;
     }
-    if outcome.violations.is_empty() {
+    let Some(violation) = outcome.violations.first() else {
         print(&if args.json { json(&outcome)? } else { table::holds(&outcome) })?;
         return Ok(ExitCode::SUCCESS);
-    }
+    };
+    // the report comes only after the shrinking, which can take minutes
+    note(&format!("shrinking this failure: {violation}"));
     let path = file.to_string_lossy();
     let quoted = crate::output::quote::quote_path(&path).unwrap_or("FILE".into());
     let failure = shrink(scenario, outcome.violations, format!("chinwag simulate --scenario {quoted}"))?;
