@@ -268,7 +268,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         } else if self.survey.as_ref().is_some_and(|survey| survey.needs_timer()) && context.gossip.has_entered() {
             survey::PAUSE
         } else {
-            return None;
+            self.sending.as_ref()?.window.next_recheck()?.saturating_sub(now).max(POLL_INTERVAL)
         };
         if self.timer.is_some_and(|due| due <= now + after) {
             return None;

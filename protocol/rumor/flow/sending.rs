@@ -69,6 +69,7 @@ impl<P: PeerId, W> Sending<P, W> {
                 return Some(Output::Start(rumor));
             }
             self.has_changed = false;
+            self.window.expire(context.now, &context.gossip.config);
             self.questions.extend(self.window.questions(context.now, |member| context.host.is_member(*member)));
         }
         let (to, mark) = self.questions.pop_front()?;

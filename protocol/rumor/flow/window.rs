@@ -23,6 +23,9 @@ const STANDSTILL: Duration = Duration::from_secs(10);
 /// The least pause between two questions to a member that is left behind, outside of rounds. A guess.
 const RECHECK: Duration = Duration::from_secs(1);
 
+/// That pause is at least this part of the time since the last own rumor, so that an idle origin asks rarely. A guess.
+const RECHECK_BACKOFF: u32 = 4;
+
 /// The most questions under way. A guess.
 const MAX_OPEN_QUESTIONS: usize = 256;
 
@@ -57,7 +60,7 @@ pub struct Window<P> {
     round: Option<Round<P>>,
     /// The last answers of the members that are left behind.
     left_behind: BTreeMap<P, Option<u64>>,
-    /// When the own rumor was started about which they were last asked outside of a round.
+    /// When they were last asked outside of a round.
     rechecked: Duration,
     /// The progress of this node itself while it is behind, and since when it has been the same.
     own: Option<(u64, Duration)>,
@@ -158,6 +161,15 @@ impl<P: Copy + Ord> Window<P> {
         })
     }
 
+    /// Ends all questions once no member can get an own rumor any more. One that has entered since would take them for a gap.
+    pub(super) fn expire(&mut self, now: Duration, config: &GossipConfig) {
+        if self.pause(now) > config.retained_age {
+            self.since = None;
+            self.round = None;
+            self.left_behind.clear();
+        }
+    }
+
     /// Returns whether an own rumor may start. Begins to ask the `members` if it is time for that.
     pub fn admits<I: Iterator<Item = P>>(
         &mut self,
@@ -165,11 +177,7 @@ impl<P: Copy + Ord> Window<P> {
         config: &GossipConfig,
         members: impl FnOnce() -> I,
     ) -> bool {
-        if now.saturating_sub(self.last_start) > config.retained_age {
-            // No member can still get an own rumor, and one that has entered since would take the question for a gap.
-            self.since = None;
-            self.round = None;
-        }
+        self.expire(now, config);
         if self.round.is_none() && self.has_used(4, config) {
             let asked = Asked { progress: None, progressed: now, due: Some(now), ended: Some(now) };
             let open: BTreeMap<P, Asked> = members().map(|member| (member, asked)).collect();
@@ -216,13 +224,19 @@ impl<P: Copy + Ord> Window<P> {
         questions
     }
 
-    /// Asks the members that are left behind about a rumor that has just started. The next round may be far off, and a member that has
+    /// Returns when the members that are left behind are asked next, if there are any.
+    pub(super) fn next_recheck(&self) -> Option<Duration> {
+        let pause = RECHECK.max(self.pause(self.rechecked) / RECHECK_BACKOFF);
+        (!self.left_behind.is_empty()).then_some(self.rechecked + pause)
+    }
+
+    /// Asks the members that are left behind about the last own rumor. The next round may be far off, and a member that has
     /// returned by then must not find the origin running ahead of it.
     fn recheck(&mut self, now: Duration, is_member: impl Fn(&P) -> bool) -> Vec<(P, Place)> {
-        if self.left_behind.is_empty() || self.last_start < self.rechecked + RECHECK || self.pause(now) > RECHECK {
+        if self.next_recheck().is_none_or(|due| now < due) {
             return Vec::new();
         }
-        self.rechecked = self.last_start;
+        self.rechecked = now;
         self.left_behind.retain(|member, _| is_member(member));
         self.left_behind.keys().take(MAX_OPEN_QUESTIONS).map(|member| (*member, self.next)).collect()
     }
@@ -319,6 +333,21 @@ mod tests {
             assert!(!ask(&mut window, STALL, second));
             assert_eq!(send(&mut window, STALL) > 0, sends, "{second:?}");
         }
+    }
+
+    #[test]
+    fn an_idle_origin_asks_a_member_that_is_left_behind_ever_less_often_until_its_rumors_expire() {
+        let config = GossipConfig::default();
+        let mut window = Window::default();
+        send(&mut window, Duration::ZERO);
+        assert!(!ask(&mut window, Duration::ZERO, Progress::Silent) && ask(&mut window, STALL, Progress::Silent));
+        let mut questions = 0;
+        while let Some(due) = window.next_recheck() {
+            window.expire(due, &config);
+            questions += window.questions(due, |_| true).len();
+            assert!(due < 2 * config.retained_age);
+        }
+        assert!((10..40).contains(&questions), "{questions}");
     }
 
     #[test]
