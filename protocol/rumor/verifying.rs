@@ -57,8 +57,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Tells an origin of a number that keeps this node from accepting its rumors, if a peer's page shows one.
     ///
     /// A node drops the oldest rumors first. If it has dropped a later one than the last that a peer holds,
-    /// the later one may have been forged, and may have been dropped before the origin heard of it.
+    /// the later one may have been forged, and may have been dropped before the origin heard of it. A peer that has had a gap shows
+    /// the same number in every comparison, so the origin is told only once.
     pub(super) fn report_used_number(&mut self, turn: &mut Turn<'_, P, M>, page: &Page<P>) {
+        let doubts = self.traffic.as_deref().and_then(|traffic| traffic.doubts.as_deref());
         let used = page.held.iter().find_map(|stretch| {
             let Stretch::Numbered { origin, incarnation, last, .. } = *stretch else { return None };
             let id = |sequence| Id::Numbered { origin, incarnation, sequence };
@@ -70,10 +72,14 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             let is_current = turn.view.life(origin).is_none_or(|life| life == incarnation);
             // the origin would not believe a number that is further ahead
             let reported = id(highest.min(last.saturating_add(SEQUENCES_AHEAD)));
-            (is_current && highest > last && is_dropped(id(highest))).then_some(reported)
+            let is_news = doubts.is_none_or(|doubts| !doubts.has_reported(&reported));
+            (is_current && is_news && highest > last && is_dropped(id(highest))).then_some(reported)
         });
-        if let Some(id) = used {
-            self.doubt(turn, &id, MarkedFor::Unknown);
+        let Some(id) = used else { return };
+        self.doubt(turn, &id, MarkedFor::Unknown);
+        let limit = self.config.wanted;
+        if let Some(doubts) = self.doubts() {
+            doubts.note_report(&id, limit);
         }
     }
 
