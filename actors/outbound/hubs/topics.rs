@@ -40,7 +40,14 @@ async fn run(mut view: View<Topics>) {
     loop {
         // publishers on other threads can have work ready all the time
         consume_budget().await;
-        let (requests, wake) = view.hub.with(|topics| topics.requests(view.hub.now()));
+        let stalled = view.wiring.traffic.paths.stalled();
+        let (requests, wake) = view.hub.with(|topics| {
+            let now = view.hub.now();
+            for member in stalled.as_deref().into_iter().flatten() {
+                topics.note_stalled_path(now, member);
+            }
+            topics.requests(now)
+        });
         for Sending { to, token, request } in requests {
             let sealed = envelope::seal(&view.hub.gid, &view.me, &request);
             let hub = Arc::downgrade(&view.hub);

@@ -72,6 +72,17 @@ impl Topics {
         (requests, wake)
     }
 
+    /// Notes that some other request to a member has ended in silence. A feed with nothing to say would only find that out when its turn
+    /// in the round of contacts comes, which is too late for the gap of a publisher.
+    #[doc(hidden)]
+    pub fn note_stalled_path(&mut self, now: Duration, member: &Nid) {
+        let Some(peer) = self.peers.get(member) else { return };
+        let is_quiet = peer.last_heard.is_some_and(|heard| now >= heard + self.config.stall_time / 2);
+        if is_quiet && peer.has_traces && !peer.feed.is_silent(now, Duration::ZERO) {
+            self.contact(member);
+        }
+    }
+
     /// Gives the subscribers of a publisher a gap if nothing has come from it for the stall time. The verdict of a node that is cut off
     /// itself can take much longer.
     fn report_if_silent(&mut self, now: Duration, member: Nid) {
