@@ -399,17 +399,17 @@ impl Scenario {
     /// may hold the rumor, and for an origin that has vanished without a verdict.
     fn waiting_time(&self, net: &Net, history: &History) -> Duration {
         let living = || (0..net.len()).filter(|node| net.lives(*node));
-        // whether a living node has performed it, in a life that counts
-        let is_held = |told: &Told, counts: &dyn Fn(usize, u32) -> bool| {
+        // a disk keeps only the ids of the rumors that were performed
+        let is_held = |told: &Told| {
             living().any(|node| {
-                net.heard(node).iter().any(|heard| counts(node, heard.life) && *heard.message == *told.message)
+                net.heard(node).iter().any(|heard| heard.life == net.life(node) && *heard.message == *told.message)
             })
         };
         let has_ended = |told: &Told| !net.lives(told.node) || net.life(told.node) != told.life;
-        let is_lost = |told: &Told| has_ended(told) && !is_held(told, &|node, life| life >= net.remembers(node));
+        let is_lost = |told: &Told| has_ended(told) && !is_held(told);
         let may_be_with_a_dead_member = |told: &Told| {
             let another_is_dead = (0..net.len()).any(|node| node != told.node && !net.lives(node));
-            has_ended(told) && another_is_dead && !is_held(told, &|node, life| life == net.life(node))
+            is_lost(told) && another_is_dead
         };
         let has_vanished =
             |told: &Told| self.events.iter().any(|event| event.what == Action::Vanish { node: told.node });
