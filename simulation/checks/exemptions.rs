@@ -130,6 +130,10 @@ pub(crate) enum Exemption {
     ///
     /// `docs/semantics.md`: "its gap may also count some from before it entered"
     UndatedRumor,
+    /// A node has started while a rumor was on a lagging link to it, and only the origin was left to date that rumor.
+    ///
+    /// `docs/semantics.md`: "If no member knows which rumors preceded the restart"
+    PushWasUnderWay,
     /// The newcomer's clocks disagree on the length of its stay, because its time of day has jumped.
     ///
     /// `docs/semantics.md`: "its clock was set forward"

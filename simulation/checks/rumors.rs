@@ -14,7 +14,7 @@ use crate::{
     checks::{
         exemptions::Exemption,
         history::History,
-        timeline::{Fault, MOMENT, REMOVED_WITHIN, SPREAD, Span},
+        timeline::{Fault, MOMENT, REMOVED_WITHIN, SPREAD, Span, Timeline},
     },
     edits::periods::Standing,
     workloads::{
@@ -35,11 +35,23 @@ pub(super) fn old_rumors<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
                 journal.find(&heard.message).filter(|entry| entry.what.is_rumor() && entry.is_acknowledged())?;
             let first_life = timeline.lives.get(&(node, heard.life))?.remembers;
             let started = timeline.lives.get(&(node, first_life))?.started;
-            (entry.what != Operation::Replay && entry.end + MOMENT + history.trips() < started).then(|| {
-                format!("node {node}, which has started at {started:?}, has performed {entry} at {:?}", heard.at)
-            })
+            let is_old = entry.what != Operation::Replay && entry.end + MOMENT + history.trips() < started;
+            (is_old && !history.exempts(Exemption::PushWasUnderWay, is_undatable(&timeline, entry, node, started)))
+                .then(|| {
+                    format!("node {node}, which has started at {started:?}, has performed {entry} at {:?}", heard.at)
+                })
         })
     })))
+}
+
+/// Whether a rumor was on a lagging link when a node `started`, and no third process from before the rumor was left to say so.
+fn is_undatable(timeline: &Timeline, entry: &Entry, node: usize, started: Duration) -> bool {
+    let lag = Fault::Lag(entry.process.0, node);
+    let is_under_way = timeline
+        .faults(started, started)
+        .any(|span| span.fault == lag && span.from <= entry.start && started <= span.to);
+    let mut others = timeline.lives.iter().filter(|(process, _)| **process != entry.process);
+    is_under_way && !others.any(|(_, life)| life.started <= entry.start && life.ended > started + SPREAD)
 }
 
 /// A node performs no rumor that was sent while it was outside the group, unless that has `replay` and the node has entered since.
