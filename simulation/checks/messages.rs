@@ -7,7 +7,7 @@ use std::{
 
 use chinwag_protocol::{bounds::Bounded, call::DEFAULT_DEADLINE};
 
-use super::{future::CheckFuture, reports::use_up, stays::Stays};
+use super::{future::CheckFuture, reports::use_up, stays::Stays, streams::expire_before_detour};
 use crate::{
     Net,
     checks::{
@@ -265,7 +265,7 @@ fn could_ask_origin(net: &Net, history: &History, gap: &ReportedGap, began: Dura
         faults.any(|span| span.fault == Fault::Cut(asker.min(origin), asker.max(origin)))
     };
     // without the time to go around a cut, the gap comes before the answer
-    let expire_early = net.0.settings.bounds.get(Bounded::RetainedSeconds).is_some();
+    let expire_early = expire_before_detour(net);
     let mut lives = timeline.lives.iter().filter(|((origin, _), _)| net.addr(*origin).nid() == gap.origin);
     lives.all(|((origin, _), life)| {
         let is_out_of_reach = timeline.are_apart(asker, *origin, gap.at, gap.at) || expire_early && is_cut(*origin);

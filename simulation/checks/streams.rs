@@ -22,6 +22,12 @@ use crate::{
 const KEEPING_UP: Duration = Duration::from_secs(10);
 const FLOOD_LATENCIES: u32 = 100;
 
+/// Whether rumors can expire before they have gone around a cut.
+pub(super) fn expire_before_detour(net: &Net) -> bool {
+    let retained = net.0.settings.bounds.get(Bounded::RetainedSeconds);
+    retained.is_some_and(|seconds| Duration::from_secs(seconds.into()) < KEEPING_UP)
+}
+
 pub(super) fn disordered_streams<'a>(net: &'a Net, _: &'a History) -> CheckFuture<'a> {
     Box::pin(ready(Streams::of(net).disorder.borrow().clone()))
 }
@@ -38,8 +44,6 @@ pub(super) fn lagging_members<'a>(net: &'a Net, history: &'a History) -> CheckFu
     let journal = history.journal.borrow();
     let timeline = net.timeline();
     let streams = Streams::of(net);
-    let retained = net.0.settings.bounds.get(Bounded::RetainedSeconds);
-    let expire_early = retained.is_some_and(|seconds| Duration::from_secs(seconds.into()) < KEEPING_UP);
     let mut floods = journal.entries.iter().filter(|entry| entry.what == Operation::Flood);
     Box::pin(ready(floods.find_map(|entry| {
         let due = entry.start + KEEPING_UP + FLOOD_LATENCIES * history.latency;
@@ -58,7 +62,10 @@ pub(super) fn lagging_members<'a>(net: &'a Net, history: &'a History) -> CheckFu
                 && !history.exempts(Exemption::BeforeEntry, !was_ready)
                 && !history.exempts(Exemption::SlowMember, streams.slow_until() > entry.start)
                 && !history.exempts(Exemption::FloodDuringFault, !has_third)
-                && !history.exempts(Exemption::RetentionIsShort, expire_early && !faults.is_empty() && last <= due);
+                && !history.exempts(
+                    Exemption::RetentionIsShort,
+                    expire_before_detour(net) && !faults.is_empty() && last <= due,
+                );
             is_late
                 .then(|| format!("node {node} lacks {lacking} messages of {entry}, and had its last one at {last:?}"))
         })
