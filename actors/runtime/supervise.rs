@@ -301,7 +301,7 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
             let sent = self.instance().map_or(0, |instance| instance.sent);
             let taken = mailbox.queue.taken - before;
             let pause = restarts.note_panic(sent, taken);
-            log::error!(target: "chinwag::node", "{} panicked ({} in a row) and is replaced", self.0.name, restarts.panics);
+            log::error!(target: "chinwag::node", "{} panicked and is replaced (recent panics: {})", self.0.name, restarts.panics);
             // A pause would only delay a message that has come by another address, unless the actor has sent that itself.
             let has_news =
                 poll_fn(
@@ -332,7 +332,7 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
 
 /// Decides how long a supervisor pauses after a panic.
 struct Restarts {
-    /// The panics in a row, and the time of the last one.
+    /// The panics since the last calm period, and the time of the last one.
     panics: u32,
     last: tokio::time::Instant,
     pauses: Backoff,
