@@ -16,6 +16,8 @@ use chinwag_protocol::{
     value::Text,
 };
 
+use crate::runtime::work::Work;
+
 /// The most methods whose times are kept while nobody has their address. A guess: more than a program calls.
 const MAX_METHODS: usize = 1_024;
 
@@ -64,6 +66,8 @@ impl Drop for UnderWay {
 pub(crate) struct Calls {
     members: Mutex<BTreeMap<(Nid, bool), Arc<CallsOn>>>,
     methods: Mutex<BTreeMap<[Text; 2], Arc<Mutex<MethodTimes>>>>,
+    /// The calls that the program has sent to a node, which need not be a member.
+    pub of_program: Work,
 }
 
 impl Calls {
@@ -78,9 +82,9 @@ impl Calls {
         members.entry((member, drains)).or_default().clone()
     }
 
-    /// Returns whether a call on any member has no answer yet.
+    /// Returns whether a call has no answer yet.
     pub(crate) fn are_under_way(&self) -> bool {
-        locked(&self.members).values().any(|calls| calls.under_way() > 0)
+        self.of_program.unfinished() > 0 || locked(&self.members).values().any(|calls| calls.under_way() > 0)
     }
 
     /// Returns the members that calls for any member pass over, by actor and method. `name` gives `None` for a member that is gone.

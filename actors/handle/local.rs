@@ -508,6 +508,7 @@ impl<'a> LocalComm<'a> {
         // this does what the service does, without turning the arguments into values and reading them back
         let arguments = arguments.into_arguments()?;
         let call = Call::new(remote.gid.clone(), remote.service.as_str(), remote.method.as_str(), arguments);
+        let _work = self.0.delay_drain();
         Ok(self.0.call_on(node, call).await?.into_value())
     }
 }

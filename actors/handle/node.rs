@@ -197,6 +197,7 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn call_on(&self, to: &NodeAddr, call: Call) -> Reply {
+        let _work = self.caller.delay_drain();
         self.caller.call_on(to, call).await
     }
 

@@ -111,7 +111,8 @@ impl Endpoint {
             arguments: Vec::new(),
             context: caller.context()?,
         };
-        let answer = typed::send(caller.wiring(), &self.to.target, call, message.ok_or_else(|| has_stopped(&self.to))?);
+        let message = message.ok_or_else(|| has_stopped(&self.to))?;
+        let answer = typed::send(caller.wiring(), &self.to.target, call, message, caller.delay_drain());
         Ok(PackedCall { answer, to: self.to.clone(), caller: caller.on_its_own() })
     }
 }

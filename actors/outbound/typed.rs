@@ -42,6 +42,7 @@ use crate::{
         supervise::Delivery,
         task::spawn,
         thread_bound::ThreadBound,
+        work::WorkToken,
     },
     wiring::{
         messages::DispatchPacked,
@@ -90,13 +91,21 @@ impl Here {
     }
 }
 
-/// Sends a message from any thread, and returns the future of its answer. `call` has its context.
-pub(crate) fn send(wiring: &Arc<NodeWiring>, target: &Arc<Target>, call: Call, message: Packed) -> Answering {
+/// Sends a message from any thread, and returns the future of its answer. `call` has its context. `work` ends when the answer
+/// arrives, even if nobody polls that future.
+pub(crate) fn send(
+    wiring: &Arc<NodeWiring>,
+    target: &Arc<Target>,
+    call: Call,
+    message: Packed,
+    work: Option<WorkToken>,
+) -> Answering {
     let is_waiting = |outbox: &Arc<Outbox>| outbox.with(OF_NODE, |queue| queue.is_pumped);
     if target.is_of(&wiring.me) && !target.outbox(&wiring.traffic.outboxes).is_ok_and(is_waiting) {
         return Answering::Boxed(Box::pin(to_itself(wiring, call, message).map(|reply| reply?)));
     }
-    let (replier, answer) = Replier::with_answer();
+    let (mut replier, answer) = Replier::with_answer();
+    replier.work = work;
     match call.check_names().and_then(|()| target.outbox(&wiring.traffic.outboxes)) {
         Ok(outbox) => enqueue_call((wiring, target, outbox), Typed { call, message, lane: target.lane }, replier),
         Err(why) => replier.reply(Err(why)),

@@ -23,7 +23,10 @@ use chinwag_protocol::{
 use futures_util::FutureExt as _;
 use tokio::sync::oneshot;
 
-use crate::{limits::limiter::Permit, runtime::task::spawn};
+use crate::{
+    limits::limiter::Permit,
+    runtime::{task::spawn, work::WorkToken},
+};
 
 /// What a [`Transport`] answers later, on the thread of its node.
 pub type TransportFuture<T> = Pin<Box<dyn Future<Output = T>>>;
@@ -205,6 +208,8 @@ pub struct Replier {
     observer: Option<Box<dyn AnswerObserver>>,
     /// The place of the call among those under way.
     pub(crate) permit: Option<Permit>,
+    /// Makes a drain wait for the answer.
+    pub(crate) work: Option<WorkToken>,
 }
 
 impl Replier {
@@ -215,7 +220,7 @@ impl Replier {
 
     pub(crate) fn with_answer() -> (Replier, Awaited) {
         let (sender, answer) = oneshot::channel();
-        (Replier { sender, observer: None, permit: None }, Awaited(answer))
+        (Replier { sender, observer: None, permit: None, work: None }, Awaited(answer))
     }
 
     /// Shows the answer to an observer, too.

@@ -18,13 +18,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 pub(crate) struct Work(Arc<IdleSignal>);
 
 /// Its references are the count, so a message costs no more than a clone.
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct IdleSignal {
     is_awaited: AtomicBool,
     idle: Notify,
 }
 
 /// One unfinished message, until this is dropped.
+#[derive(Debug)]
 pub(crate) struct WorkToken(Arc<IdleSignal>);
 
 impl Work {

@@ -20,6 +20,7 @@ use crate::{
         errors::{crashed, stopping},
         last_words::are_last_words,
         time_limit::{TimeLimit, in_time},
+        work::WorkToken,
     },
     wiring::{
         messages::{AddCallback, Apply, CallbackFuture, Lasting, Members, SendCall, Unreachable},
@@ -136,6 +137,11 @@ impl Caller {
     pub(crate) async fn call_on(&self, to: &NodeAddr, call: Call) -> Reply {
         self.refuse_new_work()?;
         self.send(to, call.within(self.context()?)).await
+    }
+
+    /// Makes a drain wait for a call of the program until the result is dropped. A part that calls despite a drain waits by itself.
+    pub(crate) fn delay_drain(&self) -> Option<WorkToken> {
+        (!self.outlasts_drain).then(|| self.wiring.traffic.calls.of_program.begin())
     }
 
     /// Hands a call that has its context to `comm`: to the actor of this thread if it has one, or else to that of the node.

@@ -6,7 +6,7 @@ use std::{
 };
 
 use chinwag::{
-    CallError, ErrorKind, Gid, Group, NodeHandle, Part, Performed, Phase, Progress, Scope, Service, Value,
+    CallError, ErrorKind, Gid, Group, NodeHandle, Part, Performed, Phase, Progress, Remote, Scope, Service, Value,
     membership::Settings,
 };
 use chinwag_simulation::{Disk, GROUP, Latency, Net, Simulation};
@@ -425,6 +425,39 @@ fn a_drain_waits_for_the_answers_to_the_calls_of_its_own_program() {
             drained(&net, 0).await
         });
         assert_eq!((answer, node.not_handed_over()), (Ok(1), [].into()));
+    });
+}
+
+#[test]
+fn a_drain_waits_for_a_call_on_a_certain_member_even_if_nobody_polls_it() {
+    run(2, async |net| {
+        let sink = Sink::default();
+        sink.pause(2_500);
+        net.node(1).offer(sink.offer("sink")).await.unwrap();
+        net.advance(Duration::from_secs(2)).await;
+        let member = town(&net, 0).actor::<Note>("sink", "note").on(&net.addr(1));
+        member.send(Note(0, Vec::new())).await.unwrap();
+        let answer = member.send(Note(1, vec![7]));
+        let node = drained(&net, 0).await;
+        assert_eq!((answer.await, node.not_handed_over()), (Ok(1), [].into()));
+    });
+}
+
+#[test]
+fn a_drain_waits_for_an_untyped_call_of_its_own_program() {
+    run(2, async |net| {
+        let sink = Sink::default();
+        sink.pause(2_500);
+        net.node(1).offer(sink.offer("sink")).await.unwrap();
+        let remote = Remote::new("sink", "note").on(net.addr(1));
+        let caller = net.node(0);
+        let comm = caller.comm();
+        comm.send((Note(0, Vec::new()),), &remote).await.unwrap();
+        let (answer, node) = tokio::join!(comm.send((Note(1, vec![7]),), &remote), async {
+            net.advance(Duration::from_millis(100)).await;
+            drained(&net, 0).await
+        });
+        assert_eq!((answer, node.not_handed_over()), (Ok(1.into()), [].into()));
     });
 }
 

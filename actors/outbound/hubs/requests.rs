@@ -87,7 +87,7 @@ impl Request {
         let node = wiring.clone();
         let member = self.member;
         let sent = wiring.time.now();
-        typed::send(wiring, &self.target, call, self.sealed.clone()).map(move |reply| {
+        typed::send(wiring, &self.target, call, self.sealed.clone(), None).map(move |reply| {
             node.traffic.paths.note(node.time.now(), member, sent, Outcome::of(&reply));
             read_result::<String>(reply)
         })
