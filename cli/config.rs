@@ -1,7 +1,5 @@
 //! `chinwag config`: the settings with which a node would start, and where each comes from.
 
-use std::fs::File;
-
 use chinwag::{Builder, ConfigError, Node, StartError};
 use clap::Args;
 
@@ -67,7 +65,7 @@ fn check_start(mut node: NodeArgs, settings: &[Setting]) -> Result<(), Failure> 
     let offers = outside::offers(&node.offer, node.limits.max_message)
         .map_err(|why| Failure::Misuse(mistakes::of_options(why, &["offer"], settings)))?;
     if let Some(file) = &node.join_file
-        && let Err(why) = File::open(file)
+        && let Err(why) = chinwag::tools::read_seed_file(file)
     {
         note(&format!("the node will wait for its file of seeds, {}: {why}", file.display()));
     }

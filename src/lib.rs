@@ -172,6 +172,8 @@ pub mod protocol {
 
 /// What the program `chinwag` needs beside its nodes, for programs like it.
 pub mod tools {
+    #[doc(hidden)]
+    pub use crate::seeds::read_seed_file;
     pub use crate::{files::raise_file_limit, signals::shutdown_signal, text::read_text};
 
     /// Returns a page for browsers that shows a recorded run of the simulator. The recording is JSON, compressed with gzip and written in

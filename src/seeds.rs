@@ -1,6 +1,11 @@
 //! Seeds that come from a file, or from the SRV records of a name. Both are [functions](Seed::from_fn) that a node calls again and again.
 
-use std::{fs::File, io, net::IpAddr, path::PathBuf};
+use std::{
+    fs::File,
+    io,
+    net::IpAddr,
+    path::{Path, PathBuf},
+};
 
 use chinwag_actors::settings::Seed;
 
@@ -13,8 +18,13 @@ const MOST_BYTES: u64 = 1 << 20;
 pub(crate) fn file(path: PathBuf) -> Seed {
     Seed::from_fn(format!("file {}", path.display()), move || {
         let path = path.clone();
-        async move { tokio::task::spawn_blocking(move || read(File::open(path)?)).await? }
+        async move { tokio::task::spawn_blocking(move || read_seed_file(&path)).await? }
     })
+}
+
+/// Returns the addresses in a file of seeds.
+pub fn read_seed_file(path: &Path) -> io::Result<Vec<String>> {
+    read(File::open(path)?)
 }
 
 fn read(file: impl io::Read) -> io::Result<Vec<String>> {

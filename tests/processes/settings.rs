@@ -65,6 +65,16 @@ fn the_check_names_a_file_of_seeds_that_is_not_there_yet() {
     assert!(output.status.success() && text(&output.stderr).contains("will wait for its file of seeds"), "{output:?}");
 }
 
+#[test]
+fn the_check_names_the_line_of_a_file_of_seeds_that_is_no_address() {
+    let folder = Folder::new("bad-seeds");
+    fs::create_dir_all(&folder.0).unwrap();
+    let file = folder.0.join("seeds");
+    fs::write(&file, "127.0.0.1:8080\nseeds\n").unwrap();
+    let output = run(&["config", "--check", "--port", "0", "--join-file", file.to_str().unwrap()]);
+    assert!(text(&output.stderr).contains("line 2 has no HOST:PORT"), "{output:?}");
+}
+
 /// Returns each numeric option of a node, with the values at both ends of its type.
 fn extremes() -> Vec<(String, &'static str)> {
     let help = text(&run(&["node", "--help"]).stdout);
