@@ -34,11 +34,14 @@ pub struct Nid([u8; 32]);
 impl Ord for Nid {
     #[inline]
     fn cmp(&self, other: &Nid) -> std::cmp::Ordering {
-        let halves = |nid: &Nid| {
-            let half = |bytes: Option<&[u8; 16]>| bytes.map_or(0, |bytes| u128::from_be_bytes(*bytes));
-            (half(nid.0.first_chunk()), half(nid.0.last_chunk()))
-        };
-        halves(self).cmp(&halves(other))
+        // unlike the methods of slices, a pattern is also quick in an unoptimized build
+        const fn head(&Nid([a, b, c, d, e, f, g, h, ..]): &Nid) -> u64 {
+            u64::from_be_bytes([a, b, c, d, e, f, g, h])
+        }
+        match head(self).cmp(&head(other)) {
+            std::cmp::Ordering::Equal if self != other => self.0.cmp(&other.0),
+            order => order,
+        }
     }
 }
 

@@ -160,3 +160,20 @@ fn an_address_is_read_from_a_url_and_with_spaces_around_it() {
     assert_eq!(NodeAddr::parse_lenient("tcp://a:1"), Err(AddrError::Scheme("tcp".to_owned())));
     assert_eq!(NodeAddr::parse_lenient("node.example"), Err(AddrError::Missing("port")));
 }
+
+#[test]
+fn nids_have_the_order_of_their_bytes() {
+    let mut nids = vec![Nid::from_bytes([1; 32])];
+    for index in 0..32 {
+        for byte in [0, 255] {
+            let mut bytes = [1; 32];
+            bytes[index] = byte;
+            nids.push(Nid::from_bytes(bytes));
+        }
+    }
+    for one in &nids {
+        for other in &nids {
+            assert_eq!(one.cmp(other), one.as_bytes().cmp(other.as_bytes()));
+        }
+    }
+}
