@@ -54,8 +54,9 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 /// The least time between two comparisons of gossip, in milliseconds. It is the default of every group.
 const TICK: u32 = 200;
 
-/// How many unoptimized nodes share a core at the default pace of probes. A guess: a slow core carries 50, and not 100.
-const NODES_PER_CORE: f64 = 32.0;
+/// How many unoptimized nodes share a core at the default pace of probes. A guess: a slow core carries 50, and another program,
+/// such as an editor's compiler, can take half of it.
+const NODES_PER_CORE: f64 = 20.0;
 
 /// The most nodes that are listed.
 const MAX_LISTED_NODES: usize = 10;
@@ -372,8 +373,8 @@ mod tests {
     #[test]
     fn only_unoptimized_nodes_that_crowd_their_cores_probe_less_often() {
         let seconds = |nodes, cores| probe_interval(nodes, cores).map(|interval| interval.as_secs());
-        assert_eq!([seconds(32, 1), seconds(100, 4)], [None, None]);
-        let expected = [2, 9, 60].map(|seconds| Some(seconds).filter(|_| cfg!(debug_assertions)));
+        assert_eq!([seconds(20, 1), seconds(100, 6)], [None, None]);
+        let expected = [6, 25, 60].map(|seconds| Some(seconds).filter(|_| cfg!(debug_assertions)));
         assert_eq!([seconds(100, 2), seconds(100, 1), seconds(1_000, 1)], expected);
     }
 }
