@@ -15,7 +15,7 @@ use support::{
         Protection, Row,
         chinwag::{Cluster, Sending},
         erlang::Erlang,
-        sharing,
+        medians, sharing, turns,
     },
 };
 
@@ -37,8 +37,14 @@ fn main() -> ExitCode {
                 }
             };
             let of_erlang = |row| erlang.as_ref().map(|erlang| erlang.measure_on(row, time, &|host| drop(enter(host))));
-            let [to_one, to_all] = [Row::Tell, Row::Stream(HOSTS)].map(of_erlang);
-            let [tell, traced, spread, gossip, topic] = actix_web::rt::System::new().block_on(measure(&enter, time));
+            let mut erlang_turns = Vec::new();
+            let mut own_turns = Vec::new();
+            for _ in 0..turns(options.quick) {
+                erlang_turns.extend(of_erlang(Row::Tell).zip(of_erlang(Row::Stream(HOSTS))).map(<[f64; 2]>::from));
+                own_turns.push(actix_web::rt::System::new().block_on(measure(&enter, time)));
+            }
+            let [to_one, to_all] = if erlang.is_some() { medians(&erlang_turns).map(Some) } else { [None; 2] };
+            let [tell, traced, spread, gossip, topic] = medians(&own_turns);
             for (work, ours, theirs) in [
                 ("tell to one actor", tell, to_one),
                 ("the same, each with its own trace", traced, to_one),

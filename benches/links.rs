@@ -62,15 +62,15 @@ fn rows_with(part: &str) -> Vec<Row> {
 async fn protected(report: &mut Report, measured: &[Row], quick: bool) {
     let mut rows = Vec::new();
     for &row in measured {
-        let measure = async |protection| {
-            eprintln!("{protection:?}: {row}");
-            chinwag::measure(row, protection, quick).await.0
-        };
-        let (plain, mut cells) = (measure(Protection::None).await, vec![words(row.to_string())]);
-        for protection in [Protection::Secret, Protection::Tls] {
-            cells.push(figure(measure(protection).await / plain, 2));
+        let mut sides = [Protection::None, Protection::Secret, Protection::Tls].map(|side| (side, Vec::new()));
+        for _ in 0..work::turns(quick) {
+            for (protection, figures) in &mut sides {
+                eprintln!("{protection:?}: {row}");
+                figures.push(chinwag::measure(row, *protection, quick).await.0);
+            }
         }
-        rows.push(cells);
+        let [plain, secret, tls] = sides.map(|(_, figures)| support::median(&figures));
+        rows.push(vec![words(row.to_string()), figure(secret / plain, 2), figure(tls / plain, 2)]);
     }
     report.table("protected", &["work, by the figure without protection", "with a secret", "with TLS"], &rows);
 }

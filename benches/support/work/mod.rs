@@ -113,14 +113,24 @@ pub fn time(quick: bool) -> Duration {
     Duration::from_secs(if quick { 1 } else { 2 })
 }
 
-/// Adds a table with these rows. The figures of requests and one-way messages are medians of three turns.
+/// How often the sides of a comparison take turns. A figure is the median of its turns.
+pub fn turns(quick: bool) -> usize {
+    if quick { 1 } else { 3 }
+}
+
+/// Returns the median of each figure, if a turn measures several.
+pub fn medians<const N: usize>(turns: &[[f64; N]]) -> [f64; N] {
+    std::array::from_fn(|index| median(&Vec::from_iter(turns.iter().map(|figures| figures[index]))))
+}
+
+/// Adds a table with these rows.
 pub async fn compare(report: &mut Report, rows: &[Row], quick: bool) {
     let erlang = erlang::Erlang::compile().inspect_err(|why| report.skipped("Erlang", why)).ok();
     let has_nats = nats::check().inspect_err(|why| report.skipped("NATS", why)).is_ok();
     let mut table = Vec::new();
     for &row in rows {
         let (mut ours, mut theirs, mut floors, mut copies) = (Vec::new(), Vec::new(), Vec::new(), None);
-        for _ in 0..if quick || !matches!(row, Row::Requests(..) | Row::Tell) { 1 } else { 3 } {
+        for _ in 0..turns(quick) {
             let measured = chinwag::measure(row, Protection::None, quick).await;
             copies = measured.1;
             ours.push(measured.0);
