@@ -68,6 +68,9 @@ pub struct RosterQuery {
     /// The further groups of which the sender has a view. The receiver may have their dormant deletions.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     shown: BTreeSet<Gid>,
+    /// Those of `lacking_sets` that a joining sender was started in. The news of its start may reach the receiver after the query.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    declared: BTreeSet<Gid>,
 }
 
 /// The answer to a [`RosterQuery`].
@@ -166,6 +169,7 @@ impl Rosters {
             held,
             offered_sets: names(&|roster| self.offers_set(roster, peer)),
             lacking_sets: names(&|roster| self.lacks_set(roster)),
+            declared: names(&|roster| purpose == Purpose::Join && self.is_new_in(roster)),
             is_restored: self.rosters.values().any(|roster| roster.is_stored),
             after,
         }
@@ -208,8 +212,10 @@ impl Rosters {
     fn difference(&self, roster: &Roster, peer: &Nid, query: &RosterQuery, groups: &Groups) -> Option<Snapshot> {
         let gid = &roster.gid;
         let (hash, base) = query.held.get(gid).copied().unwrap_or_default();
-        let differs = ![0, hash].contains(&roster.hash()) && (hash != 0 || roster.concerns(peer, &self.declarations));
-        let is_listed = groups.has(gid) && roster.lists(peer, &self.declarations);
+        let enters = query.declared.contains(gid) && groups.lists(gid, &self.me);
+        let differs =
+            ![0, hash].contains(&roster.hash()) && (hash != 0 || enters || roster.concerns(peer, &self.declarations));
+        let is_listed = enters || groups.has(gid) && roster.lists(peer, &self.declarations);
         let joins = query.purpose == Purpose::Join;
         let needs_set = query.lacking_sets.contains(gid) && self.offers_set(roster, peer);
         if !(differs || needs_set || joins && is_listed) {

@@ -117,6 +117,11 @@ impl Rosters {
         !roster.gid.is_all() && roster.base().is_none() && roster.lists(&self.me, &self.declarations)
     }
 
+    /// Returns whether this node was started in a group that it does not have from a disk, and of which it knows no put.
+    pub(super) fn is_new_in(&self, roster: &Roster) -> bool {
+        !roster.is_stored && self.lacks_set(roster) && self.declarations.naming(&roster.gid, &self.me).is_some()
+    }
+
     /// Returns whether this node copies the private edits in a snapshot: it is new in the group, and they keep it there.
     pub(super) fn inherits(&self, snapshot: &Snapshot, joins: bool, groups: &Groups) -> bool {
         let gid = &snapshot.gid;

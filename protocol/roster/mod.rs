@@ -25,6 +25,7 @@
 //! Who is alive: [`swim`](crate::swim) decides that, and the driver passes its events on. Nodes of the reference and of earlier releases
 //! have no rosters, and get calls and listings that are made from the view (`listings.rs`).
 
+mod consulting;
 mod declarations;
 mod deletions;
 mod edit;

@@ -6,7 +6,7 @@
 //!   seed: adds the newcomer as a member, and to those groups; gossip spreads the news of both
 //! newcomer <-- a page of the seed's view ---------------------------------------- seed   and so on, until both views agree
 //! newcomer -- facts --> seed, page by page: what the members say of themselves
-//! newcomer -- rosters --> seed, page by page; and to a member of each of its groups that the seed is not in
+//! newcomer -- rosters --> seed, page by page; and to the peers that may know more of its groups
 //! ```
 //!
 //! [`chinwag_protocol::join`] decides whom the node asks, and when. A seed is tried at all addresses that its name resolves to. A group

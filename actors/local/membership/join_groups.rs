@@ -7,12 +7,10 @@ use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Rights},
     group::Member,
     identity::{Gid, Nid, NodeAddr},
-    join::MAX_CANDIDATES,
     peer::{Answer, Body, Differences, Listed, Listing, Outgoing, Part, Place},
-    roster::Purpose,
+    roster::{Purpose, Rosters},
 };
 use futures_util::{StreamExt as _, stream};
-use rand::seq::IteratorRandom as _;
 
 use super::{
     actor::{ActorHandle, Membership},
@@ -30,7 +28,7 @@ pub(super) async fn fetch_groups(state: &NodeState, handle: &ActorHandle, from: 
     }
 }
 
-/// Fetches this node's groups from a member of each group that the seed is not in, because the seed may lack its last edits.
+/// Fetches this node's groups from the peers that may know more of them than its seed.
 pub(super) async fn consult_members(state: &NodeState, handle: &ActorHandle, seed: &Nid) {
     let Ok(members) = handle.ask(ChooseMembers(*seed)).await else { return };
     let consult = async |member: Member| {
@@ -40,10 +38,10 @@ pub(super) async fn consult_members(state: &NodeState, handle: &ActorHandle, see
             log::debug!(target: "chinwag::groups", peer:% = node, cause:% = why; "{node} did not tell its groups: {why}");
         }
     };
-    stream::iter(members).for_each_concurrent(MAX_CANDIDATES, consult).await;
+    stream::iter(members).for_each_concurrent(Rosters::MAX_CONSULTED, consult).await;
 }
 
-/// Chooses a living member of each of this node's groups that a seed is not in.
+/// Chooses the peers that this node asks after a seed.
 #[derive(Debug, Message)]
 #[rtype(result = "Vec<Member>")]
 struct ChooseMembers(Nid);
@@ -53,14 +51,9 @@ impl Handler<ChooseMembers> for Membership {
 
     fn handle(&mut self, ChooseMembers(seed): ChooseMembers, _: &mut Context<Membership>) -> Vec<Member> {
         let membership = self.membership.borrow();
-        let mut chosen = Vec::<Member>::new();
-        for (_, entry) in self.state.groups.borrow().listing(&self.state.nid) {
-            if !entry.members.contains(&seed) && !chosen.iter().any(|member| entry.members.contains(&member.nid)) {
-                let living = entry.members.iter().filter(|(_, member)| membership.swim.spreads_news(&member.nid));
-                chosen.extend(self.state.chance(|chance| living.choose(chance)).map(|(_, member)| member.clone()));
-            }
-        }
-        chosen
+        let rosters = self.state.rosters.borrow();
+        let groups = self.state.groups.borrow();
+        self.state.chance(|chance| rosters.peers_to_consult(&seed, &membership.swim, &groups, chance))
     }
 }
 
