@@ -5,7 +5,7 @@
 //! any other address                     A -- ping --> S    without a sender, so that it changes nothing there
 //!   S is a member under another name, has left, or was removed by an operator    nothing
 //!   S is a peer that a verdict removed                                           it is told so, and returns
-//!   S is any other process                                                       A joins through it, which merges the clusters
+//!   S is any other process, or has rejoined since it left                        A joins through it, which merges the clusters
 //! ```
 //!
 //! A seed that restarts while no other seed runs knows nothing of the members, and would [start a cluster](crate::join::Settling) of its
@@ -86,7 +86,10 @@ impl<P: PeerId> Swim<P> {
         let member = self.find(seed).filter(|member| has_life(member) || stated.is_passive()).or_else(by_life);
         let is_related = self.is_related(stated);
         let is_in_cluster = is_related && (stated.cluster.is_some() || stated.view == self.view_hash());
+        let is_later = member.is_some_and(|member| stated.incarnation > member.incarnation);
         match member.map(|member| (member.peer, member.status())) {
+            // It has rejoined, and may know no member that it could tell.
+            Some((_, Status::Left)) if is_later => SeedStanding::Apart,
             Some((_, Status::Left | Status::Expelled)) => SeedStanding::Settled,
             Some((peer, Status::Failed)) if is_related => SeedStanding::Failed(peer),
             Some(_) if is_in_cluster || stated.is_passive() => SeedStanding::Settled,

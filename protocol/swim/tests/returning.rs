@@ -352,3 +352,11 @@ fn a_node_that_nobody_reaches_refutes_its_removal_only_after_a_probe() {
     assert_eq!(broadcasts(&node.swim.note_reached(node.now)), [says(ME, ME, 1, Claim::Alive)]);
     assert!(!node.swim.is_out_of_reach(node.now));
 }
+
+#[test]
+fn a_seed_that_has_left_is_joined_again_only_after_it_has_rejoined() {
+    let mut node = Node::among(1..=2);
+    let _ = node.swim.force_leave(node.now, 1);
+    assert_eq!(node.swim.seed_standing(&1, &Statement::of(at(0))), SeedStanding::Settled);
+    assert_eq!(node.swim.seed_standing(&1, &Statement::of(at(1))), SeedStanding::Apart);
+}
