@@ -1,7 +1,8 @@
 //! A node that stops without a data directory *retires*: it marks itself out of the groups in which an edit has seated it.
 //!
 //! The mark has the time at which the node was told to stop, so every edit after that wins. It goes to the layer that has the seat. Not all
-//! members may hear the farewell, so a private mark also becomes a shared one as soon as members compare the group.
+//! members may hear the farewell, so a private mark also becomes a shared one as soon as members compare the group, or a member
+//! turns out to have been away.
 
 use super::{
     layer::{Base, Layer, Mark},
@@ -32,20 +33,38 @@ impl Rosters {
         if *nid == self.me || !stamp.is_possible(clock) {
             return;
         }
-        let retirement = Retirement { stamp, is_late: self.has_started_after(nid, stamp) };
+        let is_late = self.has_started_after(nid, stamp);
         for side in [Side::Shared, Side::Private] {
             let seats = |layer: &Layer| layer.seats(nid) && layer.latest(Some(nid)) != Stamp::GIVEN;
             let seating = self.rosters.values().filter(|roster| seats(roster.layer(side)) && !roster.gid.is_all());
             for gid in Vec::from_iter(seating.map(|roster| roster.gid.clone())) {
                 if side == Side::Private {
-                    self.roster_mut(&gid).retirements.insert(*nid, retirement);
+                    let roster = &self.rosters[&gid];
+                    let may_be_missed =
+                        is_late || self.absent.keys().any(|away| away != nid && roster.private.seats(away));
+                    self.roster_mut(&gid).retirements.insert(*nid, Retirement { stamp, may_be_missed });
                 }
                 self.write(&gid, side, Layer::of_mark(*nid, Mark::out(stamp)), groups);
             }
         }
-        if !retirement.is_late && self.declarations.of(nid).is_some() {
+        if !is_late && self.declarations.of(nid).is_some() {
             self.retired.insert(*nid, stamp);
             self.review_vacancies(nid, groups);
+        }
+    }
+
+    /// Shares the marks of the farewells that a member may have missed, because it has failed or restarted since.
+    pub(super) fn remind_of_retirements(&mut self, member: &Nid, groups: &mut Groups) {
+        let due = self.rosters.values().filter(|roster| {
+            roster.retirements.iter().any(|(nid, retirement)| nid != member && !retirement.may_be_missed)
+                && roster.lists(member, &self.declarations)
+        });
+        for gid in Vec::from_iter(due.map(|roster| roster.gid.clone())) {
+            for retirement in self.roster_mut(&gid).retirements.values_mut() {
+                retirement.may_be_missed = true;
+            }
+            self.conclude(&gid, Vec::new(), groups);
+            self.note_behind(&gid, member, groups);
         }
     }
 }
@@ -58,7 +77,7 @@ impl Roster {
                 continue;
             }
             let mut layer = Layer::of_mark(nid, Mark::out(retirement.stamp));
-            if retirement.is_late && self.shared().is_empty() {
+            if retirement.may_be_missed && self.shared().is_empty() {
                 let put = self.founding_put().filter(|put| put.stamp != Stamp::GIVEN);
                 layer.local_sets.extend(put.and_then(Base::set).map(|set| set.digest()));
                 self.follows |= !layer.local_sets.is_empty();

@@ -27,8 +27,9 @@ pub(super) enum Side {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Retirement {
     pub stamp: Stamp,
-    /// Whether it has come after the node's next start. That process may have copied the group, and hears only of shared marks.
-    pub is_late: bool,
+    /// Whether a node may hold the group without this mark: a member that was away, or the retired node's next process, if that has
+    /// started before the farewell came. These hear only of shared marks.
+    pub may_be_missed: bool,
 }
 
 /// What a node knows of the edits of one group. It may hold no view of the group.

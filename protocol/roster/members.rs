@@ -37,6 +37,7 @@ impl Rosters {
         }
         self.review_vacancies(&nid, groups);
         self.remind_of_deletions(&nid);
+        self.remind_of_retirements(&nid, groups);
     }
 
     /// Brings the place of a peer in `all` up to date with the roster of that group. Returns whether the peer is expelled.
