@@ -85,7 +85,9 @@ pub(crate) fn create_state(state: &NodeState, owned: Owned) -> Option<SharedMemb
             let given = state.groups.borrow().get(&Gid::all()).unwrap_or_default();
             // a stand-in that only says farewell for a lost node is acquainted, founds nothing, and needs no id
             let is_stand_in = state.acquainted.is_some() && state.founded.borrow().is_empty();
-            if given.len() > 1 && state.returning.is_none() && !is_stand_in {
+            // a former process may have ended before it stored its id or heard from a member
+            let has_met_nobody = state.returning.as_ref().is_none_or(|returning| returning.lives.is_empty());
+            if given.len() > 1 && has_met_nobody && !is_stand_in {
                 swim.take_cluster(ClusterId::of_members(given.digest()));
             }
             Some(Rc::new(Published::owned(MembershipState::new(swim, state, owned))))
