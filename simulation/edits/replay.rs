@@ -313,7 +313,15 @@ impl<'a> Replay<'a> {
                         .iter()
                         .any(|order| !order.change.is_put() || order.extent == Extent::Narrowed))
         };
-        sets.len() > 1 || self.nodes().any(is_dropped)
+        sets.len() > 1 || self.nodes().any(|member| is_dropped(member) || self.may_still_hide(caller, member))
+    }
+
+    /// Whether a node has removed a member locally, and may not have heard of the start with which that member has returned.
+    fn may_still_hide(&self, caller: usize, member: usize) -> bool {
+        let mut last = self.intent.last(caller, member).into_iter();
+        last.any(|order| order.extent == Extent::Local && matches!(order.change, GroupChange::Rem { .. }))
+            && self.intent.declarations[member].is_some()
+            && !self.cluster.hosts[caller].heard.contains(&member)
     }
 
     /// Whether a call replaces a shared put by the set that its node has just put locally, as the course does.
