@@ -50,8 +50,18 @@ impl Statuses {
                 && statuses.contains_key(dead)
                 && !pending(statuses)
                 && !history.exempts(Exemption::OverlayMayBeCut, may_be_apart())
+                && !self.refuses(net, history, node, *other)
         };
         !history.demands.contains(&Demand::Liveness) || !self.0.iter().any(knows)
+    }
+
+    /// Whether a node refuses another one for its clock: its own is far behind, and it has heard from no peer that could correct it.
+    fn refuses(&self, net: &Net, history: &History, node: usize, other: usize) -> bool {
+        let own = net.addr(node).nid();
+        let mut peers = self.0.get(&node).into_iter().flatten().filter(|(nid, _)| **nid != own);
+        peers.all(|(_, status)| matches!(status, Status::Pending | Status::Unreachable))
+            && net.clock_offset(other) - net.clock_offset(node) > HOUR_MILLIS
+            && refuses_others(net, history, node)
     }
 
     /// Whether two nodes have never heard of each other, and only dead nodes connect them in the overlay. One of them may remember a former
