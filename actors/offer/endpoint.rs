@@ -136,6 +136,10 @@ impl Endpoint {
         Endpoint { caller: self.caller.as_ref().map(|caller| caller.with_deadline(deadline)), to: self.to.clone() }
     }
 
+    pub(super) fn despite_drain(&self) -> Endpoint {
+        Endpoint { caller: self.caller.as_ref().map(Caller::despite_drain), to: self.to.clone() }
+    }
+
     pub(super) fn with_method(&self, method: &str) -> Endpoint {
         Endpoint {
             caller: self.caller.clone(),

@@ -116,7 +116,9 @@ impl Chooser {
     /// Sends a message to the member of an attempt.
     pub(super) fn call<M: RemoteMessage>(&self, attempt: &Try<'_, Endpoint>, payload: &mut Payload<M>) -> Calling<M> {
         let hurried = attempt.time_left.or(self.deadline).map(|time| attempt.address.with_deadline(time));
-        hurried.as_ref().unwrap_or(attempt.address).call(payload)
+        let address = hurried.as_ref().unwrap_or(attempt.address);
+        let continued = attempt.continues_call.then(|| address.despite_drain());
+        continued.as_ref().unwrap_or(address).call(payload)
     }
 
     /// Chooses the member for a one-way message. Another one is chosen if this node's actor has stopped.

@@ -66,6 +66,7 @@ pub(crate) struct Attempts<'a, A> {
     began: Instant,
     deadline: Instant,
     has_waited: bool,
+    is_accepted: bool,
     /// The last member is apart, because most calls have only one.
     earlier: Vec<Nid>,
     last: Option<Nid>,
@@ -78,6 +79,8 @@ pub(crate) struct Try<'a, A> {
     pub address: &'a A,
     /// `None` if the call still has its whole time.
     pub time_left: Option<Duration>,
+    /// Whether it continues a call that its node has accepted, so that a drain lets it pass.
+    pub continues_call: bool,
     timing: Option<Timing<'a>>,
     under_way: UnderWay,
 }
@@ -101,6 +104,7 @@ impl<'a, A> Attempts<'a, A> {
             began,
             deadline,
             has_waited: search.has_waited,
+            is_accepted: search.is_accepted,
             earlier: Vec::new(),
             last: None,
             failure: None,
@@ -125,10 +129,12 @@ impl<'a, A> Attempts<'a, A> {
             }
         };
         self.last = Some(member.provider.key);
+        let is_later = self.has_waited || !self.earlier.is_empty();
         Ok(Try {
             provider: &member.provider,
             address: &member.address,
-            time_left: (self.has_waited || !self.earlier.is_empty()).then(|| gauges.time.clock.until(self.deadline)),
+            time_left: is_later.then(|| gauges.time.clock.until(self.deadline)),
+            continues_call: is_later && self.is_accepted,
             timing: offering
                 .balancer(choice)
                 .map(|balancer| balancer.time(gauges, member.candidate(), offering.members.len())),

@@ -7,7 +7,7 @@
 //!
 //! No message that may have run waits here.
 
-use std::{sync::Arc, time::Duration};
+use std::{future::ready, sync::Arc, time::Duration};
 
 use chinwag_protocol::call::{CallError, Client, ErrorKind, Performed, Remote};
 use futures_util::future::{BoxFuture, OptionFuture};
@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{
     limits::limiter::client_of,
-    runtime::{errors::stopping, time_limit::TimeLimit},
+    runtime::{errors::stopping, time_limit::TimeLimit, work::WorkToken},
     telemetry::reports::MessageKind,
     wiring::{
         caller::Caller,
@@ -55,7 +55,7 @@ impl<A> Offering<A> {
         use ErrorKind::{NoOffer, Stopping, UnknownService, Unreachable};
         let is_gone =
             why.performed() == Performed::No && matches!(why.kind, NoOffer | Stopping | UnknownService | Unreachable);
-        if is_gone && !wiring.stage.refuses_sends() { self.next_vacancy(wiring) } else { None }
+        if is_gone && !wiring.stage.has_ended() { self.next_vacancy(wiring) } else { None }
     }
 
     fn next_vacancy(&self, wiring: &Arc<NodeWiring>) -> Option<Box<Vacancy>> {
@@ -75,7 +75,6 @@ impl Vacancy {
         deadline: Instant,
         refusal: Option<CallError>,
     ) -> Result<(), CallError> {
-        caller.refuse_new_work()?;
         let wiring = caller.wiring();
         let clock = wiring.time.clock;
         let name = format!("the singleton {} of {}", self.remote.service, self.remote.gid);
@@ -175,11 +174,17 @@ pub(crate) struct InstanceSearch<'a> {
     /// The vacancy and the error after an attempt that was refused.
     refused: Option<(Box<Vacancy>, Box<CallError>)>,
     pub has_waited: bool,
+    /// Whether the call began before its node refused new work. Its further attempts are no new work then.
+    pub is_accepted: bool,
+    /// Makes a drain wait between two attempts, too.
+    _work: Option<WorkToken>,
 }
 
 impl<'a> InstanceSearch<'a> {
     pub(crate) fn new(caller: &'a Caller, limit: TimeLimit) -> InstanceSearch<'a> {
-        InstanceSearch { caller, limit, refused: None, has_waited: false }
+        let _work = caller.delay_drain();
+        let is_accepted = !caller.wiring().stage.refuses_sends();
+        InstanceSearch { caller, limit, refused: None, has_waited: false, is_accepted, _work }
     }
 
     /// Returns the wait that comes before the next attempt, if there is one. The members have to be read again after it.
@@ -192,12 +197,17 @@ impl<'a> InstanceSearch<'a> {
             None => (offering.vacancy(self.caller.wiring())?, None),
         };
         self.has_waited = true;
+        if !self.is_accepted
+            && let Err(why) = self.caller.refuse_new_work()
+        {
+            return Some(Box::pin(ready(Err(why))));
+        }
         Some(Box::pin(vacancy.wait(self.caller, self.limit.instant(), refusal)))
     }
 
     /// Notes how the attempts have ended. Returns whether the call waits for the next instance.
     pub(crate) fn goes_on<A>(&mut self, offering: &Offering<A>, error: Option<&CallError>) -> bool {
-        let Some(why) = error else { return false };
+        let Some(why) = error.filter(|_| self.is_accepted) else { return false };
         self.refused =
             offering.vacancy_after(self.caller.wiring(), why).map(|vacancy| (vacancy, Box::new(why.clone())));
         self.refused.is_some()

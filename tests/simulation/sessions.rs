@@ -8,7 +8,7 @@ use std::{
 };
 
 use actix::{Actor, AsyncContext as _, Context, Handler, Message, WrapFuture as _};
-use chinwag::{Down, GroupAddr, Node, NodeHandle, Offer, RemoteAddr, takes};
+use chinwag::{Down, ErrorKind, GroupAddr, Node, NodeHandle, Offer, RemoteAddr, takes};
 use chinwag_simulation::{Net, Simulation};
 use futures_util::future::{join, join_all};
 use serde::{Deserialize, Serialize};
@@ -164,6 +164,30 @@ fn a_rolling_restart_fails_no_call_on_a_singleton_and_keeps_its_messages_in_orde
             assert_eq!(net.state::<Player>().numbers(), Vec::from_iter(0..300));
         });
     }
+}
+
+#[test]
+fn a_drain_waits_for_its_own_calls_that_wait_for_the_next_singleton_and_refuses_new_ones() {
+    on_nodes(3, async |net| {
+        let chief = Player::default();
+        for node in [0, 1] {
+            chief.stand(&net, node).await;
+            net.advance(2 * SECOND).await;
+        }
+        let address = players(&net, 2, "chief").any();
+        net.drain(0);
+        net.advance(SECOND / 2).await;
+        let (earlier, later) = join(address.send(Turn::Work(1, 0)), async {
+            net.drain(2);
+            net.advance(SECOND / 5).await;
+            assert!(chief.numbers().is_empty());
+            address.send(Turn::Work(2, 0)).await
+        })
+        .await;
+        assert_eq!(earlier, Ok(()));
+        assert_eq!(later.unwrap_err().kind, ErrorKind::Stopping);
+        assert_eq!(chief.numbers(), [1]);
+    });
 }
 
 #[test]
