@@ -86,6 +86,8 @@ pub(crate) struct Saving {
     is_failing: Cell<bool>,
     /// Whether the write under way has taken too long. Messages still wait for it, because it may succeed.
     is_hanging: Cell<bool>,
+    /// Whether the last batch has been written, and the storage is closed.
+    has_finished: Cell<bool>,
 }
 
 impl Saving {
@@ -107,6 +109,7 @@ impl Saving {
             frozen: Cell::new(false),
             is_failing: Cell::new(false),
             is_hanging: Cell::new(false),
+            has_finished: Cell::new(false),
         }
     }
 
@@ -259,7 +262,8 @@ impl Saving {
             }
             Err(why) => {
                 self.recorder.borrow_mut().put_back(batch.to_vec());
-                if !self.is_failing.replace(true) {
+                // the actors outlive the storage by a moment
+                if !self.is_failing.replace(true) && !self.has_finished.get() {
                     log::error!(
                         target: "chinwag::data", cause:% = why;
                         "the state of this node cannot be saved: {why}; it tries again every second, and runs on meanwhile"
@@ -322,6 +326,7 @@ impl Saving {
                 self.performing.get()
             );
         }
+        self.has_finished.set(true);
         self.storage.close().await;
     }
 
