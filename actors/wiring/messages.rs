@@ -15,7 +15,7 @@ use chinwag_protocol::{
     peer,
     roster::{Edit, Order, Stamp},
     rumor::Urgency,
-    swim::{Input, Statement},
+    swim::{Input, Statement, Status},
     value::{Function, Text, Value},
 };
 use futures_util::future::BoxFuture;
@@ -328,10 +328,10 @@ pub(crate) enum Observed {
     Stop(Stamp),
 }
 
-/// Asks which members have never answered anybody, although they were asked.
+/// Asks which peers have a status.
 #[derive(Debug, Message)]
 #[rtype(result = "BTreeSet<Nid>")]
-pub(crate) struct Unreachable;
+pub(crate) struct PeersWith(pub Status);
 
 /// Asks for the latest life of any member, this node included.
 #[derive(Debug, Message)]

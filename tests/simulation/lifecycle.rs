@@ -676,7 +676,7 @@ fn a_node_that_drains_with_a_delay_is_not_ready_and_serves_until_that_is_over() 
 fn a_node_that_has_left_sends_no_rumor_until_it_is_back() {
     in_virtual_time(async |testbed| {
         let nodes = cluster(&testbed, 3).await;
-        let send = async || nodes[2].group("web").gossip().send(("sid",), &chinwag::Remote::new("status", "get")).await;
+        let send = async || nodes[2].group("web").gossip().send(("sid",), &Remote::new("status", "get")).await;
         nodes[2].call(Gid::local(), "membership", "leave", ()).await.unwrap();
         assert_eq!(kind(send().await), ErrorKind::UnknownGroup);
         nodes[2].call(Gid::local(), "membership", "rejoin", ()).await.unwrap();
@@ -690,7 +690,7 @@ fn a_deadline_of_comm_send_that_is_no_time_is_refused() {
     in_virtual_time(async |testbed| {
         let node = start(&testbed, 1, 1, &[]);
         let send = async |deadline: Value| {
-            let remote = chinwag::Remote::new("status", "get").on(at(1)).to_value();
+            let remote = Remote::new("status", "get").on(at(1)).to_value();
             node.call(Gid::local(), "comm", "send", (["sid"], remote, object([("deadline", deadline)]))).await
         };
         for bad in [Value::from("5s"), Value::from(-1), Value::from(0), Value::from(f64::NAN)] {
@@ -711,6 +711,29 @@ impl Part for Lingering {
 }
 
 #[test]
+fn a_call_on_all_members_leaves_out_one_that_has_left_and_closed_its_port_before_the_call_arrives() {
+    let run = Simulation::realistic(1).nodes(3).run(async |net| {
+        for node in 0..3 {
+            net.node(node).offer(Sink::default().offer("sink")).await.unwrap();
+        }
+        net.advance(Duration::from_secs(5)).await;
+        let sinks = town(&net, 0).actor::<Note>("sink", "note");
+        net.lag(0, 2, Duration::from_secs(2));
+        // the call waits behind this message
+        sinks.on(&net.addr(2)).do_send(Note(0, Vec::new())).unwrap();
+        let all = sinks.all();
+        let (reply, ()) = tokio::join!(all.send(Note(1, Vec::new())), async {
+            net.stop(2);
+            net.advance(Duration::from_secs(1)).await;
+            net.heal();
+        });
+        let reply = reply.unwrap();
+        assert_eq!((reply.values.len(), reply.errors), (2, [].into()));
+    });
+    run.unwrap();
+}
+
+#[test]
 fn a_call_on_all_members_leaves_out_one_that_drains_only_once_it_has_left() {
     for (hand_over, refusals) in [(300, 0), (4_000, 1)] {
         let run = Simulation::realistic(1).nodes(3).run(async |net| {
@@ -720,13 +743,13 @@ fn a_call_on_all_members_leaves_out_one_that_drains_only_once_it_has_left() {
             net.node(2).add_part("lingering", Lingering(Duration::from_millis(hand_over))).await.unwrap();
             net.advance(Duration::from_secs(5)).await;
             net.drain(2);
-            let ping = chinwag::Remote::new("status", "get").on(net.addr(2));
+            let ping = Remote::new("status", "get").on(net.addr(2));
             until("it refuses calls", async || net.node(0).comm().send(("sid",), &ping).await.is_err()).await;
 
             let group = net.node(0).group(GROUP);
             let errors = tokio::join!(
                 async { group.call_each::<String>("status", "get", ("sid",)).await.unwrap().errors },
-                async { group.comm().send(("sid",), &chinwag::Remote::new("status", "get")).await.unwrap().errors },
+                async { group.comm().send(("sid",), &Remote::new("status", "get")).await.unwrap().errors },
                 async { group.status().counts().await.unwrap().errors },
                 async { group.actor::<Note>("sink", "note").all().send(Note(0, Vec::new())).await.unwrap().errors },
             );
