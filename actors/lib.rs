@@ -59,7 +59,7 @@
 //! gossip               Observed; Configuration; SetFanout         membership; groups; gossip
 //! membership           Broadcast, StatedHashes, Enter; Merge      gossip; groups
 //! group services       Members, Configuration; Broadcast          groups; gossip
-//!                      NameAndChance; PeersWith                   routes; membership
+//!                      NameAndChance; Unreachable                 routes; membership
 //! lifecycle            Ready; RemoveGroup, Close; Deleted         the group's supervisor; routes; gossip
 //! a group's supervisor AddGroup                                   routes
 //! the first sender     StartService                               routes, which starts groups or comm

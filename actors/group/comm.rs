@@ -24,7 +24,7 @@ use crate::{
     cluster::providers::has_tags,
     outbound::{
         fan_out::{LARGE_ANSWER, call_all_members, reduce_members},
-        leavers::omit_leavers,
+        leavers::Leavers,
     },
     request::{arguments::message_and_remote, options},
     service::{AnyService, Scope, Service},
@@ -126,11 +126,11 @@ async fn call_all(
     arguments: Vec<Value>,
 ) -> Result<GroupReply, CallError> {
     let caller = patient(scope);
-    let end = caller.time_limit().instant();
+    let leavers = Leavers::from_now(&caller);
     let answers = call_all_members(&caller, scope.gid(), members, remote, arguments).await?;
     let mut replies = record_all(scope, members, answers).await;
     if !replies.values.is_empty() {
-        omit_leavers(&caller, scope.gid(), end, &mut replies.errors).await;
+        leavers.omit(scope.gid(), &mut replies.errors).await;
     }
     Ok(replies)
 }

@@ -16,7 +16,7 @@ use crate::{
     cluster::providers::check_for_many,
     outbound::{
         fan_out::{call_all_members, call_members},
-        leavers::omit_leavers,
+        leavers::Leavers,
     },
     wiring::caller::Caller,
 };
@@ -181,7 +181,7 @@ impl Group {
     ) -> Result<GroupReply<T>, CallError> {
         let members = self.caller.members_to_call(self.gid()?).await?;
         let remote = Remote::new(service, method);
-        let end = self.caller.time_limit().instant();
+        let leavers = Leavers::from_now(&self.caller);
         let mut answers =
             call_all_members(&self.caller, self.gid()?, &members, &remote, arguments.into_arguments()?).await?;
         let mut replies = GroupReply::default();
@@ -189,7 +189,7 @@ impl Group {
             replies.insert(sid, reply.and_then(|answer| answer.read()));
         }
         if !replies.values.is_empty() {
-            omit_leavers(&self.caller, self.gid()?, end, &mut replies.errors).await;
+            leavers.omit(self.gid()?, &mut replies.errors).await;
         }
         Ok(replies)
     }

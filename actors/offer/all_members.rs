@@ -25,7 +25,7 @@ use crate::{
         arguments::MAX_CONCURRENT_CALLS,
         choice::{Offerer, Offering, without_membership},
         fan_out::{call_all_members, or_else_directly},
-        leavers::omit_leavers,
+        leavers::Leavers,
     },
     wiring::reading::reading,
 };
@@ -91,14 +91,14 @@ impl<M: RemoteMessage> AllMembers<M> {
         let is_large =
             offering.members.len() > self.0.0.caller.wiring().settings.most_direct && offering.unknown.is_empty();
         let actor = &self.0.0;
-        let end = actor.caller.time_limit().instant();
+        let leavers = Leavers::from_now(&actor.caller);
         let mut replies = if is_large && message.bytes().len() <= MAX_RELAYED {
             self.send_down_a_tree(&offering, message).await?
         } else {
             Self::ask_each(&offering, &message)?.all().await
         };
         if !replies.values.is_empty() {
-            omit_leavers(&actor.caller, actor.gid()?, end, &mut replies.errors).await;
+            leavers.omit(actor.gid()?, &mut replies.errors).await;
         }
         Ok(replies)
     }

@@ -15,7 +15,7 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 
-use super::{arguments::calls_at_once, leavers::omit_leavers, tree::Branches};
+use super::{arguments::calls_at_once, leavers::Leavers, tree::Branches};
 use crate::{
     cluster::providers::{OwnNames, check_for_many},
     wiring::{
@@ -119,7 +119,7 @@ pub(crate) async fn reduce_members(
     arguments: Vec<Value>,
     reduce: Reduce,
 ) -> Result<Aggregate<Value>, CallError> {
-    let end = caller.time_limit().instant();
+    let leavers = Leavers::from_now(caller);
     let mut brought = bring(caller, gid, group, remote, arguments, Some(reduce)).await?;
     let mut errors = BTreeMap::new();
     let mut values = Vec::new();
@@ -139,7 +139,7 @@ pub(crate) async fn reduce_members(
         }
     }
     if !values.is_empty() {
-        omit_leavers(caller, gid, end, &mut errors).await;
+        leavers.omit(gid, &mut errors).await;
     }
     Ok(Aggregate { errors, value: reduce.fold(values) })
 }

@@ -1,54 +1,66 @@
 //! Members that leave during a call on their group.
 //!
-//! A node that drains refuses calls for a moment before its farewell. Once that has arrived, the call counts as made after it. So a rolling
-//! restart causes no errors, and the result still has an entry for each node that is a member when the call returns.
+//! A node that drains refuses calls for a moment before its farewell. Once that has arrived, the call counts as made after it, even if the
+//! node's next process has joined before the call returns. So a rolling restart causes no errors.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use chinwag_protocol::{
-    call::{CallError, ErrorKind, Performed},
+    call::{CallError, ErrorKind},
     identity::{Gid, Sid},
-    swim::Status,
 };
 use tokio::time::Instant;
 
-use crate::wiring::{caller::Caller, messages::PeersWith};
+use crate::wiring::caller::Caller;
 
 /// How long a call waits for a farewell, and how often it looks. Both are guesses: most drains take a fraction of a second.
 const MAX_WAIT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Removes the refusals of stopping members that leave the group well before `end`, the call's deadline. Use it only if some member has
-/// performed the call, which would otherwise look like a success.
-pub(crate) async fn omit_leavers(caller: &Caller, gid: &Gid, end: Instant, errors: &mut BTreeMap<Sid, CallError>) {
-    omit_ended_leavers(caller, gid, errors).await;
-    let wiring = caller.wiring();
-    let is_refusal = |why: &CallError| why.is_refused_as(&ErrorKind::Stopping);
-    if !errors.values().any(is_refusal) || wiring.actors.membership.is_none() || wiring.stage.is_stopping() {
-        return;
-    }
-    let until = wiring.time.now() + MAX_WAIT.min(wiring.time.clock.until(end) / 2);
-    while let Ok(members) = caller.members(gid).await {
-        errors.retain(|sid, why| !is_refusal(why) || members.get(sid.as_str()).is_some());
-        if !errors.values().any(is_refusal) || wiring.time.now() + POLL_INTERVAL > until {
-            return;
-        }
-        wiring.time.clock.sleep(POLL_INTERVAL).await;
-    }
+/// The members that leave during one call.
+pub(crate) struct Leavers<'a> {
+    caller: &'a Caller,
+    began: Duration,
+    deadline: Instant,
 }
 
-/// Removes the errors of members that have left, and closed their ports before the call came. It may have waited behind other messages.
-async fn omit_ended_leavers(caller: &Caller, gid: &Gid, errors: &mut BTreeMap<Sid, CallError>) {
-    if errors.is_empty() {
-        return;
+impl<'a> Leavers<'a> {
+    /// For a call that begins now.
+    pub(crate) fn from_now(caller: &'a Caller) -> Leavers<'a> {
+        Leavers { caller, began: caller.wiring().time.now(), deadline: caller.time_limit().instant() }
     }
-    let wiring = caller.wiring();
-    let Ok(members) = wiring.cluster.views.borrow().get(gid) else { return };
-    let is_gone = |sid: &Sid, why: &CallError| {
-        why.kind == ErrorKind::Unreachable && why.performed() == Performed::No && members.get(sid.as_str()).is_none()
-    };
-    if errors.iter().any(|(sid, why)| is_gone(sid, why)) {
-        let left = wiring.actors.ask_membership(PeersWith(Status::Left)).await.unwrap_or_default();
-        errors.retain(|sid, why| !is_gone(sid, why) || left.iter().all(|nid| nid.sid_of(sid.as_str().len()) != *sid));
+
+    /// Removes the refusals of stopping members that leave the group well before the call's deadline. Use it only if some member has
+    /// performed the call, which would otherwise look like a success.
+    pub(crate) async fn omit(&self, gid: &Gid, errors: &mut BTreeMap<Sid, CallError>) {
+        let wiring = self.caller.wiring();
+        if errors.is_empty() || wiring.actors.membership.is_none() {
+            return;
+        }
+        let is_refusal = |why: &CallError| why.is_refused_as(&ErrorKind::Stopping);
+        let until = wiring.time.now() + MAX_WAIT.min(wiring.time.clock.until(self.deadline) / 2);
+        loop {
+            self.omit_those_that_have_left(errors);
+            if !errors.values().any(is_refusal) {
+                return;
+            }
+            let Ok(members) = self.caller.members(gid).await else { return };
+            errors.retain(|sid, why| !is_refusal(why) || members.get(sid.as_str()).is_some());
+            // nodes that stop together would wait for each other
+            let may_wait = !wiring.stage.is_stopping() && wiring.time.now() + POLL_INTERVAL <= until;
+            if !may_wait || !errors.values().any(is_refusal) {
+                return;
+            }
+            wiring.time.clock.sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// A call that has waited behind other messages finds the port of such a member closed.
+    fn omit_those_that_have_left(&self, errors: &mut BTreeMap<Sid, CallError>) {
+        let left = self.caller.wiring().cluster.standing.left_since(self.began);
+        errors.retain(|sid, why| {
+            let is_refused = why.is_refused_as(&ErrorKind::Stopping) || why.is_refused_as(&ErrorKind::Unreachable);
+            !is_refused || left.iter().all(|nid| nid.sid_of(sid.as_str().len()) != *sid)
+        });
     }
 }

@@ -15,7 +15,7 @@ use chinwag_protocol::{
     peer,
     roster::{Edit, Order, Stamp},
     rumor::Urgency,
-    swim::{Input, Statement, Status},
+    swim::{Input, Statement},
     value::{Function, Text, Value},
 };
 use futures_util::future::BoxFuture;
@@ -328,10 +328,10 @@ pub(crate) enum Observed {
     Stop(Stamp),
 }
 
-/// Asks which peers have a status.
+/// Asks which members have never answered anybody, although they were asked.
 #[derive(Debug, Message)]
 #[rtype(result = "BTreeSet<Nid>")]
-pub(crate) struct PeersWith(pub Status);
+pub(crate) struct Unreachable;
 
 /// Asks for the latest life of any member, this node included.
 #[derive(Debug, Message)]

@@ -1,24 +1,41 @@
 //! [`Standing`]: what the membership publishes of this node's place in its cluster.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, AtomicU64, Ordering},
+use std::{
+    collections::VecDeque,
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+    time::Duration,
 };
+
+use chinwag_protocol::identity::Nid;
 
 use super::group_changes::GroupChanges;
 use crate::runtime::owner::Owner;
+
+/// The most farewells that are kept for the calls under way. A guess: more than arrive during one call.
+const MAX_FAREWELLS: usize = 1_024;
 
 /// This node's place in its cluster. The membership owns it.
 pub(crate) struct Standing {
     life: AtomicU64,
     joined: AtomicBool,
     unheard: AtomicBool,
+    /// The members that have left, each with the time of that news. The latest is last.
+    farewells: Mutex<VecDeque<(Duration, Nid)>>,
     changes: Arc<GroupChanges>,
 }
 
 impl Standing {
     pub(crate) fn new(life: u64, has_joined: bool, changes: Arc<GroupChanges>) -> Standing {
-        Standing { life: life.into(), joined: has_joined.into(), unheard: false.into(), changes }
+        Standing {
+            life: life.into(),
+            joined: has_joined.into(),
+            unheard: false.into(),
+            farewells: Mutex::default(),
+            changes,
+        }
     }
 
     /// Returns the life that the node states.
@@ -41,6 +58,12 @@ impl Standing {
     pub(crate) fn has_unheard(&self) -> bool {
         self.unheard.load(Ordering::Relaxed)
     }
+
+    /// Returns the members that have left since a time of this node. They may be back.
+    pub(crate) fn left_since(&self, time: Duration) -> Vec<Nid> {
+        let farewells = self.farewells.lock().unwrap_or_else(PoisonError::into_inner);
+        farewells.iter().rev().take_while(|(at, _)| *at >= time).map(|(_, member)| *member).collect()
+    }
 }
 
 impl Owner<Standing> {
@@ -54,6 +77,14 @@ impl Owner<Standing> {
         if self.joined.swap(has_joined, Ordering::AcqRel) != has_joined {
             self.changes.report();
         }
+    }
+
+    pub(crate) fn note_farewell(&self, now: Duration, member: Nid) {
+        let mut farewells = self.farewells.lock().unwrap_or_else(PoisonError::into_inner);
+        if farewells.len() == MAX_FAREWELLS {
+            farewells.pop_front();
+        }
+        farewells.push_back((now, member));
     }
 
     pub(crate) fn set_unheard(&self, has_unheard: bool) {

@@ -734,6 +734,35 @@ fn a_call_on_all_members_leaves_out_one_that_has_left_and_closed_its_port_before
 }
 
 #[test]
+fn a_slow_call_on_all_members_leaves_out_one_that_has_left_even_if_it_is_back_or_the_caller_drains() {
+    let sequels: [fn(&Net); 2] = [|net| net.restart(2), |net| net.drain(0)];
+    for sequel in sequels {
+        let run = Simulation::realistic(1).nodes(3).seeds([1]).run(async |net| {
+            let slow = Sink::default();
+            net.node(1).offer(slow.offer("sink")).await.unwrap();
+            net.node(2).offer(Sink::default().offer("sink")).await.unwrap();
+            net.node(2).add_part("lingering", Lingering(Duration::from_millis(300))).await.unwrap();
+            net.advance(Duration::from_secs(5)).await;
+            net.drain(2);
+            let ping = Remote::new("status", "get").on(net.addr(2));
+            until("it refuses calls", async || net.node(0).comm().send(("sid",), &ping).await.is_err()).await;
+
+            let sinks = town(&net, 0).actor::<Note>("sink", "note");
+            slow.pause(3_000);
+            sinks.on(&net.addr(1)).send(Note(0, Vec::new())).await.unwrap();
+            let all = sinks.all();
+            let (reply, ()) = tokio::join!(all.send(Note(1, Vec::new())), async {
+                net.advance(Duration::from_secs(1)).await;
+                sequel(&net);
+            });
+            let reply = reply.unwrap();
+            assert_eq!((reply.values.len(), reply.errors), (1, [].into()));
+        });
+        run.unwrap();
+    }
+}
+
+#[test]
 fn a_call_on_all_members_leaves_out_one_that_drains_only_once_it_has_left() {
     for (hand_over, refusals) in [(300, 0), (4_000, 1)] {
         let run = Simulation::realistic(1).nodes(3).run(async |net| {

@@ -31,7 +31,7 @@ use crate::{
     },
     wiring::{
         caller::Caller,
-        messages::{Enter, Farewell, GroupChanged, Inputs, LatestLife, Observed, PeersWith, Subscribe},
+        messages::{Enter, Farewell, GroupChanged, Inputs, LatestLife, Observed, Subscribe, Unreachable},
         state::NodeState,
     },
 };
@@ -507,13 +507,13 @@ impl Handler<Observed> for Membership {
     }
 }
 
-impl Handler<PeersWith> for Membership {
-    type Result = actix::MessageResult<PeersWith>;
+impl Handler<Unreachable> for Membership {
+    type Result = actix::MessageResult<Unreachable>;
 
-    fn handle(&mut self, PeersWith(wanted): PeersWith, _: &mut Context<Membership>) -> Self::Result {
+    fn handle(&mut self, _: Unreachable, _: &mut Context<Membership>) -> Self::Result {
         let membership = self.membership.borrow();
-        let peers = membership.swim.peers().filter(|(_, status, _)| *status == wanted);
-        actix::MessageResult(peers.map(|(nid, _, _)| nid).collect())
+        let unreachable = membership.swim.peers().filter(|(_, status, _)| *status == Status::Unreachable);
+        actix::MessageResult(unreachable.map(|(nid, _, _)| nid).collect())
     }
 }
 

@@ -73,6 +73,7 @@ impl Membership {
                 }
             }
             MemberEvent::Left { peer, incarnation } => {
+                membership.owned.standing.note_farewell(self.handle.caller.wiring().time.now(), peer);
                 if let Some(peer) = named(peer, incarnation) {
                     review(self.handle.caller.wiring(), &peer.node, Hint::Farewell);
                     membership.notify(Event::Left(peer));
