@@ -201,7 +201,12 @@ pub(crate) fn offered_in(known: &KnownFacts, members: &Group, gid: &Gid) -> BTre
 
 /// Whether any node says that it offers an actor of this name, everywhere or in this group, or that it can run it as a singleton.
 pub(crate) fn is_offered(known: &KnownFacts, gid: &Gid, name: &str) -> bool {
-    let keys = [offer_key(name), offer_key(&name_in(gid, name)), candidate_key(gid, name).into()];
+    let keys = [
+        offer_key(name),
+        offer_key(&name_in(gid, name)),
+        candidate_key(gid, name).into(),
+        incumbency_key(gid, name).into(),
+    ];
     known.members.values().any(|member| keys.iter().any(|key| member.entries.contains_key(key)))
 }
 

@@ -28,6 +28,7 @@ use chinwag_protocol::{
     value::{Text, Value},
 };
 use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
+use tokio::sync::oneshot;
 
 use super::{
     definition::AnyOffer,
@@ -156,8 +157,9 @@ impl Candidate {
         }
     }
 
-    /// Runs until the node resigns or ends.
-    pub(super) async fn keep(mut self, candidacy: Arc<Offered>) {
+    /// Runs until the node resigns or ends. Drops `stated` once the node's facts say whether it is a candidate.
+    pub(super) async fn keep(mut self, candidacy: Arc<Offered>, stated: oneshot::Sender<()>) {
+        let mut stated = Some(stated);
         let mut facts = self.wiring.cluster.facts.changes();
         let mut groups = self.wiring.cluster.group_changes.subscribe();
         let mut phases = self.wiring.stage.subscribe();
@@ -168,6 +170,7 @@ impl Candidate {
                 log::warn!(target: "chinwag::offers", "the singleton {}: {why}", self.key);
                 POLL_INTERVAL
             });
+            drop(stated.take());
             tokio::select! {
                 biased;
                 () = candidacy.withdrawn() => break,

@@ -11,6 +11,7 @@ use chinwag_protocol::{
     singleton,
     value::Text,
 };
+use tokio::sync::oneshot;
 
 use super::{
     candidate::{Candidate, ReportedTerms, TermSlot},
@@ -246,7 +247,8 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
         self
     }
 
-    /// Makes this node one of those that can run the actor. It starts the actor when it is its turn.
+    /// Makes this node one of those that can run the actor. It starts the actor when it is its turn. Once this has returned,
+    /// the node's messages for the actor wait for an instance.
     ///
     /// # Errors
     /// [`ErrorKind::UnknownGroup`], [`ErrorKind::BadArgument`] if this node is not in the group or a name is not valid,
@@ -285,11 +287,15 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
             return Err(CallError::new(ErrorKind::Reserved, why));
         }
         let candidate = Candidate::new(wiring.clone(), gid, offer, term, min_members);
+        let (stated, is_stated) = oneshot::channel();
         let start = move || -> (Arc<Offered>, Box<dyn Fn()>) {
             let candidacy = Arc::new(Offered::new(name, Vec::new(), Box::new(|| true)));
-            crate::runtime::task::spawn(candidate.keep(candidacy.clone()));
+            crate::runtime::task::spawn(candidate.keep(candidacy.clone(), stated));
             (candidacy, Box::new(|| {}))
         };
-        wiring.actors.routes.deliver(AddOffer(Box::new(start))).await?
+        wiring.actors.routes.deliver(AddOffer(Box::new(start))).await??;
+        // nothing is sent, and the channel closes
+        let _ = is_stated.await;
+        Ok(())
     }
 }

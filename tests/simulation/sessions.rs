@@ -191,6 +191,19 @@ fn a_drain_waits_for_its_own_calls_that_wait_for_the_next_singleton_and_refuses_
 }
 
 #[test]
+fn messages_wait_for_a_singleton_whose_only_candidate_is_still_joining() {
+    let run = Simulation::realistic(1).nodes(2).seeds([0]).run(async |net| {
+        net.restart(1);
+        let chief = Player::default();
+        chief.stand(&net, 1).await;
+        players(&net, 1, "chief").any().do_send(Turn::Work(1, 0)).unwrap();
+        net.node(1).group(net.group()).call_untyped("chief", "turn", (Turn::Work(2, 0),)).await.unwrap();
+        assert_eq!(chief.numbers(), [1, 2]);
+    });
+    run.unwrap();
+}
+
+#[test]
 fn a_singleton_moves_in_time_although_another_actor_holds_up_the_drain() {
     on_nodes(2, async |net| {
         let chief = Player::default();
