@@ -16,7 +16,7 @@ use futures_util::{
 
 use super::{
     endpoint::Endpoint,
-    group::{GroupActor, pack},
+    group::{GroupActor, Needs, pack},
     receiver::RemoteMessage,
 };
 use crate::{
@@ -84,7 +84,7 @@ impl<M: RemoteMessage> AllMembers<M> {
     /// # Ok(()) });
     /// ```
     pub async fn send(&self, message: M) -> Result<GroupReply<M::Result>, CallError> {
-        self.0.0.caller.until_members_are_known(self.0.0.gid()?).await?;
+        self.0.0.until_known(Needs::AllMembers).await?;
         let offering = self.0.0.offering()?;
         offering.check_for_all(&self.0.0.caller.wiring().cluster, &message)?;
         let message = pack(&message)?;
@@ -163,6 +163,7 @@ impl<M: RemoteMessage> AllMembers<M> {
     /// # Ok(()) });
     /// ```
     pub async fn ask(&self, message: M) -> Result<Answers<M::Result>, CallError> {
+        self.0.0.until_known(Needs::AllMembers).await?;
         let offering = self.0.0.offering()?;
         offering.check_for_all(&self.0.0.caller.wiring().cluster, &message)?;
         Self::ask_each(&offering, &pack(&message)?)

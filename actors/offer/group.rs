@@ -48,6 +48,15 @@ enum RumorForm {
     Value(Value),
 }
 
+/// What a node has to know before it sends a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Needs {
+    /// One member that takes it.
+    AnyMember,
+    /// The whole group, as for the owner of a key.
+    AllMembers,
+}
+
 /// An actor that members of a group offer, as one address for messages of the type `M`. Returned by [`Group::actor`].
 ///
 /// The node knows which members offer the actor, so a message costs one call. Keep the address, or clones of it, because it also
@@ -143,11 +152,27 @@ impl ActorInGroup {
         self.known_offering().map_or_else(|| self.find_offering(), Ok)
     }
 
-    /// The members for a call. If the actor is a singleton, this waits for an instance.
+    /// Whether this node is still joining, and knows too few members for a message.
+    fn lacks_members(&self, needs: Needs) -> bool {
+        let knows_one = || self.offering().is_ok_and(|offering| offering.check_method().is_ok());
+        self.caller.is_joining() && (needs == Needs::AllMembers || !knows_one())
+    }
+
+    /// Waits until this node knows the members that a message needs.
+    pub(super) async fn until_known(&self, needs: Needs) -> Result<(), CallError> {
+        if self.lacks_members(needs) { self.caller.until_members_are_known(self.gid()?).await } else { Ok(()) }
+    }
+
+    /// The members for a call. This waits while the node is joining, and for the instance of a singleton.
     pub(super) async fn offering_for(
         &self,
+        needs: Needs,
         search: &mut InstanceSearch<'_>,
     ) -> Result<Arc<Offering<Endpoint>>, CallError> {
+        if self.lacks_members(needs) {
+            let caller = self.caller.with_deadline(self.caller.wiring().time.clock.until(search.begin_waiting()));
+            Box::pin(async move { caller.until_members_are_known(self.gid()?).await }).await?;
+        }
         let offering = self.offering()?;
         let Some(pause) = search.pause(&offering) else { return Ok(offering) };
         pause.await?;
@@ -249,6 +274,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// ```
     pub async fn gossip(&self, message: M) -> Result<(), CallError> {
         let turn = self.0.take_turn().await;
+        self.0.until_known(Needs::AnyMember).await?;
         let wiring = self.0.caller.wiring();
         let offering = self.0.offering()?;
         let to = (self.0.gid()?, &self.0.name);
@@ -301,6 +327,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// ```
     pub async fn spread(&self, message: M) -> Result<(), CallError> {
         let turn = self.0.take_turn().await;
+        self.0.until_known(Needs::AnyMember).await?;
         let caller = &self.0.caller;
         let offering = self.0.offering()?;
         let to = (self.0.gid()?, &self.0.name);

@@ -69,7 +69,7 @@ impl<M: RemoteMessage + Clone> Idempotent<M> {
         async move {
             let mut search = chooser.search(&actor.0);
             loop {
-                let offering = actor.0.offering_for(&mut search).await?;
+                let offering = actor.0.offering_for(chooser.needs(), &mut search).await?;
                 let attempts = chooser.attempts(&actor.0, &offering, Retry::Idempotent, &search)?;
                 let result = hedge(&chooser, attempts, message.clone()).await;
                 if !search.goes_on(&offering, result.as_ref().err()) {

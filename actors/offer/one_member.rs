@@ -16,7 +16,7 @@ use super::{
     bridge::{FarEnd, bridge},
     calling::{Calling, Payload},
     endpoint::Endpoint,
-    group::{ActorInGroup, GroupActor, pack},
+    group::{ActorInGroup, GroupActor, Needs, pack},
     one_way::{Pause, hold},
     receiver::RemoteMessage,
 };
@@ -68,6 +68,10 @@ impl<M: RemoteMessage> Clone for OneMember<M> {
 impl Chooser {
     fn choice(&self) -> Result<Choice, CallError> {
         self.choice.clone().map_err(Arc::unwrap_or_clone)
+    }
+
+    pub(super) fn needs(&self) -> Needs {
+        if matches!(self.choice, Ok(Choice::Owner(_))) { Needs::AllMembers } else { Needs::AnyMember }
     }
 
     pub(super) const ANY: Chooser = Chooser { choice: Ok(Choice::Any), deadline: None };
@@ -179,6 +183,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     ) -> impl Future<Output = Result<Provider, CallError>> + Send + use<M, K> {
         let OneMember { actor, chooser } = self.by_key(key);
         async move {
+            actor.0.until_known(Needs::AllMembers).await?;
             Ok(actor.0.offering()?.one(Gauges::of(actor.0.caller.wiring()), chooser.choice()?, &[])?.provider.clone())
         }
     }
@@ -218,7 +223,7 @@ impl<M: RemoteMessage> OneMember<M> {
         async move {
             let mut search = chooser.search(&actor.0);
             loop {
-                let offering = actor.0.offering_for(&mut search).await?;
+                let offering = actor.0.offering_for(chooser.needs(), &mut search).await?;
                 let mut attempts = chooser.attempts(&actor.0, &offering, Retry::IfRefused, &search)?;
                 let result = loop {
                     let attempt = match attempts.next() {
@@ -238,6 +243,7 @@ impl<M: RemoteMessage> OneMember<M> {
     }
 
     /// Sends a message and waits for nothing, as [`RemoteRecipient::do_send`] does. It stays with the member that is chosen for it.
+    /// While this node is joining, it chooses among the members that it knows so far. [`tell`](Self::tell) waits for the others.
     ///
     /// # Errors
     /// As [`RemoteRecipient::do_send`], and [`ErrorKind::NoOffer`] if nobody offers the actor.
@@ -251,7 +257,10 @@ impl<M: RemoteMessage> OneMember<M> {
     /// As [`do_send`](Self::do_send).
     pub fn tell(&self, message: M) -> impl Future<Output = Result<(), CallError>> + Send + use<M> {
         let OneMember { actor, chooser } = self.clone();
-        async move { Pause::wait(chooser.tell(&actor.0, message, Pacing::UntilRoom)).await }
+        async move {
+            actor.0.until_known(chooser.needs()).await?;
+            Pause::wait(chooser.tell(&actor.0, message, Pacing::UntilRoom)).await
+        }
     }
 
     /// Returns the address as one of actix, as [`RemoteRecipient::recipient`] does.

@@ -11,10 +11,7 @@ use std::{future::ready, sync::Arc, time::Duration};
 
 use chinwag_protocol::call::{CallError, Client, ErrorKind, Performed, Remote};
 use futures_util::future::{BoxFuture, OptionFuture};
-use tokio::{
-    sync::oneshot,
-    time::{Instant, timeout_at},
-};
+use tokio::{sync::oneshot, time::Instant};
 
 use super::{
     choice::{Choice, Offering},
@@ -23,7 +20,7 @@ use super::{
 };
 use crate::{
     limits::limiter::client_of,
-    runtime::{errors::stopping, time_limit::TimeLimit, work::WorkToken},
+    runtime::{time_limit::TimeLimit, work::WorkToken},
     telemetry::reports::MessageKind,
     wiring::{
         caller::Caller,
@@ -91,22 +88,13 @@ impl Vacancy {
             drop(self.until_filled().await);
             OptionFuture::from(self.waiting.with(OF_NODE, Queue::watch)).await;
         };
-        // The node's thread waits, because that of the caller may have no timers.
-        let (mut say, outcome) = oneshot::channel();
-        wiring.post(Box::pin(async move {
-            let _place = place;
-            tokio::select! {
-                biased;
-                () = say.closed() => {}
-                waited = timeout_at(deadline, filled) => drop(say.send(waited)),
-            }
-        }))?;
-        match outcome.await.map_err(|_| stopping(&"this call"))? {
-            Ok(()) if Instant::now() < deadline => Ok(()),
-            _ => Err(refusal.unwrap_or_else(|| {
-                CallError::new(ErrorKind::NoOffer, format!("no member has started {name} in time"))
-            })),
+        let is_filled = wiring.wait_until(deadline, filled).await?;
+        drop(place);
+        if is_filled && Instant::now() < deadline {
+            return Ok(());
         }
+        Err(refusal
+            .unwrap_or_else(|| CallError::new(ErrorKind::NoOffer, format!("no member has started {name} in time"))))
     }
 
     /// Returns whose share of the room for one-way messages these take.
@@ -187,6 +175,14 @@ impl<'a> InstanceSearch<'a> {
         InstanceSearch { caller, limit, refused: None, has_waited: false, is_accepted, _work }
     }
 
+    /// Begins a wait, which takes from the time of the call. Returns the call's deadline.
+    pub(crate) fn begin_waiting(&mut self) -> Instant {
+        let deadline = self.limit.instant();
+        self.limit = TimeLimit::At(deadline);
+        self.has_waited = true;
+        deadline
+    }
+
     /// Returns the wait that comes before the next attempt, if there is one. The members have to be read again after it.
     pub(crate) fn pause<A>(&mut self, offering: &Offering<A>) -> Option<BoxFuture<'a, Result<(), CallError>>> {
         if offering.succession.is_some() {
@@ -196,13 +192,13 @@ impl<'a> InstanceSearch<'a> {
             Some((vacancy, why)) => (vacancy, Some(*why)),
             None => (offering.vacancy(self.caller.wiring())?, None),
         };
-        self.has_waited = true;
+        let deadline = self.begin_waiting();
         if !self.is_accepted
             && let Err(why) = self.caller.refuse_new_work()
         {
             return Some(Box::pin(ready(Err(why))));
         }
-        Some(Box::pin(vacancy.wait(self.caller, self.limit.instant(), refusal)))
+        Some(Box::pin(vacancy.wait(self.caller, deadline, refusal)))
     }
 
     /// Notes how the attempts have ended. Returns whether the call waits for the next instance.

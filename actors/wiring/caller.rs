@@ -19,7 +19,7 @@ use crate::{
     runtime::{
         errors::{crashed, stopping},
         last_words::are_last_words,
-        time_limit::{TimeLimit, in_time},
+        time_limit::TimeLimit,
         work::WorkToken,
     },
     wiring::{
@@ -213,8 +213,9 @@ impl Caller {
         if !self.is_joining() || gid.is_local() {
             return Ok(());
         }
-        let joined = self.wiring.stage.until(|machine| machine.phase() != Phase::Starting);
-        in_time(self.time_limit(), Box::pin(joined)).await;
+        let wiring = self.wiring.clone();
+        let joined = async move { wiring.stage.until(|machine| machine.phase() != Phase::Starting).await };
+        Box::pin(self.wiring.wait_until(self.time_limit().instant(), joined)).await?;
         if self.is_joining() { Err(self.not_known(&format_args!("the members of {gid}"), "a seed")) } else { Ok(()) }
     }
 

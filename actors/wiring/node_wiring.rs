@@ -16,7 +16,10 @@ use chinwag_protocol::{
     peer,
     value::Value,
 };
-use tokio::sync::mpsc;
+use tokio::{
+    sync::{mpsc, oneshot},
+    time::{Instant, timeout_at},
+};
 use uuid::Uuid;
 
 use super::{
@@ -109,6 +112,27 @@ impl NodeWiring {
             (post, Mutex::new(self.actors.lifecycle.deliver(Keep(posted))))
         });
         posted.send(delivering).map_err(|_| stopping(&"this message"))
+    }
+
+    /// Waits for a future until a deadline, and returns whether it has ended. The node's thread waits, because that of the caller may
+    /// have no timers.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Stopping`] if the node ends.
+    pub(crate) async fn wait_until(
+        &self,
+        deadline: Instant,
+        awaited: impl Future<Output = ()> + Send + 'static,
+    ) -> Result<bool, CallError> {
+        let (mut say, outcome) = oneshot::channel();
+        self.post(Box::pin(async move {
+            tokio::select! {
+                biased;
+                () = say.closed() => {}
+                waited = timeout_at(deadline, awaited) => drop(say.send(waited)),
+            }
+        }))?;
+        Ok(outcome.await.map_err(|_| stopping(&"this call"))?.is_ok())
     }
 
     /// Whether the membership has a node in the cluster.

@@ -763,6 +763,47 @@ fn a_slow_call_on_all_members_leaves_out_one_that_has_left_even_if_it_is_back_or
 }
 
 #[test]
+fn a_node_that_is_joining_gives_no_key_to_its_own_actor() {
+    let run = Simulation::realistic(1).nodes(2).seeds([0]).run(async |net| {
+        let [owner, own] = [Sink::default(), Sink::default()];
+        net.node(0).offer(owner.offer("sink")).await.unwrap();
+        net.node(0).offer(owner.offer("other")).await.unwrap();
+        net.pause(0);
+        net.restart(1);
+        net.node(1).offer(own.offer("sink")).await.unwrap();
+        let sinks = town(&net, 1).actor::<Note>("sink", "note");
+        let others = town(&net, 1).actor::<Note>("other", "note");
+        let note = |number| Note(number, Vec::new());
+
+        // any member will do, so this does not wait
+        sinks.any().send(note(0)).await.unwrap();
+        let kinds = tokio::join!(
+            sinks.by_key(&1).send(note(1)).map(kind),
+            sinks.by_key(&1).tell(note(2)).map(kind),
+            sinks.owner_of(&1).map(kind),
+            async { sinks.all().ask(note(3)).await.err().unwrap().kind },
+            others.any().send(note(4)).map(kind),
+            others.gossip(note(5)).map(kind),
+            others.spread(note(6)).map(kind),
+        );
+        for kind in <[_; 7]>::from(kinds) {
+            assert_eq!(kind, ErrorKind::Busy);
+        }
+        assert_eq!(own.got(), [0]);
+
+        let calls = join_all((10..30).map(|key| sinks.by_key(&key).send(note(key))));
+        let (results, ()) = tokio::join!(calls, async { net.resume(0) });
+        assert!(results.iter().all(Result::is_ok), "{results:?}");
+        assert!(owner.count() > 0);
+        for key in 10..30 {
+            let is_own = sinks.owner_of(&key).await.unwrap().node.is_same_node(&net.addr(1));
+            assert_eq!((own.got().contains(&key), owner.got().contains(&key)), (is_own, !is_own));
+        }
+    });
+    run.unwrap();
+}
+
+#[test]
 fn a_call_on_all_members_leaves_out_one_that_drains_only_once_it_has_left() {
     for (hand_over, refusals) in [(300, 0), (4_000, 1)] {
         let run = Simulation::realistic(1).nodes(3).run(async |net| {
