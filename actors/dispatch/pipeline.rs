@@ -188,11 +188,8 @@ impl Pipeline {
             return Response::Later(Box::pin(async move {
                 let gid = &request.call.gid;
                 if awaits_members {
-                    self.caller
-                        .on_behalf_of(request.origin())
-                        .with_deadline(MAX_DEADLINE)
-                        .until_members_are_known(gid)
-                        .await?;
+                    let caller = self.caller.on_behalf_of(request.origin()).with_deadline(MAX_DEADLINE);
+                    caller.until_members_are_known(gid, caller.time_limit().instant()).await?;
                 }
                 if self.is_unstarted(gid) {
                     self.start_group(gid.clone()).await?;

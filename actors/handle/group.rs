@@ -179,11 +179,12 @@ impl Group {
         method: &str,
         arguments: impl IntoArguments,
     ) -> Result<GroupReply<T>, CallError> {
-        let members = self.caller.members_to_call(self.gid()?).await?;
+        let caller = self.caller.once_joined(self.gid()?).await?;
+        let members = caller.members(self.gid()?).await?;
         let remote = Remote::new(service, method);
-        let leavers = Leavers::from_now(&self.caller);
+        let leavers = Leavers::from_now(&caller);
         let mut answers =
-            call_all_members(&self.caller, self.gid()?, &members, &remote, arguments.into_arguments()?).await?;
+            call_all_members(&caller, self.gid()?, &members, &remote, arguments.into_arguments()?).await?;
         let mut replies = GroupReply::default();
         while let Some((sid, reply)) = answers.next().await {
             replies.insert(sid, reply.and_then(|answer| answer.read()));
@@ -215,11 +216,12 @@ impl Group {
         method: &str,
         arguments: impl IntoArguments,
     ) -> Result<Answers<T>, CallError> {
-        let members = self.caller.members_to_call(self.gid()?).await?;
+        let caller = self.caller.once_joined(self.gid()?).await?;
+        let members = caller.members(self.gid()?).await?;
         let arguments = arguments.into_arguments()?;
         let remote = Remote::new(service, method);
-        check_for_many(&self.caller.wiring().cluster.facts.known(), self.gid()?, &remote, arguments.first())?;
-        let (replies, asked) = call_members(&self.caller, self.gid()?, &members, &remote, arguments).await;
+        check_for_many(&caller.wiring().cluster.facts.known(), self.gid()?, &remote, arguments.first())?;
+        let (replies, asked) = call_members(&caller, self.gid()?, &members, &remote, arguments).await;
         let answers = replies.map(|(sid, reply)| (sid, reply.and_then(|answer| answer.read())));
         Ok(Answers::new(answers.boxed(), asked))
     }

@@ -16,7 +16,7 @@ use futures_util::{
 
 use super::{
     endpoint::Endpoint,
-    group::{GroupActor, Needs, pack},
+    group::{GroupActor, pack},
     receiver::RemoteMessage,
 };
 use crate::{
@@ -69,8 +69,8 @@ impl<M: RemoteMessage> AllMembers<M> {
     /// the message travels down a tree. Await it then before the next one, which could overtake it.
     ///
     /// # Errors
-    /// [`ErrorKind::NoOffer`] if nobody offers the actor, [`ErrorKind::UnknownGroup`], and [`ErrorKind::BadArgument`] if the message
-    /// has no form on the wire.
+    /// [`ErrorKind::NoOffer`] if nobody offers the actor, [`ErrorKind::Busy`] if this node is still joining at the deadline,
+    /// [`ErrorKind::UnknownGroup`], and [`ErrorKind::BadArgument`] if the message has no form on the wire.
     ///
     /// ```
     /// # use chinwag_actors::example::*;
@@ -84,16 +84,16 @@ impl<M: RemoteMessage> AllMembers<M> {
     /// # Ok(()) });
     /// ```
     pub async fn send(&self, message: M) -> Result<GroupReply<M::Result>, CallError> {
-        self.0.0.until_known(Needs::AllMembers).await?;
-        let offering = self.0.0.offering()?;
-        offering.check_for_all(&self.0.0.caller.wiring().cluster, &message)?;
+        let address = self.0.once_joined().await?;
+        let actor = &address.0;
+        let offering = actor.offering()?;
+        offering.check_for_all(&actor.caller.wiring().cluster, &message)?;
         let message = pack(&message)?;
         let is_large =
-            offering.members.len() > self.0.0.caller.wiring().settings.most_direct && offering.unknown.is_empty();
-        let actor = &self.0.0;
+            offering.members.len() > actor.caller.wiring().settings.most_direct && offering.unknown.is_empty();
         let leavers = Leavers::from_now(&actor.caller);
         let mut replies = if is_large && message.bytes().len() <= MAX_RELAYED {
-            self.send_down_a_tree(&offering, message).await?
+            Self::send_down_a_tree(&address, &offering, message).await?
         } else {
             Self::ask_each(&offering, &message)?.all().await
         };
@@ -104,11 +104,11 @@ impl<M: RemoteMessage> AllMembers<M> {
     }
 
     async fn send_down_a_tree(
-        &self,
+        address: &GroupActor<M>,
         offering: &Offering<Endpoint>,
         message: Packed,
     ) -> Result<GroupReply<M::Result>, CallError> {
-        let actor = &self.0.0;
+        let actor = &address.0;
         let gid = actor.gid()?;
         let wiring = actor.caller.wiring();
         let end = actor.caller.time_limit().instant();
@@ -132,7 +132,7 @@ impl<M: RemoteMessage> AllMembers<M> {
             reading(&caller, || read_result(reply.and_then(|answer| Packed::from_text(&answer.into_value()))))
         };
         let directly = |member: Member| {
-            self.0.on(&member.node).0.with_deadline(wiring.time.clock.until(end)).call_packed::<M>(message.clone())
+            address.on(&member.node).0.with_deadline(wiring.time.clock.until(end)).call_packed::<M>(message.clone())
         };
         let lacks = |why: &CallError| why.is_refused_as(&ErrorKind::UnknownMethod);
         let mut replies = stream::select(of_busy, or_else_directly(replies, &members, lacks, read, directly));
@@ -163,9 +163,10 @@ impl<M: RemoteMessage> AllMembers<M> {
     /// # Ok(()) });
     /// ```
     pub async fn ask(&self, message: M) -> Result<Answers<M::Result>, CallError> {
-        self.0.0.until_known(Needs::AllMembers).await?;
-        let offering = self.0.0.offering()?;
-        offering.check_for_all(&self.0.0.caller.wiring().cluster, &message)?;
+        let address = self.0.once_joined().await?;
+        let actor = &address.0;
+        let offering = actor.offering()?;
+        offering.check_for_all(&actor.caller.wiring().cluster, &message)?;
         Self::ask_each(&offering, &pack(&message)?)
     }
 

@@ -1,6 +1,7 @@
 //! [`GroupActor`]: an actor that members of a group offer, as one address.
 
 use std::{
+    borrow::Cow,
     fmt,
     marker::PhantomData,
     sync::{Arc, Mutex, OnceLock, PoisonError},
@@ -16,7 +17,10 @@ use chinwag_protocol::{
     value::{ConversionError, Text, Value},
 };
 use serde::Serialize;
-use tokio::{task::unconstrained, time::timeout_at};
+use tokio::{
+    task::unconstrained,
+    time::{Instant, timeout_at},
+};
 
 use super::{
     address::RemoteRecipient,
@@ -32,7 +36,7 @@ use crate::{
         vacancy::InstanceSearch,
     },
     request::options,
-    runtime::watch,
+    runtime::{time_limit::TimeLimit, watch},
     wiring::{
         caller::Caller,
         messages::Broadcast,
@@ -158,9 +162,12 @@ impl ActorInGroup {
         self.caller.is_joining() && (needs == Needs::AllMembers || !knows_one())
     }
 
-    /// Waits until this node knows the members that a message needs.
-    pub(super) async fn until_known(&self, needs: Needs) -> Result<(), CallError> {
-        if self.lacks_members(needs) { self.caller.until_members_are_known(self.gid()?).await } else { Ok(()) }
+    /// Waits until this node knows the members that a message needs. Reads the deadline only if it has to wait.
+    pub(super) async fn until_known(&self, needs: Needs, deadline: impl FnOnce() -> Instant) -> Result<(), CallError> {
+        if self.lacks_members(needs) {
+            Box::pin(self.caller.until_members_are_known(self.gid()?, deadline())).await?;
+        }
+        Ok(())
     }
 
     /// The members for a call. This waits while the node is joining, and for the instance of a singleton.
@@ -169,22 +176,26 @@ impl ActorInGroup {
         needs: Needs,
         search: &mut InstanceSearch<'_>,
     ) -> Result<Arc<Offering<Endpoint>>, CallError> {
-        if self.lacks_members(needs) {
-            let caller = self.caller.with_deadline(self.caller.wiring().time.clock.until(search.begin_waiting()));
-            Box::pin(async move { caller.until_members_are_known(self.gid()?).await }).await?;
-        }
+        self.until_known(needs, || search.begin_waiting()).await?;
         let offering = self.offering()?;
         let Some(pause) = search.pause(&offering) else { return Ok(offering) };
         pause.await?;
         self.offering()
     }
 
-    /// Waits until earlier rumors are in their outbox.
-    async fn take_turn(&self) -> tokio::sync::MutexGuard<'_, ()> {
-        match self.turn.try_lock() {
+    /// Waits until earlier rumors are in their outbox, and until this node knows a member.
+    async fn take_turn(&self) -> Result<tokio::sync::MutexGuard<'_, ()>, CallError> {
+        let mut limit = self.caller.time_limit();
+        let turn = match self.turn.try_lock() {
             Ok(turn) => turn,
-            Err(_) => Box::pin(unconstrained(self.turn.lock())).await,
-        }
+            Err(_) => {
+                // the earlier rumors may be waiting for a member, too
+                limit = TimeLimit::At(limit.instant());
+                Box::pin(unconstrained(self.turn.lock())).await
+            }
+        };
+        self.until_known(Needs::AnyMember, || limit.instant()).await?;
+        Ok(turn)
     }
 
     fn find_offering(&self) -> Result<Arc<Offering<Endpoint>>, CallError> {
@@ -204,6 +215,37 @@ impl ActorInGroup {
 }
 
 impl<M: RemoteMessage> GroupActor<M> {
+    fn new(
+        caller: Caller,
+        gid: Result<Gid, CallError>,
+        name: Text,
+        method: Text,
+        with: Vec<(Text, Value)>,
+    ) -> GroupActor<M> {
+        let actor = ActorInGroup {
+            caller,
+            gid,
+            name,
+            method,
+            with,
+            known: Mutex::default(),
+            outbox: OnceLock::new(),
+            turn: tokio::sync::Mutex::default(),
+        };
+        GroupActor(Arc::new(actor), PhantomData)
+    }
+
+    /// Returns the address for one call on all members. It waits while this node is joining, and then has the rest of the time.
+    pub(super) async fn once_joined(&self) -> Result<Cow<'_, GroupActor<M>>, CallError> {
+        let ActorInGroup { caller, gid, name, method, with, .. } = &*self.0;
+        Ok(match caller.once_joined(self.0.gid()?).await? {
+            Cow::Borrowed(_) => Cow::Borrowed(self),
+            Cow::Owned(hurried) => {
+                Cow::Owned(GroupActor::new(hurried, gid.clone(), name.clone(), method.clone(), with.clone()))
+            }
+        })
+    }
+
     /// Returns the same address, for members whose tag `name` has this value.
     ///
     /// ```
@@ -220,19 +262,7 @@ impl<M: RemoteMessage> GroupActor<M> {
         let ActorInGroup { caller, gid, name: actor, method, with, .. } = &*self.0;
         let mut with = with.clone();
         with.push((name.into(), value.into()));
-        GroupActor(
-            Arc::new(ActorInGroup {
-                caller: caller.clone(),
-                gid: gid.clone(),
-                name: actor.clone(),
-                method: method.clone(),
-                with,
-                known: Mutex::default(),
-                outbox: OnceLock::new(),
-                turn: tokio::sync::Mutex::default(),
-            }),
-            PhantomData,
-        )
+        GroupActor::new(caller.clone(), gid.clone(), actor.clone(), method.clone(), with)
     }
 
     /// The actor of a certain member.
@@ -261,9 +291,9 @@ impl<M: RemoteMessage> GroupActor<M> {
     ///
     /// # Errors
     /// The message is not sent after [`ErrorKind::NoOffer`] if nobody offers the actor, [`ErrorKind::UnknownMethod`] if nobody has the
-    /// method, [`ErrorKind::BadArgument`] if it has over 5.9 MiB, and [`ErrorKind::UnknownGroup`].
-    /// [`ErrorKind::Partial`] means that it spreads, but that all of the
-    /// first members refuse it, for example because they cannot read it.
+    /// method, [`ErrorKind::BadArgument`] if it has over 5.9 MiB, [`ErrorKind::Busy`] if this node is still joining at the deadline,
+    /// and [`ErrorKind::UnknownGroup`]. [`ErrorKind::Partial`] means that it spreads, but that all of the first members refuse it, for
+    /// example because they cannot read it.
     ///
     /// ```
     /// # use chinwag_actors::example::*;
@@ -273,8 +303,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// # Ok(()) });
     /// ```
     pub async fn gossip(&self, message: M) -> Result<(), CallError> {
-        let turn = self.0.take_turn().await;
-        self.0.until_known(Needs::AnyMember).await?;
+        let turn = self.0.take_turn().await?;
         let wiring = self.0.caller.wiring();
         let offering = self.0.offering()?;
         let to = (self.0.gid()?, &self.0.name);
@@ -314,7 +343,8 @@ impl<M: RemoteMessage> GroupActor<M> {
     ///
     /// # Errors
     /// The message is not sent after [`ErrorKind::NoOffer`] if nobody offers the actor, [`ErrorKind::UnknownMethod`] if nobody has the
-    /// method, [`ErrorKind::BadArgument`] if it has over 5.9 MiB, [`ErrorKind::UnknownGroup`], and [`ErrorKind::Stopping`].
+    /// method, [`ErrorKind::BadArgument`] if it has over 5.9 MiB, [`ErrorKind::Busy`] if this node is still joining at the deadline,
+    /// [`ErrorKind::UnknownGroup`], and [`ErrorKind::Stopping`].
     ///
     /// ```
     /// # use chinwag_actors::example::*;
@@ -326,8 +356,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// # Ok(()) });
     /// ```
     pub async fn spread(&self, message: M) -> Result<(), CallError> {
-        let turn = self.0.take_turn().await;
-        self.0.until_known(Needs::AnyMember).await?;
+        let turn = self.0.take_turn().await?;
         let caller = &self.0.caller;
         let offering = self.0.offering()?;
         let to = (self.0.gid()?, &self.0.name);
@@ -469,18 +498,6 @@ impl Group {
     /// # Ok(()) });
     /// ```
     pub fn actor<M: RemoteMessage>(&self, name: impl Into<Text>, method: impl Into<Text>) -> GroupActor<M> {
-        GroupActor(
-            Arc::new(ActorInGroup {
-                caller: self.caller().clone(),
-                gid: self.gid().cloned(),
-                name: name.into(),
-                method: method.into(),
-                with: Vec::new(),
-                known: Mutex::default(),
-                outbox: OnceLock::new(),
-                turn: tokio::sync::Mutex::default(),
-            }),
-            PhantomData,
-        )
+        GroupActor::new(self.caller().clone(), self.gid().cloned(), name.into(), method.into(), Vec::new())
     }
 }

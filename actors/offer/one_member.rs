@@ -28,7 +28,7 @@ use crate::{
         gauges::Gauges,
         vacancy::InstanceSearch,
     },
-    runtime::supervise::Delivery,
+    runtime::{supervise::Delivery, time_limit::TimeLimit},
     wiring::outboxes::Pacing,
 };
 
@@ -85,13 +85,21 @@ impl Chooser {
         Chooser { deadline: Some(deadline), ..self.clone() }
     }
 
-    /// Begins the time of one message.
-    pub(super) fn search<'a>(&self, actor: &'a ActorInGroup) -> InstanceSearch<'a> {
-        let limit = match self.deadline {
+    fn time_limit(&self, actor: &ActorInGroup) -> TimeLimit {
+        match self.deadline {
             Some(deadline) => actor.caller.with_deadline(deadline).time_limit(),
             None => actor.caller.time_limit(),
-        };
-        InstanceSearch::new(&actor.caller, limit)
+        }
+    }
+
+    /// Waits until this node knows the members from which this chooses.
+    async fn until_known(&self, actor: &ActorInGroup) -> Result<(), CallError> {
+        actor.until_known(self.needs(), || self.time_limit(actor).instant()).await
+    }
+
+    /// Begins the time of one message.
+    pub(super) fn search<'a>(&self, actor: &'a ActorInGroup) -> InstanceSearch<'a> {
+        InstanceSearch::new(&actor.caller, self.time_limit(actor))
     }
 
     /// Begins the attempts of one message.
@@ -176,14 +184,15 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// Returns the member that [`by_key`](GroupActor::by_key) chooses for a key now. While members come and go, two nodes can differ on it.
     ///
     /// # Errors
-    /// [`ErrorKind::NoOffer`] if nobody offers the actor, and [`ErrorKind::UnknownGroup`].
+    /// [`ErrorKind::NoOffer`] if nobody offers the actor, [`ErrorKind::Busy`] if this node is still joining at the deadline, and
+    /// [`ErrorKind::UnknownGroup`].
     pub fn owner_of<K: Serialize + ?Sized>(
         &self,
         key: &K,
     ) -> impl Future<Output = Result<Provider, CallError>> + Send + use<M, K> {
         let OneMember { actor, chooser } = self.by_key(key);
         async move {
-            actor.0.until_known(Needs::AllMembers).await?;
+            chooser.until_known(&actor.0).await?;
             Ok(actor.0.offering()?.one(Gauges::of(actor.0.caller.wiring()), chooser.choice()?, &[])?.provider.clone())
         }
     }
@@ -201,8 +210,8 @@ impl<M: RemoteMessage> OneMember<M> {
     /// [`idempotent`](OneMember::idempotent) for other failures. A message for a singleton waits for its next instance, within its deadline.
     ///
     /// # Errors
-    /// [`ErrorKind::NoOffer`] if nobody offers the actor, [`ErrorKind::UnknownGroup`], and the errors of
-    /// [`RemoteRecipient::send`].
+    /// [`ErrorKind::NoOffer`] if nobody offers the actor, [`ErrorKind::Busy`] if this node is still joining at the deadline,
+    /// [`ErrorKind::UnknownGroup`], and the errors of [`RemoteRecipient::send`].
     ///
     /// ```
     /// # use chinwag_actors::prelude as chinwag;
@@ -254,11 +263,11 @@ impl<M: RemoteMessage> OneMember<M> {
     /// Sends a one-way message, and waits while the actor is too far behind, as [`RemoteRecipient::tell`] does.
     ///
     /// # Errors
-    /// As [`do_send`](Self::do_send).
+    /// As [`do_send`](Self::do_send), and [`ErrorKind::Busy`] if this node is still joining at the deadline.
     pub fn tell(&self, message: M) -> impl Future<Output = Result<(), CallError>> + Send + use<M> {
         let OneMember { actor, chooser } = self.clone();
         async move {
-            actor.0.until_known(chooser.needs()).await?;
+            chooser.until_known(&actor.0).await?;
             Pause::wait(chooser.tell(&actor.0, message, Pacing::UntilRoom)).await
         }
     }

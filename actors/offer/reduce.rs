@@ -9,11 +9,7 @@ use chinwag_protocol::{
     value::{Text, Value},
 };
 
-use super::{
-    Accepts, AllMembers, Incoming, Instance, Offer, RemoteMessage,
-    group::{Needs, unsendable},
-    method,
-};
+use super::{Accepts, AllMembers, Incoming, Instance, Offer, RemoteMessage, group::unsendable, method};
 use crate::outbound::fan_out::reduce_members;
 
 /// A message whose results become one on their way back, such as a sum. See [`AllMembers::reduce`].
@@ -84,9 +80,9 @@ impl<M: Reducible> AllMembers<M> {
     /// # Errors
     /// As [`send`](AllMembers::send), and `BadAnswer` if a result is of another type.
     pub async fn reduce(&self, message: M) -> Result<Aggregate<Option<M::Result>>, CallError> {
-        let actor = &self.0.0;
+        let address = self.0.once_joined().await?;
+        let actor = &address.0;
         let gid = actor.gid()?;
-        actor.until_known(Needs::AllMembers).await?;
         let offering = actor.offering()?;
         let providers = offering.members.iter().map(|member| &member.provider.sid);
         let called: BTreeSet<&Sid> = providers.chain(&offering.unknown).collect();

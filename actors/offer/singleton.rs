@@ -248,7 +248,7 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
     }
 
     /// Makes this node one of those that can run the actor. It starts the actor when it is its turn. Once this has returned,
-    /// the node's messages for the actor wait for an instance.
+    /// the node's messages for the actor wait for an instance, unless the node lacks its [`min_members`](Singleton::min_members).
     ///
     /// # Errors
     /// [`ErrorKind::UnknownGroup`], [`ErrorKind::BadArgument`] if this node is not in the group or a name is not valid,

@@ -1,6 +1,6 @@
 //! Calls on one node, made by the program or on behalf of another call.
 
-use std::{collections::BTreeSet, fmt, future::Future, pin::pin, sync::Arc, time::Duration};
+use std::{borrow::Cow, collections::BTreeSet, fmt, future::Future, pin::pin, sync::Arc, time::Duration};
 
 use chinwag_protocol::{
     call::{
@@ -13,6 +13,7 @@ use chinwag_protocol::{
     value::{Function, Value},
 };
 use futures_util::{Stream, StreamExt as _};
+use tokio::time::Instant;
 
 use crate::{
     request::{Origin, Sender, Source, stub},
@@ -208,21 +209,25 @@ impl Caller {
     /// Waits until this node knows the members of its groups.
     ///
     /// # Errors
-    /// [`ErrorKind::Busy`] if it does not by the time limit.
-    pub(crate) async fn until_members_are_known(&self, gid: &Gid) -> Result<(), CallError> {
+    /// [`ErrorKind::Busy`] if it does not by the deadline.
+    pub(crate) async fn until_members_are_known(&self, gid: &Gid, deadline: Instant) -> Result<(), CallError> {
         if !self.is_joining() || gid.is_local() {
             return Ok(());
         }
         let wiring = self.wiring.clone();
         let joined = async move { wiring.stage.until(|machine| machine.phase() != Phase::Starting).await };
-        Box::pin(self.wiring.wait_until(self.time_limit().instant(), joined)).await?;
+        Box::pin(self.wiring.wait_until(deadline, joined)).await?;
         if self.is_joining() { Err(self.not_known(&format_args!("the members of {gid}"), "a seed")) } else { Ok(()) }
     }
 
-    /// Returns the members of a group for a call on all of them, which waits while this node is joining.
-    pub(crate) async fn members_to_call(&self, gid: &Gid) -> Result<Arc<Group>, CallError> {
-        self.until_members_are_known(gid).await?;
-        self.members(gid).await
+    /// Returns the caller for one call on all members of a group. It waits while this node is joining, and then has the rest of the time.
+    pub(crate) async fn once_joined(&self, gid: &Gid) -> Result<Cow<'_, Caller>, CallError> {
+        if !self.is_joining() {
+            return Ok(Cow::Borrowed(self));
+        }
+        let deadline = self.time_limit().instant();
+        self.until_members_are_known(gid, deadline).await?;
+        Ok(Cow::Owned(self.with_deadline(self.wiring.time.clock.until(deadline))))
     }
 
     /// Returns the error for a call whose answer the node does not know yet.

@@ -804,6 +804,46 @@ fn a_node_that_is_joining_gives_no_key_to_its_own_actor() {
 }
 
 #[test]
+fn the_wait_for_joining_takes_from_the_time_of_each_call() {
+    const SECOND: Duration = Duration::from_secs(1);
+    let run = Simulation::realistic(1).nodes(2).seeds([0]).run(async |net| {
+        let stuck = Sink::default();
+        stuck.pause(60_000);
+        net.node(0).offer(stuck.offer("sink")).await.unwrap();
+        town(&net, 0).actor::<Note>("sink", "note").any().send(Note(0, Vec::new())).await.unwrap();
+        net.pause(0);
+        net.restart(1);
+        let hurried = net.node(1).with_deadline(SECOND).group(GROUP);
+        let sinks = hurried.actor::<Note>("sink", "note");
+        let note = |number| Note(number, Vec::new());
+
+        let began = Instant::now();
+        assert_eq!(kind(sinks.by_key(&1).with_deadline(SECOND / 10).tell(note(0)).await), ErrorKind::Busy);
+        assert!(began.elapsed() < SECOND / 5, "{:?}", began.elapsed());
+
+        let began = Instant::now();
+        let kinds = join_all((0..3).map(|number| sinks.spread(note(number)).map(kind))).await;
+        assert_eq!(kinds, [ErrorKind::Busy, ErrorKind::Busy, ErrorKind::Busy]);
+        assert!(began.elapsed() < SECOND * 11 / 10, "{:?}", began.elapsed());
+
+        // the node joins after half of the time, and the actor does not answer
+        let began = Instant::now();
+        let joining = async {
+            sleep(SECOND / 2).await;
+            net.resume(0);
+        };
+        let all = sinks.all();
+        let ((), typed, untyped) =
+            tokio::join!(joining, all.send(note(3)), hurried.call_each::<usize>("sink", "note", (note(4),)));
+        for reply in [typed, untyped] {
+            assert_eq!(reply.unwrap().errors[&net.node(0).sid()].kind, ErrorKind::DeadlineExceeded);
+        }
+        assert!(began.elapsed() < SECOND * 11 / 10, "{:?}", began.elapsed());
+    });
+    run.unwrap();
+}
+
+#[test]
 fn a_call_on_all_members_leaves_out_one_that_drains_only_once_it_has_left() {
     for (hand_over, refusals) in [(300, 0), (4_000, 1)] {
         let run = Simulation::realistic(1).nodes(3).run(async |net| {
