@@ -31,7 +31,8 @@ pub(super) fn broken_conversations<'a>(net: &'a Net, history: &'a History) -> Ch
 pub(super) fn refused_goodbyes<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     let timeline = net.timeline();
     let refused = net.state::<RefusedGoodbyes>().lock().iter().copied().find(|process| {
-        let has_reported = timeline.losses.get(process).is_some_and(|losses| losses.has_kept_some);
+        let has_reported =
+            timeline.losses.get(process).is_some_and(|losses| losses.has_kept_some || losses.has_left_actors);
         timeline.lives[process].has_drained && !history.exempts(Exemption::ReportedByDrain, has_reported)
     });
     Box::pin(ready(

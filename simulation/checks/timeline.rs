@@ -108,6 +108,8 @@ pub(crate) struct Losses {
     pub messages: u64,
     /// Whether its drain has said that it could not hand over its messages.
     pub has_kept_some: bool,
+    /// Whether its drain has said that it could not wait for its actors to stop.
+    pub has_left_actors: bool,
 }
 
 impl Losses {
@@ -115,11 +117,13 @@ impl Losses {
         let mut failures = node.message_failures();
         failures.retain(|failures| !["gap", "failed"].contains(&failures.reason.as_str()));
         let count = |kind: &str| failures.iter().filter(|of| of.kind == kind).map(|of| of.count).sum();
+        let unfinished = node.not_handed_over();
         Losses {
             at,
             rumors: count("rumor"),
             messages: count("message"),
-            has_kept_some: node.not_handed_over().contains_key("gossip"),
+            has_kept_some: unfinished.contains_key("gossip"),
+            has_left_actors: unfinished.contains_key("running actors"),
         }
     }
 }
