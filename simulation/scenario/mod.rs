@@ -791,7 +791,7 @@ impl Scenario {
 
     /// The simulation of the network.
     pub(super) fn simulation(&self) -> Simulation {
-        let timeout = (TIMEOUT * self.slowest()).max(50.0);
+        let timeout = (TIMEOUT * self.slowest()).max(50.0) + self.longest_transfer();
         let mut group = GroupConfig::new(gid(GROUP));
         let mut settings = Settings::from(membership::Settings::off());
         if self.seeds.is_empty() {
@@ -924,6 +924,16 @@ impl Scenario {
             .chain(self.zones.map(|zones| zones.latency))
             .map(Latency::mean)
             .fold(self.latency.mean(), f64::max)
+    }
+
+    /// The time that a line needs for the longest rumor, in milliseconds.
+    fn longest_transfer(&self) -> f64 {
+        let lengths = self.events.iter().filter_map(|event| match event.what {
+            Action::Tell { bytes, .. } => Some(bytes),
+            _ => None,
+        });
+        let longest = lengths.max().unwrap_or(0);
+        self.bandwidth.map_or(0.0, |bandwidth| 1_000.0 * longest as f64 / bandwidth.max(1) as f64)
     }
 
     /// The mean time of a write on the slowest disk, in milliseconds.
