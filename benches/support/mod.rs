@@ -21,7 +21,13 @@ pub mod role;
 pub mod signals;
 pub mod work;
 
-use std::{fmt::Display, ops::RangeInclusive, process::ExitCode, str::FromStr};
+use std::{
+    fmt::Display,
+    ops::RangeInclusive,
+    process::ExitCode,
+    str::FromStr,
+    sync::atomic::{AtomicBool, Ordering},
+};
 
 use comfy_table::{CellAlignment, Table, presets::ASCII_MARKDOWN};
 use serde_json::{Map, Value as Json, json};
@@ -130,11 +136,10 @@ pub fn main_with<O: OwnOptions>(about: &str, run: impl FnOnce(Common, O) -> Repo
     }
     // this program, too, has a connection to each of many peers
     chinwag::tools::raise_file_limit();
+    PRINTS_TEXT.store(!common.json, Ordering::Relaxed);
     let report = run(common, own);
     if common.json {
         println!("{}", Json::Object(report.json));
-    } else {
-        print!("{}", report.text);
     }
     report.failures.iter().for_each(|failure| eprintln!("error: {failure}"));
     if report.failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
@@ -149,10 +154,19 @@ fn usage(about: &str, own: &str, why: &str) -> ExitCode {
     ExitCode::from(2)
 }
 
-/// The report of a benchmark, as text and as JSON.
+/// Whether the report is text. It is JSON otherwise.
+static PRINTS_TEXT: AtomicBool = AtomicBool::new(false);
+
+/// Prints a part of the report at once, so that a long run shows its figures early, and keeps them if it fails.
+fn print_text(text: impl Display) {
+    if PRINTS_TEXT.load(Ordering::Relaxed) {
+        println!("{text}");
+    }
+}
+
+/// The report of a benchmark. Its text is printed as it is added, and its JSON at the end.
 #[derive(Debug)]
 pub struct Report {
-    text: String,
     json: Map<String, Json>,
     failures: Vec<&'static str>,
 }
@@ -163,12 +177,13 @@ impl Report {
         let machine = proc::machine();
         let json = json!({"benchmark": name, "machine": machine});
         let Json::Object(json) = json else { unreachable!("an object") };
-        Report { text: format!("{name}, on {machine}\n"), json, failures: Vec::new() }
+        print_text(format_args!("{name}, on {machine}"));
+        Report { json, failures: Vec::new() }
     }
 
     /// Adds a line: something that was skipped, or how to read what follows.
     pub fn line(&mut self, line: impl Display) {
-        self.text.push_str(&format!("\n{line}\n"));
+        print_text(format_args!("\n{line}"));
     }
 
     /// Adds something that could not be measured to both forms.
@@ -200,7 +215,7 @@ impl Report {
         for column in table.column_iter_mut().skip(1) {
             column.set_cell_alignment(CellAlignment::Right);
         }
-        self.text.push_str(&format!("\n{table}\n"));
+        self.line(table);
         let rows: Vec<Json> = rows
             .iter()
             .map(|row| columns.iter().zip(row).map(|(&column, cell)| (column.to_owned(), cell.json.clone())).collect())
