@@ -16,6 +16,7 @@ use crate::{
     call::{CallError, ErrorKind},
     group::{Group, Groups, Seat},
     identity::{Gid, Nid, NodeAddr},
+    swim::Swim,
     value::Text,
 };
 
@@ -29,10 +30,14 @@ impl Rosters {
         edit: Edit,
         is_relayed: bool,
         clock: u64,
+        swim: Option<&Swim<Nid>>,
         groups: &mut Groups,
     ) -> Result<Arc<Group>, CallError> {
         let stamp = self.stamp(edit.gid(), is_relayed, clock);
-        let order = Order { stamp, first_time: stamp.time, ..Order::default() };
+        let mut order = Order { stamp, first_time: stamp.time, ..Order::default() };
+        if let Some(swim) = swim {
+            self.aim_at_forgotten(&edit, &mut order, swim, groups);
+        }
         let draft = self.draft(edit, &order, groups)?;
         self.commit(draft, &order, groups)
     }

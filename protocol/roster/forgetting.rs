@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::{
-    edit::{Audience, Edit, Order},
+    edit::{Edit, Order},
     layer::Layer,
     layers::{Roster, Side},
     machine::Rosters,
@@ -100,11 +100,11 @@ impl Rosters {
         self.update_tenure(gid, groups);
     }
 
-    /// Aims a shared `rem` at a failed member of which only the address is left, so that it stays out if a long partition heals.
+    /// Aims a `rem` at a member of which only the address is left, so that it stays out if a long partition heals.
     #[doc(hidden)]
     pub fn aim_at_forgotten(&self, edit: &Edit, order: &mut Order, swim: &Swim<Nid>, groups: &Groups) {
         let Edit::Rem(_, key) = edit else { return };
-        if order.subject.is_some() || order.audience == Audience::Called {
+        if order.subject.is_some() {
             return;
         }
         // the members know better if the key can mean another node

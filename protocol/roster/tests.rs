@@ -136,7 +136,7 @@ fn a_removal_just_after_an_upgrade_outlasts_the_declaration_that_arrives_later()
             written_at: None,
         };
         assert_eq!(rosters.restore(stored, CLOCK, &mut groups), []);
-        rosters.edit_locally(removal, true, CLOCK, &mut groups).unwrap();
+        rosters.edit_locally(removal, true, CLOCK, None, &mut groups).unwrap();
         for (life, is_listed) in [(LIFE, false), (10 * LIFE, true)] {
             rosters.merge_declaration(Declaration::partial(node(1), life, town()), &mut groups);
             assert_eq!(groups.lists(&town(), &node(1).key()), is_listed, "{life}");

@@ -123,7 +123,11 @@ impl Groups {
                 let edit = read_edit_by(call.context.rights, method, &call.arguments)?;
                 let is_relayed = self.is_relayed(call);
                 gid = edit.gid().clone();
-                self.map.change(|rosters, views| rosters.edit_locally(edit, is_relayed, clock, views))
+                self.map.change(|rosters, views| {
+                    let membership = self.membership.as_ref().map(|membership| membership.borrow());
+                    let swim = membership.as_ref().map(|membership| membership.swim());
+                    rosters.edit_locally(edit, is_relayed, clock, swim, views)
+                })
             }
         };
         // a comparison may have brought the same edit just before, and the answer has to wait all the same
