@@ -167,6 +167,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Returns whether a rumor with this claim runs here. News is of use at any age, unless the sponsor has had it.
     pub(super) fn is_to_perform(&self, rumor: &Rumor<P, M>, claim: Claim) -> bool {
+        // The process that started it has performed it, even if it ended before its disk had the life of that rumor.
+        if rumor.id.origin() == Some(self.me) && self.former.is_some() {
+            return false;
+        }
         let is_news = rumor.urgency.is_calm() && !self.stay.has_skipped(&rumor.id);
         claim == Claim::Owed || rumor.replay || self.config.replay || is_news
     }
