@@ -315,8 +315,12 @@ pub fn start(environment: Environment) -> NodeHandle {
     let own_services = RefCell::new(own_services);
     routes.start(move || Routes::new(owner.methods(), starters.clone(), own_services.take()));
     let keeping = keep_saving(&state, &gossip_state, &published_membership, &caller);
-    let lives =
-        KnownLives { membership: published_membership, standing: state.standing.clone(), stage: wiring.stage.clone() };
+    let lives = KnownLives {
+        membership: published_membership,
+        standing: state.standing.clone(),
+        stage: wiring.stage.clone(),
+        born: state.incarnation,
+    };
     let liveness = LivenessObserver { lives, address: wiring.actors.membership.clone() };
     gossip.start({
         let state = state.clone();

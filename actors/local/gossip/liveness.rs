@@ -36,6 +36,8 @@ pub(crate) struct KnownLives {
     pub membership: Option<PublishedMembership>,
     pub standing: Arc<Standing>,
     pub stage: Arc<Stage>,
+    /// The life with which this process began.
+    pub born: u64,
 }
 
 impl KnownLives {
@@ -47,7 +49,10 @@ impl KnownLives {
     /// Returns which lives of other nodes this node accepts. Without membership, nothing shows whether its clock is right, so
     /// it accepts all.
     pub(crate) fn limits(&self, now: Duration) -> LifeLimits {
-        self.membership.as_ref().map(|membership| membership.borrow().swim().life_limits(now)).unwrap_or_default()
+        match &self.membership {
+            Some(membership) => membership.borrow().swim().life_limits(now),
+            None => LifeLimits { born: self.born, ..LifeLimits::default() },
+        }
     }
 
     /// Returns the life that a member states.
