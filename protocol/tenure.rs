@@ -11,7 +11,7 @@ pub enum Tenure {
     Unlisted {
         /// When it got the view.
         since: Duration,
-        /// Whether it has put that view itself. Any other follows the edits of the members.
+        /// Whether it has put that view itself, and knows of no shared put. Otherwise the members follow their edits.
         is_own_view: bool,
     },
     /// The view has listed the node. A private removal does not change that.

@@ -59,7 +59,8 @@ impl Rosters {
         let is_removed = !groups.has(gid) || self.has_left_gossip(gid) || has_lost_seat;
         let Some(roster) = self.rosters.get_mut(gid) else { return };
         roster.has_lost_seat = has_lost_seat;
-        let is_own_view = roster.private.base.is_some();
+        // the members of a shared put come to list this node only by a further edit, whatever it has put for itself
+        let is_own_view = roster.private.base.is_some() && roster.shared().put().is_none();
         let tenure =
             if is_removed { Tenure::Removed } else { roster.tenure.with_view(self.now, is_listed, is_own_view) };
         if std::mem::replace(&mut roster.tenure, tenure) != tenure && is_removed && groups.has(gid) {
