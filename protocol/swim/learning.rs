@@ -29,6 +29,7 @@ impl<P: PeerId> Swim<P> {
             self.ask_itself(now, update);
             return self.as_confirmation(update).is_some_and(|update| self.learn(now, update, chance));
         }
+        let update = self.as_vote(now, update).unwrap_or(update);
         if update.claim == Claim::Left && self.doubts_farewell(now, update) || self.doubts_accuser(now, update, chance)
         {
             return false;
@@ -59,6 +60,15 @@ impl<P: PeerId> Swim<P> {
         let suspicion = self.suspicions.get(&update.peer).filter(|suspicion| suspicion.mine)?;
         let confirms = update.claim != Claim::Alive && update.incarnation > suspicion.incarnation;
         confirms.then_some(Update { incarnation: suspicion.incarnation, ..update })
+    }
+
+    /// Counts an accusation of an earlier life for this node's own case, if others cannot believe the life in that case. The peer may have
+    /// stated it to this node alone and then died.
+    fn as_vote(&self, now: Duration, update: Update<P>) -> Option<Update<P>> {
+        let incarnation = self.suspicions.get(&update.peer).filter(|suspicion| suspicion.mine)?.incarnation;
+        let is_unbelieved = incarnation.life > self.lives.limits(now).claimed.max(update.incarnation.life);
+        let accuses = matches!(update.claim, Claim::Suspect | Claim::Dead);
+        (is_unbelieved && accuses).then_some(Update { incarnation, claim: Claim::Suspect, ..update })
     }
 
     /// Asks a peer itself, because others claim an incarnation that only the peer can state. It did so if it had to
