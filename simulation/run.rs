@@ -406,18 +406,14 @@ impl Scenario {
             })
         };
         let has_ended = |told: &Told| !net.lives(told.node) || net.life(told.node) != told.life;
-        let is_lost = |told: &Told| has_ended(told) && !is_held(told);
-        let may_be_with_a_dead_member = |told: &Told| {
-            let another_is_dead = (0..net.len()).any(|node| node != told.node && !net.lives(node));
-            is_lost(told) && another_is_dead
-        };
-        let has_vanished =
-            |told: &Told| self.events.iter().any(|event| event.what == Action::Vanish { node: told.node });
         // a write to a shared value is a rumor, too, and nobody records who has it
-        let may_follow_lost_write = |told: &Told| history.ledger.borrow().writes > 0 && has_vanished(told);
-        let waits = self.watch.is_none() && history.told.iter().any(may_follow_lost_write)
-            || self.overlay != Overlay::Clique && history.told.iter().any(is_lost)
-            || history.told.iter().any(may_be_with_a_dead_member);
+        let has_writes = history.ledger.borrow().writes > 0;
+        let waits = history.told.iter().filter(|told| has_ended(told)).any(|told| {
+            let has_vanished = self.events.iter().any(|event| event.what == Action::Vanish { node: told.node });
+            let another_is_dead = (0..net.len()).any(|node| node != told.node && !net.lives(node));
+            has_writes && self.watch.is_none() && has_vanished
+                || (has_writes || !is_held(told)) && (self.overlay != Overlay::Clique || another_is_dead)
+        });
         if waits { GossipConfig::default().retained_age } else { Duration::ZERO }
     }
 
