@@ -31,8 +31,11 @@ pub(super) fn broken_conversations<'a>(net: &'a Net, history: &'a History) -> Ch
 pub(super) fn refused_goodbyes<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     let timeline = net.timeline();
     let refused = net.state::<RefusedGoodbyes>().lock().iter().copied().find(|process| {
-        let has_reported =
-            timeline.losses.get(process).is_some_and(|losses| losses.has_kept_some || losses.has_left_actors);
+        let has_reported = timeline.losses.get(process).is_some_and(|losses| {
+            // these actors stop at once, so only a pause leaves them no time
+            let was_paused = timeline.faults(losses.at, losses.at).any(|span| span.fault == Fault::Pause(process.0));
+            losses.has_kept_some || losses.has_left_actors && was_paused
+        });
         timeline.lives[process].has_drained && !history.exempts(Exemption::ReportedByDrain, has_reported)
     });
     Box::pin(ready(
