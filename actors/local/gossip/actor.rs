@@ -151,6 +151,9 @@ impl Gossip {
             let mut overtakers = Vec::new();
             if let Some(group) = self.shared.groups.borrow_mut().get_mut(gid) {
                 overtakers = group.flow.order().overtakers();
+                if let Some(last) = group.flow.last_milestone() {
+                    self.shared.deleted_groups.borrow_mut().remember_stream(gid.clone(), last);
+                }
                 for rumor in std::mem::take(&mut group.flow).into_rumors() {
                     self.perform_received(gid, group, &Default::default(), rumor);
                 }

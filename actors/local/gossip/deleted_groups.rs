@@ -4,9 +4,11 @@
 //! A deleted group is remembered until its peers hold no rumors of it any more. The memory is bounded: past the bound, the
 //! groups that were deleted first are forgotten early. After that, a new group without a memory refuses rumors that started
 //! before the last forgotten group was deleted, because it may have performed them already.
+//!
+//! The end of this node's own stream is kept at any age. A member may have stayed in the group without having had its last rumors.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     time::Duration,
 };
 
@@ -14,7 +16,7 @@ use chinwag_protocol::{
     bounds::{Bounded, Bounds},
     identity::{Gid, Nid},
     peer::Shared,
-    rumor::{Gossip, Id, Memory},
+    rumor::{Gossip, Id, Memory, flow::Milestone},
 };
 
 use crate::limits::load::Fill;
@@ -24,6 +26,9 @@ const MAX_BYTES: usize = 4 << 20;
 
 /// The size of an entry without its [`Memory`], in bytes: the nodes in the map and in the set.
 const ENTRY_BYTES: usize = 240;
+
+/// The most deleted groups in which this node can continue its stream. A guess.
+const MAX_STREAMS: usize = 256;
 
 /// The deleted groups of one node.
 #[derive(Default)]
@@ -35,6 +40,8 @@ pub(crate) struct DeletedGroups {
     sequence: u64,
     /// The latest deletion time of a group that was forgotten early.
     forgotten: Option<Duration>,
+    /// The last own rumor in each group, in the order of the deletions.
+    streams: VecDeque<(Gid, Milestone)>,
     bounds: Bounds,
 }
 
@@ -72,6 +79,19 @@ impl DeletedGroups {
         self.bytes += bytes;
         self.by_age.insert((now, gid.clone()));
         self.by_group.insert(gid, DeletedGroup { deleted_at: now, remember_until, bytes, memory, overtakers });
+    }
+
+    /// Remembers the last own rumor in a deleted group.
+    pub(crate) fn remember_stream(&mut self, gid: Gid, last: Milestone) {
+        if self.streams.len() >= self.bounds.or(Bounded::DeletedGroups, MAX_STREAMS) {
+            self.streams.pop_front();
+        }
+        self.streams.push_back((gid, last));
+    }
+
+    pub(crate) fn take_stream(&mut self, gid: &Gid) -> Option<Milestone> {
+        let place = self.streams.iter().position(|(deleted, _)| deleted == gid)?;
+        self.streams.remove(place).map(|(_, last)| last)
     }
 
     pub(crate) fn overtakers(&self, gid: &Gid) -> Vec<Id<Nid>> {

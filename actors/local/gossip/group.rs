@@ -224,8 +224,12 @@ impl GroupGossip {
     }
 
     /// Takes the rumors that have overtaken others in a deleted group of the same name.
-    pub(super) fn recall_overtakers(&mut self, overtakers: &[RumorId]) {
+    /// Gives the flow what it needs of a deleted group with the same name.
+    pub(super) fn recall_deleted(&mut self, overtakers: &[RumorId], last_own: Option<flow::Milestone>) {
         self.flow.recall_overtakers(overtakers, &self.options.config);
+        if let Some(last) = last_own {
+            self.flow.continue_stream(last, &self.machine);
+        }
     }
 
     pub(super) fn postpone(&mut self, id: &RumorId) {

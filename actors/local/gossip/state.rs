@@ -160,7 +160,7 @@ impl GossipState {
             machine = machine.noting_changes();
         }
         let mut group = GroupGossip::new(self.last_instance.get(), machine, options, lives, state.settings.bounds);
-        group.recall_overtakers(&overtakers);
+        group.recall_deleted(&overtakers, deleted.take_stream(gid));
         Box::new(group)
     }
 

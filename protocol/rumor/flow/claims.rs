@@ -32,7 +32,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
     ) -> Option<Output<P, T, W>> {
         let now = context.now;
         if now > self.last_survey + context.gossip.config.retained_age.max(MIN_SURVEY_INTERVAL) {
-            self.last_survey = now;
+            self.surveyed = std::mem::replace(&mut self.last_survey, now);
             if !self.positions.records().is_empty() {
                 self.survey().request_round(now);
             }
@@ -77,6 +77,8 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
     ) -> impl Iterator<Item = &Record<P>> {
         let oldest =
             micros(context.now).saturating_sub(micros(context.host.forget_after().max(context.gossip.memory_lasts())));
+        // a member that has heard nothing of a life learns of it only from a survey
+        let oldest = oldest.min(micros(self.surveyed));
         self.positions.records().iter().filter(move |record| {
             record.born >= oldest
                 || record.key() == (context.gossip.me, context.gossip.incarnation)

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, ops::Bound, time::Duration};
 
 use super::{
     interface::{Context, Host, Input, Output, Question, Reply},
-    milestones::MAX_MILESTONES,
+    milestones::{MAX_MILESTONES, Milestone},
     positions::{ALL_POSITIONS, MAX_POSITIONS, Position, Positions, Record, digest_of},
     sending::Sending,
     survey::{self, Survey},
@@ -37,6 +37,8 @@ pub struct Flow<P, T, W> {
     sending: Option<Box<Sending<P, W>>>,
     pub(super) survey: Option<Box<Survey<P>>>,
     pub(super) last_survey: Duration,
+    /// The time of the survey before the last one. Members have had their chance to copy the positions from before it.
+    pub(super) surveyed: Duration,
     timer: Option<Duration>,
     max_milestones: usize,
 }
@@ -62,6 +64,7 @@ impl<P, T, W> Flow<P, T, W> {
             sending: None,
             survey: None,
             last_survey: Duration::ZERO,
+            surveyed: Duration::ZERO,
             timer: None,
             max_milestones: bounds.or(Bounded::Milestones, MAX_MILESTONES),
         }
@@ -199,10 +202,28 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
 
     /// Returns the place of an own rumor that starts now, and the time since the one before it.
     pub fn next_place(&self, now: Duration, life: u64, config: &GossipConfig) -> (Place, Duration) {
-        let Some(sending) = &self.sending else { return (Place { life, ..Place::default() }, now) };
+        let first = Place { life, ..Place::default() };
+        let Some(last) = self.last_milestone() else { return (first, now) };
         // the first rumor of a later life follows the last one of the earlier life
-        let earlier_mark = sending.window.mark(now, config).filter(|mark| mark.life < life);
-        (earlier_mark.unwrap_or_else(|| sending.window.next_in(life)), sending.window.pause(now))
+        let follows = last.place.life == life || self.mark(now, config).is_some_and(|mark| mark.life < life);
+        (if follows { last.place } else { first }, now.saturating_sub(last.started))
+    }
+
+    /// Returns where the last own rumor has left this node's stream.
+    #[doc(hidden)]
+    pub fn last_milestone(&self) -> Option<Milestone> {
+        self.sending.as_ref()?.milestones.last()
+    }
+
+    /// Continues the stream of a dropped view of this group, so that a member that has stayed learns what it lacks.
+    #[doc(hidden)]
+    pub fn continue_stream<M>(&mut self, last: Milestone, gossip: &Gossip<P, M>) {
+        // with replay, newcomers would wait for the rumors of a deleted group, and report them
+        if !gossip.config.replay {
+            let most = self.max_milestones;
+            self.sending().milestones.note(last.started, last.place, most);
+            self.positions.advance(Record::new(gossip.me, last.place, micros(last.started)));
+        }
     }
 
     /// Returns the sequence of the last own rumor with replay in this life, or 0 if no newcomer can get it any more.

@@ -18,11 +18,14 @@ const MIN_HOLE: Duration = Duration::from_millis(1);
 /// How many consecutive milestones an answer begins with. A guess.
 const CONSECUTIVE_IN_ANSWER: usize = 32;
 
-#[derive(Clone, Copy, Debug)]
-struct Milestone {
-    started: Duration,
-    /// The place after the rumor that was started then.
-    place: Place,
+/// How far this node had come in a group at some time.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Milestone {
+    /// When it started a rumor.
+    pub started: Duration,
+    /// The place after that rumor.
+    pub place: Place,
 }
 
 /// The oldest is first.
@@ -36,6 +39,10 @@ impl Milestones {
             self.thin_out(now);
         }
         self.0.push(Milestone { started: now, place });
+    }
+
+    pub(super) fn last(&self) -> Option<Milestone> {
+        self.0.last().copied()
     }
 
     /// Drops each milestone whose neighbours are close together.

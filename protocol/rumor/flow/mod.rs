@@ -29,4 +29,5 @@ pub(crate) mod window;
 
 pub use interface::{Context, Host, Input, Output, Question, Reply};
 pub use machine::Flow;
+pub use milestones::Milestone;
 pub use positions::{MAX_POSITIONS, Position};

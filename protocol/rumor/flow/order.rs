@@ -341,7 +341,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
     {
         let Place { life, previous, number } = arrival.place;
         let Some(done) = self.done.get_mut(&(origin, life)) else { return false };
-        // the numbers begin again in a group that was put again, so an earlier rumor can have the next one
+        // the numbers can begin again in a group that was put again, so an earlier rumor can have the next one
         let is_next = done.number == Some(number)
             && done.lost.max(done.sequence) < sequence
             && previous < sequence

@@ -2,8 +2,8 @@
 //!
 //! A later rumor shows a member that it lacks an earlier one. Only a position shows that it lacks the last one, once nobody retains that.
 //!
-//! The position of a life that has ended becomes *dormant* when members are forgotten. It is in no digest, so newcomers do not copy it.
-//! Only a member that may have been away for that long asks for it.
+//! The position of a life that has ended becomes *dormant* when members are forgotten, and after a survey at the earliest. It is in no
+//! digest, so newcomers do not copy it. Only a member that may have been away for that long asks for it.
 
 use std::time::Duration;
 

@@ -121,13 +121,8 @@ impl<P> Default for Window<P> {
 impl<P: Copy + Ord> Window<P> {
     /// Returns the place of an own rumor that is started now.
     pub fn place(&self, now: Duration, life: u64, config: &GossipConfig) -> Place {
-        let next = self.next_in(life);
+        let next = if self.next.life == life { self.next } else { Place { life, previous: 0, number: 0 } };
         if self.pause(now) > config.retained_age { Place { previous: 0, ..next } } else { next }
-    }
-
-    /// Returns the same, with a predecessor of any age.
-    pub(crate) fn next_in(&self, life: u64) -> Place {
-        if self.next.life == life { self.next } else { Place { life, previous: 0, number: 0 } }
     }
 
     /// Returns the place after the last own rumor, while members can still get that rumor.
