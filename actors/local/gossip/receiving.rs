@@ -163,7 +163,10 @@ impl Gossip {
             if let Some(Member { nid, node }) = from {
                 group.note_sender(nid, node, method, &entry.members);
                 if method == Method::Enter {
-                    state.paths.note_restart(nid);
+                    // a running member enters other groups, too, and its request says nothing of the way back
+                    if gid.is_all() || !state.settings.membership.on {
+                        state.paths.note_restart(nid);
+                    }
                     self.tell_flow(&gid, group, entry, FlowInput::PeerEntered(nid));
                 }
             }
