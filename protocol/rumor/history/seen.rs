@@ -363,8 +363,12 @@ impl<P: Copy + Ord> Seen<P> {
                 changed.passed.remove(&key);
             }
             let skipped = earlier(&key);
-            let unheard = || Life { youngest: began, horizon: Birth::MIN, ..Life::default() };
-            let life = self.lives.get(&key).map(|life| (**life).clone()).or_else(|| (skipped > 0).then(unheard));
+            let (origin, incarnation) = key;
+            // a life that was dropped must not come back as one of which nothing was performed
+            let mut later = self.lives.range(key..=(origin, u64::MAX));
+            let is_unheard = skipped > 0 && !later.any(|(_, life)| life.supersedes_earlier);
+            let unheard = || Life { youngest: began, horizon: self.horizon, ..Life::default() };
+            let life = self.lives.get(&key).map(|life| (**life).clone()).or_else(|| is_unheard.then(unheard));
             if let Some(life) = life.as_ref().filter(|_| skipped > 0) {
                 let seen = changed.storable(key, life, 0);
                 if seen.watermark < skipped && seen.highest() <= skipped {
@@ -372,7 +376,6 @@ impl<P: Copy + Ord> Seen<P> {
                 }
             }
             let seen = life.map(|life| changed.storable(key, &life, skipped).stored(epoch));
-            let (origin, incarnation) = key;
             changes.push(SeenChange::Life { origin, incarnation, seen });
         }
         let Changed { opaque, horizons, postponed, .. } = &mut **changed;
