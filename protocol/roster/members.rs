@@ -183,6 +183,10 @@ impl Rosters {
             let Some(roster) = self.rosters.get(gid).filter(|roster| roster.assigned_seat(nid).is_none()) else {
                 return;
             };
+            // only a private edit hides that seat, and the mark would replace its keys on all members
+            if side == Side::Shared && roster.shared().seats(nid) {
+                continue;
+            }
             let Some(seat) = roster.seat(nid, &self.declarations) else { return };
             let mark = Mark { stamp: roster.layer(side).latest(Some(nid)).remembered(), seat: Some(seat) };
             self.write(gid, side, Layer { is_public: side == Side::Shared, ..Layer::of_mark(*nid, mark) }, groups);
