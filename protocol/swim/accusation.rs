@@ -80,8 +80,15 @@ impl<P: PeerId> Swim<P> {
     }
 
     /// Probes a peer that another node accuses, unless this node leads a case of its own, to which the other node has just contributed.
-    pub(super) fn bear_witness(&mut self, now: Duration, peer: P) {
-        if self.is_member(&peer) && !self.suspicions.get(&peer).is_some_and(|suspicion| suspicion.leads) {
+    pub(super) fn bear_witness(&mut self, now: Duration, accusation: Update<P>) {
+        let peer = accusation.peer;
+        if let Some(member) = self.find(&peer)
+            && member.status() == Status::Failed
+            && member.incarnation.life < accusation.incarnation.life
+        {
+            // This node has not believed that life, so its verdict on the earlier one is the only vote that it can give.
+            self.tell(accusation.by, Update { peer, incarnation: member.incarnation, claim: Claim::Dead, by: self.me });
+        } else if self.is_member(&peer) && !self.suspicions.get(&peer).is_some_and(|suspicion| suspicion.leads) {
             self.probe(now, peer);
         }
     }

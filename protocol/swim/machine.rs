@@ -150,7 +150,7 @@ impl<P: PeerId> Swim<P> {
             Input::Told(update) => {
                 let news = self.learn(now, update, chance) && update.peer != self.me;
                 if update.claim == Claim::Suspect {
-                    self.bear_witness(now, update.peer);
+                    self.bear_witness(now, update);
                 } else if news {
                     // No other node knows news that was sent to this node alone.
                     self.note_announced(now, &update.peer);
