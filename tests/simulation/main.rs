@@ -21,6 +21,7 @@ mod deleted_groups;
 mod disks;
 mod distance;
 mod durable;
+mod early_calls;
 mod edits;
 mod ended;
 mod entering;
