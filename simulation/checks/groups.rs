@@ -272,7 +272,9 @@ pub(super) async fn unknown_groups_after_restart(net: &Net, history: &History) -
                 .filter(|other| is_sent(other))
                 .chain(remembered)
                 .filter(|other| other.group == put.group);
-            if !sets.any(|set| set.members.iter().all(|other| knows(*other))) {
+            if !sets.any(|set| set.members.iter().all(|other| knows(*other)))
+                && !has_restarted_apart(net, history, member, put.on)
+            {
                 return Some(format!(
                     "node {member} was restarted and does not know {} as node {} does",
                     put.group, put.on
