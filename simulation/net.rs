@@ -27,7 +27,7 @@ use chinwag_actors::{
 };
 use chinwag_protocol::{
     bounds::{Bounded, Bounds},
-    call::{CallError, GroupReply, IntoArguments, Remote},
+    call::{CallError, ErrorKind, GroupReply, IntoArguments, Remote},
     group::{Group, GroupConfig, Sharing},
     identity::{Gid, NodeAddr},
     overlay::Neighbours,
@@ -119,7 +119,7 @@ pub(super) struct Overrides {
 #[derive(Default)]
 pub(crate) struct RefusedTells(pub RefCell<BTreeSet<String>>);
 
-/// The messages that a ready node has refused to gossip, because they could not start in time.
+/// The messages whose `gossip.send` has run out of time.
 #[derive(Default)]
 pub(crate) struct TimedOutTells(pub RefCell<BTreeSet<String>>);
 
@@ -391,9 +391,9 @@ impl Net {
             let was_ready = node.phase() == chinwag_protocol::lifecycle::Phase::Ready;
             let told = node.group(&gid).gossip().send((message.clone(),), &remote).await;
             if let Err(why) = told {
-                if !was_ready && why.kind == chinwag_protocol::call::ErrorKind::Busy {
+                if !was_ready && why.kind == ErrorKind::Busy {
                     refused.0.borrow_mut().insert(message);
-                } else if why.kind == chinwag_protocol::call::ErrorKind::Busy {
+                } else if matches!(why.kind, ErrorKind::Busy | ErrorKind::DeadlineExceeded) {
                     timed_out.0.borrow_mut().insert(message);
                 }
                 log::debug!(target: "chinwag::simulation", "{node:?} could not send the message: {why}");

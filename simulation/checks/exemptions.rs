@@ -70,7 +70,7 @@ pub(crate) enum Exemption {
     ///
     /// `docs/semantics.md`: "A node that is still joining does not answer for a group"
     RefusedWhileJoining,
-    /// The origin was paused while its send waited for a member, and has told the sender that it has sent nothing.
+    /// The origin was paused while its send waited for a member or a seed, and the send has failed.
     ///
     /// `docs/semantics.md`: "Every call ends at its deadline"
     SendTimedOutInPause,
