@@ -36,7 +36,7 @@ use crate::{
         vacancy::InstanceSearch,
     },
     request::options,
-    runtime::{time_limit::TimeLimit, watch},
+    runtime::watch,
     wiring::{
         caller::Caller,
         messages::Broadcast,
@@ -183,18 +183,18 @@ impl ActorInGroup {
         self.offering()
     }
 
-    /// Waits until earlier rumors are in their outbox, and until this node knows a member.
+    /// Waits until earlier rumors are in their outbox, and until this node knows the members. If it sent before that, it would take
+    /// itself for the whole group, and so would its drain.
     async fn take_turn(&self) -> Result<tokio::sync::MutexGuard<'_, ()>, CallError> {
-        let mut limit = self.caller.time_limit();
+        // the earlier rumors may be waiting for the members, too
+        let deadline = self.caller.is_joining().then(|| self.caller.time_limit().instant());
         let turn = match self.turn.try_lock() {
             Ok(turn) => turn,
-            Err(_) => {
-                // the earlier rumors may be waiting for a member, too
-                limit = TimeLimit::At(limit.instant());
-                Box::pin(unconstrained(self.turn.lock())).await
-            }
+            Err(_) => Box::pin(unconstrained(self.turn.lock())).await,
         };
-        self.until_known(Needs::AnyMember, || limit.instant()).await?;
+        if let Some(deadline) = deadline {
+            self.until_known(Needs::AllMembers, || deadline).await?;
+        }
         Ok(turn)
     }
 

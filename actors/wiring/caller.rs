@@ -209,7 +209,7 @@ impl Caller {
     /// Waits until this node knows the members of its groups.
     ///
     /// # Errors
-    /// [`ErrorKind::Busy`] if it does not by the deadline.
+    /// [`ErrorKind::Busy`] if it does not by the deadline, and [`ErrorKind::Stopping`] if a drain comes first.
     pub(crate) async fn until_members_are_known(&self, gid: &Gid, deadline: Instant) -> Result<(), CallError> {
         if !self.is_joining() || gid.is_local() {
             return Ok(());
@@ -217,7 +217,13 @@ impl Caller {
         let wiring = self.wiring.clone();
         let joined = async move { wiring.stage.until(|machine| machine.phase() != Phase::Starting).await };
         Box::pin(self.wiring.wait_until(deadline, joined)).await?;
-        if self.is_joining() { Err(self.not_known(&format_args!("the members of {gid}"), "a seed")) } else { Ok(()) }
+        if !self.is_joining() {
+            return Ok(());
+        }
+        if self.wiring.stage.phase() == Phase::Draining {
+            return Err(stopping(&"this call"));
+        }
+        Err(self.not_known(&format_args!("the members of {gid}"), "a seed, or for --min-members"))
     }
 
     /// Returns the caller for one call on all members of a group. It waits while this node is joining, and then has the rest of the time.
@@ -234,7 +240,7 @@ impl Caller {
     pub(crate) fn not_known(&self, what: &dyn fmt::Display, awaited: &str) -> CallError {
         let me = &self.wiring.me;
         let why = format!(
-            "{me} does not know {what} yet, because it is catching up and waits for {awaited}; try again. `chinwag doctor` names silent nodes, and `chinwag call local status ready` goes on without them"
+            "{me} does not know {what} yet, because it is not ready and waits for {awaited}; try again. `chinwag doctor` names silent nodes, and `chinwag call local status ready` goes on without them"
         );
         CallError::new(ErrorKind::Busy, why)
     }

@@ -5,11 +5,11 @@ use std::time::Duration;
 use chinwag::ErrorKind;
 use chinwag_simulation::{GROUP, Simulation};
 use futures_util::{FutureExt as _, future::join_all};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
     sink::{Note, Sink},
-    support::kind,
+    support::{kind, until},
 };
 
 #[test]
@@ -89,6 +89,51 @@ fn the_wait_for_joining_takes_from_the_time_of_each_call() {
             assert_eq!(reply.unwrap().errors[&net.node(0).sid()].kind, ErrorKind::DeadlineExceeded);
         }
         assert!(began.elapsed() < SECOND * 11 / 10, "{:?}", began.elapsed());
+    });
+    run.unwrap();
+}
+
+#[test]
+fn a_rumor_reaches_the_members_if_its_origin_starts_sends_and_drains() {
+    for is_stream in [false, true] {
+        let run = Simulation::realistic(1).nodes(2).seeds([0]).run(async |net| {
+            let member = Sink::default();
+            net.node(0).offer(member.offer("sink")).await.unwrap();
+            net.restart(1);
+            net.node(1).offer(Sink::default().offer("sink")).await.unwrap();
+            let sinks = net.node(1).group(GROUP).actor::<Note>("sink", "note");
+            let note = Note(0, Vec::new());
+            let sent = if is_stream { sinks.spread(note).await } else { sinks.gossip(note).await };
+            sent.unwrap();
+            net.drain(1);
+            until("the member has the rumor", async || member.got() == [0]).await;
+        });
+        run.unwrap();
+    }
+}
+
+#[test]
+fn a_message_of_a_topic_reaches_its_subscribers_if_its_publisher_starts_sends_and_drains() {
+    let run = Simulation::realistic(1).nodes(2).seeds([0]).run(async |net| {
+        let topic = |node| net.node(node).group(GROUP).topic::<u32>("news");
+        let mut messages = topic(0).messages().await.unwrap();
+        net.restart(1);
+        topic(1).publish(7).await.unwrap();
+        net.drain(1);
+        let first = timeout(Duration::from_secs(60), messages.next()).await;
+        assert!(matches!(first, Ok(Some(Ok(7)))), "{first:?}");
+    });
+    run.unwrap();
+}
+
+#[test]
+fn a_drain_ends_the_wait_for_joining_with_stopping() {
+    let run = Simulation::realistic(1).nodes(2).seeds([0]).run(async |net| {
+        net.pause(0);
+        net.restart(1);
+        let sinks = net.node(1).group(GROUP).actor::<Note>("sink", "note");
+        let (owner, ()) = tokio::join!(sinks.owner_of(&1), async { net.drain(1) });
+        assert_eq!(kind(owner), ErrorKind::Stopping);
     });
     run.unwrap();
 }
