@@ -75,9 +75,18 @@ pub fn first_of_free(count: u16) -> NodeAddr {
     static GIVEN: AtomicU32 = AtomicU32::new(0);
     // test programs that run at the same time begin at different ports
     let port = || 20_000 + (std::process::id() * 97 + GIVEN.fetch_add(count.into(), Ordering::Relaxed)) % 12_000;
-    let is_free = |first: &u16| (*first..first + count).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok());
+    let is_free = |first: &u16| (*first..first + count).all(|port| try_port(port).is_ok());
     let free = std::iter::repeat_with(|| port() as u16).take(12_000).find(is_free);
     NodeAddr::new("127.0.0.1", free.expect("a free port"))
+}
+
+/// Binds a port without listening on it. A child that another test is starting holds a copy of each socket until it runs its program, and
+/// the copy of a listener would keep the port taken.
+fn try_port(port: u16) -> std::io::Result<()> {
+    let socket = tokio::net::TcpSocket::new_v4()?;
+    // on Windows, this option would also allow a port on which another program listens
+    socket.set_reuseaddr(cfg!(unix))?;
+    socket.bind(([127, 0, 0, 1], port).into())
 }
 
 /// Starts a node on a free port with the service `counter`.
