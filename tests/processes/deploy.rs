@@ -80,6 +80,9 @@ fn the_book_builds() {
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs the commands of a system with systemd")]
 fn the_unit_keeps_a_changed_secret_over_restarts_until_its_credential_is_replaced() {
+    if !has_programs(&["cmp"]) {
+        return;
+    }
     let folder = Folder::new("unit");
     let unit = fs::read_to_string(file("deploy/chinwag.service")).unwrap();
     let script =
