@@ -49,8 +49,9 @@ use crate::{
         hosted::Guest,
         hosts::Hosts,
         kept::Report,
-        listen::{listen, open_listener},
+        listen::listen,
         pages::Origins,
+        port::Port,
         server::Served,
         state::ServerState,
     },
@@ -149,10 +150,10 @@ fn is_spawned(config: &Config) -> bool {
 }
 
 /// Opens the socket on which a node listens, and waits for a time while its port is taken.
-async fn open_when_free(address: SocketAddr, patience: Duration) -> io::Result<TcpListener> {
+async fn open_when_free(address: SocketAddr, patience: Duration) -> io::Result<Port> {
     let began = Instant::now();
     loop {
-        match open_listener(address) {
+        match Port::open(address) {
             Err(why) if why.kind() == io::ErrorKind::AddrInUse && began.elapsed() < patience => {
                 sleep(patience / 100).await
             }
@@ -180,15 +181,14 @@ pub(crate) async fn start(mut setup: Setup) -> Result<Node, StartError> {
     let Setup { mut config, services, distributed, parts, children, seed, report } = setup;
     let asked = checked_address(&mut config, &entry)?;
     let bind = |why| not_bound(asked, why);
-    let listener = open_when_free(asked, if is_spawned(&config) { ENDING_PORT_TIME } else { Duration::ZERO })
-        .await
-        .map_err(bind)?;
+    let patience = if is_spawned(&config) { ENDING_PORT_TIME } else { Duration::ZERO };
+    let port = open_when_free(asked, patience).await.map_err(bind)?;
+    let listener = port.listener().map_err(bind)?;
     let running = Arc::new(OnceLock::new());
     let checks = config.health_port.map(|port| {
         let address = SocketAddr::new(asked.ip(), port);
-        open_listener(address)
-            .and_then(|listener| health::listen(listener, running.clone()))
-            .map_err(|why| not_bound(address, why))
+        let listen = |port: Port| Ok(Listening { server: health::listen(port.listener()?, running.clone())?, port });
+        Port::open(address).and_then(listen).map_err(|why| not_bound(address, why))
     });
     let checks = checks.transpose()?;
     let address = listener.local_addr().map_err(bind)?;
@@ -237,7 +237,8 @@ pub(crate) async fn start(mut setup: Setup) -> Result<Node, StartError> {
     };
     let guest = Guest { prefix: String::new(), open: config.is_open(), tls: tls.clone() };
     let mount = Mount::new(state.clone(), guest, watch::Sender::new(false));
-    let http = serve(listener, tls, state.clone(), Start { plan, ready, closed }, report).map_err(bind)?;
+    let server = serve(listener, tls, state.clone(), Start { plan, ready, closed }, report).map_err(bind)?;
+    let http = Listening { server, port };
     let (gone, going) = watch::channel(false);
     let (alive, ended) = mpsc_std::channel();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(StartError::Thread)?;
@@ -324,18 +325,33 @@ fn serve(
     })
 }
 
+/// A server and its port.
+struct Listening {
+    server: actix_web::dev::Server,
+    port: Port,
+}
+
+impl Listening {
+    /// Runs the server until it is stopped, and then frees its port.
+    async fn run(self) -> io::Result<()> {
+        let served = self.server.await;
+        drop(self.port);
+        served
+    }
+}
+
 /// Serves until the node is told to stop. Then winds it down, and ends the server.
 async fn until_stopped(
-    http: actix_web::dev::Server,
-    checks: Option<actix_web::dev::Server>,
+    http: Listening,
+    checks: Option<Listening>,
     state: Arc<ServerState>,
     mut stops: mpsc::UnboundedReceiver<()>,
     running: Arc<OnceLock<NodeHandle>>,
     closed: oneshot::Receiver<()>,
     gone: watch::Sender<bool>,
 ) {
-    let handle: HttpHandle = http.handle();
-    let checks = checks.map(|checks| (checks.handle(), tokio::spawn(checks)));
+    let handle: HttpHandle = http.server.handle();
+    let checks = checks.map(|checks| (checks.server.handle(), tokio::spawn(checks.run())));
     let closing = async {
         stops.recv().await;
         if let Some(node) = running.get() {
@@ -345,12 +361,13 @@ async fn until_stopped(
         }
         handle.stop(false).await;
     };
-    let (served, ()) = tokio::join!(http, closing);
+    let (served, ()) = tokio::join!(http.run(), closing);
     if let Err(why) = served {
         log::error!(target: "chinwag::http", cause:% = why; "the server ended: {why}");
     }
-    if let Some((handle, _)) = checks {
-        handle.stop(false).await;
+    if let Some((handle, running)) = checks {
+        // the end of the task shows that the port is free
+        let _ = tokio::join!(handle.stop(false), running);
     }
     // the server does not wait for its worker, so this waits until the sender is dropped with the worker's thread
     let _ = tokio::time::timeout(CALLS_TIME, closed).await;

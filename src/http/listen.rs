@@ -13,7 +13,6 @@ use actix_http::{Extensions, HttpService, error::DispatchError};
 use actix_server::Server;
 use actix_service::{ServiceFactoryExt as _, fn_service};
 use actix_web::rt::net::TcpStream;
-use socket2::{Domain, Socket, Type};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{
@@ -34,32 +33,9 @@ use crate::tls::Tls;
 /// child holds two. The default of actix-server is 512 divided by the cores.
 const MAX_BLOCKING_THREADS: usize = 4_096;
 
-/// How many connections wait in the system until they are accepted. The client of a further one tries again only after a second. This is
-/// the most that Linux allows by default (`net.core.somaxconn`); the standard library asks for 128.
-const BACKLOG: i32 = 4_096;
-
 /// How many connections are accepted in addition to those that the node keeps. They wait for the node's thread or for a TLS handshake.
 /// There are more of them than handshakes, so that clients that stall in a handshake keep nobody out.
 const MAX_ARRIVING_CONNECTIONS: usize = 4_096;
-
-/// Opens the socket on which a node listens.
-pub(crate) fn open_listener(address: SocketAddr) -> io::Result<TcpListener> {
-    // `::` stands for all addresses, also those of IPv4, and also on a machine without IPv6
-    let is_everywhere = address.is_ipv6() && address.ip().is_unspecified();
-    let socket = match Socket::new(Domain::for_address(address), Type::STREAM, None) {
-        Err(_) if is_everywhere => return open_listener((std::net::Ipv4Addr::UNSPECIFIED, address.port()).into()),
-        socket => socket?,
-    };
-    if is_everywhere {
-        // some systems cannot serve both on one socket
-        let _ = socket.set_only_v6(false);
-    }
-    // A node that restarts gets its port at once. On Windows, this option would let another program take the port.
-    socket.set_reuse_address(cfg!(not(windows)))?;
-    socket.bind(&address.into())?;
-    socket.listen(BACKLOG)?;
-    Ok(socket.into())
-}
 
 /// Serves the node that `serve` starts on the thread of the only worker. `report` is called when a connection has ended that a peer kept
 /// open.

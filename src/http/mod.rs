@@ -21,6 +21,7 @@ pub(crate) mod listen;
 #[cfg(feature = "metrics")]
 mod metrics;
 pub(crate) mod pages;
+pub(crate) mod port;
 pub(crate) mod reading;
 mod remote_events;
 mod request;

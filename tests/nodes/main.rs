@@ -13,6 +13,7 @@ mod messages;
 mod metrics;
 mod mount;
 mod offers;
+mod ports;
 mod rights;
 mod scripts;
 mod seeds;
