@@ -5,6 +5,7 @@
 //! many reports                A asks a few members at a time
 //! a few confirmed in a row    A believes the others, and further ones for a period
 //! B tells A alone             A checks it as a report, and spreads it, because the first peers of B are leaving, too
+//! A has missed it             A -- relay(B) --> R         R reports it, before A takes the closed port for a failure
 //! ```
 //!
 //! If all members stop at once, each would otherwise ask every other one. A false report among many true ones removes a
@@ -49,6 +50,17 @@ impl<P: PeerId> Swim<P> {
     pub fn force_leave(&mut self, now: Duration, peer: P) -> Vec<Output<P>> {
         if let Some(incarnation) = self.incarnation_of(&peer) {
             self.merge(now, Update { peer, incarnation, claim: Claim::Left, by: self.me });
+        }
+        std::mem::take(&mut self.outbox)
+    }
+
+    /// Reports a peer's farewell to a member that asks this node to probe that peer. The rumor can miss a member, and its repair can take
+    /// longer than a verdict. Every verdict asks relays first.
+    #[doc(hidden)]
+    #[must_use = "the outputs are the protocol"]
+    pub fn report_farewell(&mut self, prober: P, peer: &P) -> Vec<Output<P>> {
+        if let Some(farewell) = self.held_against(peer).filter(|held| held.claim == Claim::Left) {
+            self.tell(prober, farewell);
         }
         std::mem::take(&mut self.outbox)
     }

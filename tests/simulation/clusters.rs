@@ -480,3 +480,29 @@ fn a_newcomer_receives_two_hundred_large_groups_in_pages() {
         assert!(newcomer.groups().get(Gid::all().as_str()).await.is_ok());
     });
 }
+
+#[test]
+fn a_member_that_has_missed_a_farewell_learns_it_from_a_relay_and_reports_no_failure() {
+    for seed in 1..=4 {
+        Testbed::run(seed, async |network| {
+            let nodes = cluster(&network, 1..=3).await;
+            let mut events = nodes[0].events().await.unwrap();
+            // the rumor misses the first node, and no comparison repairs that
+            for method in ["news", "offer", "recv"] {
+                network.lose(&at(1), method);
+            }
+            for node in &nodes {
+                for method in ["compare", "pull", "sync"] {
+                    network.lose(node.addr(), method);
+                }
+            }
+            nodes[2].membership().leave().await.unwrap();
+            network.crash(&at(3));
+            until("it is gone", async || !sees(&nodes[0], "all", at(3).nid()).await).await;
+            let events = Vec::from_iter(std::iter::from_fn(|| events.next().now_or_never().flatten()));
+            assert!(events.iter().any(|event| matches!(event, Event::Left(_))), "seed {seed}: {events:?}");
+            assert!(!events.iter().any(|event| matches!(event, Event::Failed { .. })), "seed {seed}: {events:?}");
+        })
+        .unwrap();
+    }
+}

@@ -176,10 +176,15 @@ impl Membership {
             }
             Body::Relay(relay) => {
                 let budget = relay.budget.min(origin.time_left());
-                self.identify_sender(from, &stated, None, context)?;
+                let sender = self.identify_sender(from, &stated, None, context)?;
                 let busy =
                     |why| CallError::new(ErrorKind::Busy, format!("too many probes for others are under way: {why}"));
                 let permit = self.membership.borrow().relays.take(origin.context().client(), 1).map_err(busy)?;
+                if let Some(sender) = sender {
+                    let mut membership = self.membership.borrow_mut();
+                    let report = membership.swim.report_farewell(sender.member.nid, &relay.to.key());
+                    self.carry_out_all(&mut membership, report);
+                }
                 Ok(Response::Later(self.relay(&relay.to, budget, permit)))
             }
             Body::Gossip(_) => Err(rejected("the request belongs to gossip, not to membership")),
