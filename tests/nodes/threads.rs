@@ -164,8 +164,11 @@ async fn concurrent_calls_keep_their_order_with_one_way_messages_and_are_taken_b
     is_blocked.await.unwrap();
     let hurried = address.with_deadline(Duration::from_millis(100));
     assert!(join_all((0..50).map(|_| hurried.send(Number(0)))).await.iter().all(Result::is_err));
-    // this answer shows that the host has read the cancellations before it
-    sender.recipient::<Number>(host.addr(), "numbers", "lacking").send(Number(0)).await.unwrap_err();
+    // The first answer shows that the host has read the cancellations. It drops their calls before it reads the second request.
+    let lacking = sender.recipient::<Number>(host.addr(), "numbers", "lacking");
+    for _ in 0..2 {
+        lacking.send(Number(0)).await.unwrap_err();
+    }
     drop(unblock);
     address.send(Number(2_000)).await.unwrap().unwrap();
     assert_eq!(numbers.heard(), Vec::from_iter(0..=2_000));
