@@ -50,7 +50,7 @@ pub(super) fn restore(
     known: &mut Groups,
     rosters: &mut Rosters,
 ) -> Restored {
-    let StoredHistory { rosters: mut stored, first_life, written_at, mut stays, eras, mut departures } =
+    let StoredHistory { rosters: mut stored, first_life, written_at, mut stays, counts, eras, mut departures } =
         storage.take_history();
     let recorder = Recorder::new(&memory, epoch).with_stays(&stays).with_history(&departures, stored.keys());
     if let Some((_, all)) = memory.groups.iter().find(|(config, _)| config.gid.is_all()) {
@@ -88,7 +88,7 @@ pub(super) fn restore(
         saving: Some(Rc::new(saving)),
         // a node that starts for the first time does not join members again
         returning: memory.node.is_some().then_some(returning),
-        former: FormerGossip { life: memory.former_life, groups: memory.gossip, stays },
+        former: FormerGossip { life: memory.former_life, groups: memory.gossip, stays, counts },
         epoch,
         tags: memory.tags,
         permanent: memory.services,

@@ -5,7 +5,10 @@
 use std::{collections::BTreeMap, fmt, io, pin::Pin, sync::Arc};
 
 use chinwag_protocol::{
-    durable::{Change, Entries, LeftRumor, Memory, StoredDepartures, read_eras, read_first_life, read_stays},
+    durable::{
+        Change, Entries, LeftRumor, Memory, StoredCounts, StoredDepartures, read_counts, read_eras, read_first_life,
+        read_stays,
+    },
     identity::{Gid, Nid},
     roster::StoredRoster,
     rumor::StoredStay,
@@ -48,6 +51,8 @@ pub struct StoredHistory {
     pub written_at: Option<u64>,
     /// The node's stay in each group, with times since 1970.
     pub stays: BTreeMap<Gid, StoredStay<Nid>>,
+    /// How many messages the rumors had that it has seen.
+    pub counts: StoredCounts,
     /// When the eras of the shared values began.
     pub eras: BTreeMap<Gid, BTreeMap<Dot, u64>>,
     /// The members that have failed or left.
@@ -62,6 +67,7 @@ impl StoredHistory {
             first_life: read_first_life(entries),
             written_at: None,
             stays: read_stays(entries),
+            counts: read_counts(entries),
             eras: read_eras(entries),
             departures: StoredDepartures::read(entries),
         }

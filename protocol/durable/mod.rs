@@ -29,6 +29,7 @@
 //!
 //! Files and threads: the library has them. Rumors of other origins that the node holds for others: it asks its peers for them again.
 
+mod counts;
 mod departures;
 mod entry;
 mod file;
@@ -40,6 +41,7 @@ mod stays;
 mod tests;
 mod values;
 
+pub use counts::{StoredCounts, read_counts};
 #[doc(hidden)]
 pub use departures::{GoneMember, StoredDepartures};
 pub use entry::{Change, Entries};

@@ -7,6 +7,7 @@ use std::{
 };
 
 use super::{
+    counts,
     departures::{DepartureLog, StoredDepartures},
     entry::{self, Change, Entry},
     memory::{Memory, RESERVED_LIVES, Service},
@@ -320,6 +321,7 @@ impl Recorder {
         let mut state = before.unwrap_or(InGroup { entered: false, numbered: i64::MIN, opaque: i64::MIN });
         let taken = machine.take_changes_with_prehistories(self.epoch);
         self.prehistories(gid, &taken);
+        self.counts(gid, &taken.changes, machine);
         for change in taken.changes {
             match change {
                 SeenChange::Horizons { numbered, opaque } => (state.numbered, state.opaque) = (numbered, opaque),
@@ -349,6 +351,21 @@ impl Recorder {
             };
             if let Some(change) = change {
                 self.take_in(change);
+            }
+        }
+    }
+
+    /// Records how many messages the lives that have changed have had up to their watermarks.
+    fn counts<M: Content>(&mut self, gid: &Gid, changes: &[SeenChange<Nid>], machine: &Gossip<Nid, M>) {
+        for change in changes {
+            let SeenChange::Life { origin, incarnation, seen } = change else { continue };
+            let stream = (*origin, *incarnation);
+            let Some(seen) = seen else {
+                self.take_in(counts::remove(gid, stream));
+                continue;
+            };
+            if let Some(count) = machine.count_up_to(stream, seen.watermark) {
+                self.take_in(counts::set(gid, stream, count));
             }
         }
     }
@@ -385,6 +402,7 @@ impl Recorder {
             for beginning in entry::seen_in(&gid) {
                 self.clear(beginning);
             }
+            self.clear(counts::prefix(&gid));
         }
     }
 

@@ -114,7 +114,7 @@ pub use flow::order::{Arrival, Order, Place, Step};
 pub use flow::window::{Progress, Window};
 pub use gossip::{Gossip, Memory};
 pub(crate) use history::stored::SeenChanges;
-pub use history::stored::{Prehistory, Remembered, SeenChange, SeenLife, SeenStretch, StoredStay};
+pub use history::stored::{MessageCount, Prehistory, Remembered, SeenChange, SeenLife, SeenStretch, StoredStay};
 #[doc(hidden)]
 pub use message::Extent;
 pub use message::{Answer, Content, Disbelief, History, Id, Page, Request, Rumor, Size, Stretch, Urgency};

@@ -9,7 +9,7 @@ use std::{
 };
 
 use chinwag_protocol::{
-    durable::Recorder,
+    durable::{Recorder, StoredCounts},
     identity::{Gid, Nid},
     rumor::{self, Remembered, StoredStay, Transits},
     tenure::Tenure,
@@ -81,6 +81,8 @@ pub(crate) struct FormerGossip {
     pub groups: BTreeMap<Gid, Remembered<Nid>>,
     /// Its stays in these groups, with times since 1970.
     pub stays: BTreeMap<Gid, StoredStay<Nid>>,
+    /// How many messages the rumors had that it has seen there.
+    pub counts: StoredCounts,
 }
 
 impl GossipState {
@@ -145,7 +147,8 @@ impl GossipState {
         let start = state.time_of_day().saturating_sub(state.now().as_micros() as u64).cast_signed();
         let stay = former.stays.remove(gid).map(|stay| StoredStay { began: stay.began.saturating_sub(start), ..stay });
         let machine = match former.groups.remove(gid) {
-            Some(remembered) => rumor::Gossip::resume_stay(me, life, config, remembered, self.epoch, stay),
+            Some(remembered) => rumor::Gossip::resume_stay(me, life, config, remembered, self.epoch, stay)
+                .with_counts(former.counts.remove(gid).unwrap_or_default()),
             None if former.life > 0 => {
                 let remembered = Remembered { life: former.life, entered: founded, seen: Vec::new() };
                 rumor::Gossip::resume_stay(me, life, config, remembered, self.epoch, stay)
@@ -191,9 +194,10 @@ impl GossipState {
             group.follow(state.rosters.borrow().tenure(gid), state);
             group.record(gid, recorder);
         }
-        let FormerGossip { groups: remembered, stays, .. } = &mut *self.former.borrow_mut();
+        let FormerGossip { groups: remembered, stays, counts, .. } = &mut *self.former.borrow_mut();
         if state.now() > MEMORY_LASTS {
             remembered.clear();
+            counts.clear();
             stays.retain(|gid, _| state.groups.borrow().entry(gid).is_ok());
         }
         let is_former = |gid: &Gid| remembered.contains_key(gid) || stays.contains_key(gid);

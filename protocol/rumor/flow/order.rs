@@ -17,7 +17,7 @@ use std::{collections::BTreeMap, fmt, ops::Bound, str::FromStr, time::Duration};
 use crate::{
     life::MOST,
     peer_id::PeerId,
-    rumor::{Content, Gossip, GossipConfig, Id},
+    rumor::{Content, Gossip, GossipConfig, Id, MessageCount},
 };
 
 /// How often an origin has to deny a rumor until it counts as lost. A guess: comparisons find a rumor within as many ticks if any member
@@ -172,6 +172,11 @@ trait Past<P> {
         Part::Present
     }
 
+    /// Returns how far the former process had come in a life.
+    fn former_count(&self, _life: (P, u64)) -> Option<MessageCount> {
+        None
+    }
+
     /// Notes that the member waits for no rumor of a life up to this sequence.
     fn pass(&mut self, _life: (P, u64), _sequence: u64) {}
 }
@@ -196,6 +201,10 @@ impl<P: PeerId, M: Content> Past<P> for Gossip<P, M> {
             None if self.stay.has_skipped(id) => Part::Earlier,
             None => Part::Present,
         }
+    }
+
+    fn former_count(&self, life: (P, u64)) -> Option<MessageCount> {
+        self.former.as_ref()?.counts.get(&life).copied()
     }
 
     fn pass(&mut self, life: (P, u64), sequence: u64) {
@@ -270,17 +279,20 @@ impl<P: Copy, T> Head<'_, P, T> {
         lost
     }
 
-    /// Estimates the lost messages without the number of the last one that was performed: each missing rumor counts as one.
+    /// Counts the lost messages of a stream in which this process has no number to count from. Unless the loss begins with the stream, or
+    /// where the former process has ended, each missing rumor counts as one.
     ///
     /// The former process can have performed rumors between the missing ones, while these waited for their actor.
     fn count_missing(&self, past: &impl Past<P>) -> u64 {
-        let Place { previous, number, .. } = self.waiting.arrival.place;
+        let Place { life, previous, number } = self.waiting.arrival.place;
         let earlier = (self.done.lost + 1..=previous).rev().take(1 << 16).map(|sequence| self.id(sequence));
         let left_to_this_process = earlier.filter(|id| !matches!(past.part(id), Part::Former(_)));
-        match left_to_this_process.take_while(|id| !past.has_seen(id) && past.part(id) != Part::Earlier).count() as u64
-        {
-            missing if missing == previous => number,
-            missing => missing.min(number),
+        let missing =
+            left_to_this_process.take_while(|id| !past.has_seen(id) && past.part(id) != Part::Earlier).count() as u64;
+        match past.former_count((self.origin, life)) {
+            _ if missing == previous => number,
+            Some(count) if count.sequence == previous - missing => number.saturating_sub(count.messages).max(missing),
+            _ => missing.min(number),
         }
     }
 

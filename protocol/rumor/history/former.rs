@@ -1,6 +1,11 @@
 //! [`Former`]: what a node knows of its former process.
 
-use super::seen::{Birth, Seen};
+use std::collections::BTreeMap;
+
+use super::{
+    seen::{Birth, Seen},
+    stored::MessageCount,
+};
 
 /// The former process of this node.
 #[derive(Clone, Debug)]
@@ -8,6 +13,8 @@ pub(crate) struct Former<P> {
     /// Its last life. All rumors that this node started up to then count as performed, however late they come back.
     pub(crate) life: u64,
     pub(crate) performed: Option<Performed<P>>,
+    /// How far it had come in each stream. A gap that begins there is counted from this.
+    pub(crate) counts: BTreeMap<(P, u64), MessageCount>,
 }
 
 impl<P> Former<P> {

@@ -10,6 +10,7 @@
 //! others without performing them. Otherwise nodes that are restarted one after another would lose rumors that a new
 //! member or the other side of a partition still needs.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use super::{
     seen::{Mark, Seen},
     stay::{Claim, Stay},
     store::{Held, Source},
-    stored::{Prehistory, Remembered, SeenChange, SeenChanges, StoredStay},
+    stored::{MessageCount, Prehistory, Remembered, SeenChange, SeenChanges, StoredStay},
 };
 use crate::{
     peer_id::PeerId,
@@ -80,7 +81,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let until = micros(gossip.config.retained_age) + 2 * micros(gossip.config.transit);
         let seen = gossip.seen.clone();
         let performed = Some(Performed { until, seen, regained: Seen::default(), has_asked: false });
-        gossip.former = Some(Box::new(Former { life: remembered.life, performed }));
+        gossip.former = Some(Box::new(Former { life: remembered.life, performed, counts: BTreeMap::new() }));
         match stay {
             Some(stay) => gossip.continue_stay(stay),
             None if remembered.entered => gossip.stay = Stay::of_founder(),
@@ -91,6 +92,23 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             gossip.has_history = true;
         }
         gossip
+    }
+
+    /// Returns the machine of a restarted node, whose former process has stored these counts.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_counts(mut self, counts: BTreeMap<(P, u64), MessageCount>) -> Self {
+        if let Some(former) = &mut self.former {
+            former.counts = counts;
+        }
+        self
+    }
+
+    /// Returns how many messages a stream has had up to a rumor, if this node holds that rumor.
+    pub(crate) fn count_up_to(&self, (origin, incarnation): (P, u64), sequence: u64) -> Option<MessageCount> {
+        let held = self.store.get(&Id::Numbered { origin, incarnation, sequence })?;
+        let extent = held.message.extent().filter(|extent| extent.life == incarnation)?;
+        Some(MessageCount { sequence, messages: extent.number.saturating_add(extent.messages) })
     }
 
     /// Continues the stay of the former process. In each stream of which that has seen a rumor from its stay, all further ones are owed.

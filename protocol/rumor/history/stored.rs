@@ -91,6 +91,16 @@ pub struct Prehistory<P> {
     pub seen: SeenLife,
 }
 
+/// How many messages a stream has had up to one of its rumors. The seen set knows only rumors, and each can carry many messages.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MessageCount {
+    /// The sequence of that rumor.
+    pub sequence: u64,
+    /// The messages in it and in all earlier ones.
+    pub messages: u64,
+}
+
 /// How the seen set has changed.
 #[derive(Debug)]
 pub(crate) struct SeenChanges<P> {
