@@ -135,9 +135,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self
     }
 
-    /// Returns whether the seen set has changed since [`take_changes`](Self::take_changes).
+    /// Returns whether the seen set, or the time of day at which the stay began, has changed since [`take_changes`](Self::take_changes).
     pub fn has_changes(&self) -> bool {
-        self.seen.has_changes()
+        self.seen.has_changes() || self.stay.is_stored_by_another_clock()
     }
 
     /// Returns how the seen set has changed since the last call. Rumors from before this node entered count as seen, so
@@ -147,6 +147,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     pub(crate) fn take_changes_with_prehistories(&mut self, epoch: i64) -> SeenChanges<P> {
+        self.stay.note_stored();
         let cursors = self.stay.cursors();
         let began = self.stay.beginning().unwrap_or(0);
         self.seen.take_changes(epoch, began, |stream| cursors.map_or(0, |cursors| cursors.skipped(stream)))

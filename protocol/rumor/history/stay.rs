@@ -32,6 +32,10 @@ use crate::{
 /// The wire has some ages in whole milliseconds.
 const AGE_RESOLUTION: Birth = 1_000;
 
+/// By how many microseconds the time of day may move against the node's own clock until the stay is stored again. A guess: more than
+/// lies between the readings of the two clocks.
+const MAX_CLOCK_STEP: u64 = 10_000;
+
 /// What a rumor is to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Claim {
@@ -75,6 +79,8 @@ struct Beginning<P> {
     entered: Birth,
     /// The time of day at which the node's own clock was zero: as it was first read, and as it was last read.
     epochs: Option<(i64, i64)>,
+    /// The last of these when the stay was stored.
+    stored_epoch: Option<i64>,
     cursors: Cursors<P>,
     /// When the cursors were last thinned out, or else when the stay began.
     thinned: Birth,
@@ -82,7 +88,15 @@ struct Beginning<P> {
 
 impl<P> Beginning<P> {
     fn at(at: Birth, since: Birth) -> Box<Beginning<P>> {
-        Box::new(Beginning { at, since, entered: Birth::MAX, epochs: None, cursors: Cursors::default(), thinned: at })
+        Box::new(Beginning {
+            at,
+            since,
+            entered: Birth::MAX,
+            epochs: None,
+            stored_epoch: None,
+            cursors: Cursors::default(),
+            thinned: at,
+        })
     }
 
     /// Returns the beginning by the time of day, if that has advanced more than the node's own clock. The clock of a virtual machine stands
@@ -197,6 +211,19 @@ impl<P: Copy + Ord> Stay<P> {
             let (_, last) = beginning.epochs.get_or_insert((epoch, epoch));
             *last = epoch;
         }
+    }
+
+    /// Notes that the beginning is stored as a time of day.
+    pub(crate) fn note_stored(&mut self) {
+        if let Some(beginning) = &mut self.beginning {
+            beginning.stored_epoch = beginning.epochs.map(|(_, last)| last);
+        }
+    }
+
+    /// Returns whether the clock was set since then. If it was set back, the next process would take rumors of the stay for earlier ones.
+    pub(crate) fn is_stored_by_another_clock(&self) -> bool {
+        let epochs = self.beginning.as_ref().and_then(|beginning| beginning.stored_epoch.zip(beginning.epochs));
+        epochs.is_some_and(|(stored, (_, last))| stored.abs_diff(last) > MAX_CLOCK_STEP)
     }
 
     /// Returns the earliest time at which the stay can have begun, or `None` if it began before every rumor.
