@@ -44,7 +44,7 @@ impl<P: PeerId> Swim<P> {
         peers
     }
 
-    /// Takes an operator's word that a peer has left, because the peer cannot say so itself. It is no longer probed, and is readmitted
+    /// Takes an operator's word that a peer has left, because the peer cannot say so itself. It no longer counts as failed, and is readmitted
     /// when it restarts. A peer that still runs contradicts this, unless it is passive.
     #[must_use = "the outputs are the protocol"]
     pub fn force_leave(&mut self, now: Duration, peer: P) -> Vec<Output<P>> {

@@ -4,6 +4,10 @@
 //! behind a partition. A node therefore draws whom it probes in three ways: it prefers the peers that failed last, it prefers those
 //! that had lived longest, and it takes any.
 //!
+//! A peer that has left finds the members by itself when it returns, and they tell each other. That fails if the last member that two nodes
+//! both list is gone, and each knows the other only as having left. A node that failures have left without members therefore also probes
+//! the peers that have left.
+//!
 //! When a partition heals, gossip and comparisons bring each side the verdicts that the other has given on it. A node therefore does not
 //! believe the accusations of a peer that it has removed, or that has just returned. A few members check for themselves instead.
 
@@ -92,7 +96,13 @@ impl<P: PeerId> Swim<P> {
             } else {
                 std::slice::from_ref(&DRAWS[chance.random_range(0..DRAWS.len())])
             };
-        let peers: Vec<P> = draws.iter().filter_map(|draw| take(*draw, &mut failed, chance)).collect();
+        let mut peers: Vec<P> = draws.iter().filter_map(|draw| take(*draw, &mut failed, chance)).collect();
+        if self.known == 0 {
+            // The farewell of a passive peer holds until an operator adds it, whatever it answers.
+            let may_return = |member: &&Member<P>| member.status() == Status::Left && !member.incarnation.is_passive();
+            let mut left = self.members.iter().filter(may_return).collect();
+            peers.extend(take(Draw::Latest, &mut left, chance));
+        }
         for peer in peers {
             self.probe(now, peer);
         }
@@ -158,6 +168,24 @@ mod tests {
         }
         let probed = |output: &Output<u32>| if let Output::Probe { peer, .. } = output { Some(*peer) } else { None };
         swim.outbox.iter().filter_map(probed).collect()
+    }
+
+    #[test]
+    fn a_peer_that_has_left_is_probed_only_once_the_last_member_has_failed() {
+        let mut swim = Swim::new(0, 1, SwimConfig::default()).unwrap();
+        let mut chance = Chance::new(1);
+        let mut probed_after = |peer: u32, claim| {
+            let update = Update { peer, incarnation: Incarnation::of_life(1), claim, by: peer };
+            let _ = swim.handle(Duration::ZERO, Input::Start, &mut chance);
+            let _ = swim.handle(Duration::ZERO, Input::Update(update), &mut chance);
+            swim.flights.clear();
+            swim.reconnect(Duration::ZERO, &mut chance);
+            swim.flights.values().any(|flight| flight.peer == 1)
+        };
+        assert!(!probed_after(1, Claim::Left));
+        assert!(!probed_after(2, Claim::Alive));
+        assert!(!probed_after(3, Claim::Dead));
+        assert!(probed_after(2, Claim::Dead));
     }
 
     #[test]

@@ -121,7 +121,7 @@ pub enum Status {
     Suspect,
     /// Removed by a verdict. Probed occasionally, and readmitted at its next incarnation.
     Failed,
-    /// Left voluntarily. Readmitted when it restarts; never probed.
+    /// Left voluntarily. Readmitted when it restarts; probed only by a node whose other members have all gone, some by failure.
     Left,
     /// Removed by an operator. News of it is ignored until an operator adds it.
     Expelled,
