@@ -27,13 +27,12 @@ use chinwag_protocol::{
     value::Value,
 };
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
-use rand::seq::{IteratorRandom as _, SliceRandom as _};
 
 use super::{
     actor::{ActorHandle, Membership},
     join_groups::fetch_groups,
     join_through::{Through, join_through_address, join_through_member},
-    reaching::{at_address_or_name, sample},
+    reaching::{at_address_or_name, sample, unsampled},
     state::{SharedMembership, Task, pause},
     wire,
 };
@@ -43,9 +42,7 @@ use crate::{
     wiring::state::NodeState,
 };
 
-/// How many nodes of a long list a ready node tries in a round, and for how long it goes on past its sample. Both are guesses. Samples
-/// alone can miss the only seed that runs for minutes.
-const MAX_TRIED_SEEDS: usize = 128;
+/// For how long a round goes on past its sample of a long list. A guess.
 const MAX_SEARCH_TIME: Duration = Duration::from_secs(5);
 
 impl Membership {
@@ -197,7 +194,7 @@ impl JoinDriver {
             Err(why) => SeedError::Failed(why),
             Ok(0) => SeedError::Failed(CallError::refused("it names no node")),
             Ok(all) if all > sampled.len() => {
-                others = self.unsampled(place, &sampled).await;
+                others = unsampled(state, &self.membership, place, &sampled).await;
                 SeedError::Failed(CallError::other(format!("none of {} of its {all} nodes answers", sampled.len())))
             }
             Ok(_) => SeedError::IsSelf,
@@ -208,18 +205,6 @@ impl JoinDriver {
             outcome = self.join_through_any(&[seed], failure).await;
         }
         outcome
-    }
-
-    /// Draws further nodes of a list. Until this node is settled, its rounds ask all of them anyway.
-    async fn unsampled(&self, place: usize, sampled: &[Seed]) -> Vec<Seed> {
-        if !self.membership.borrow().joining.is_settled() {
-            return Vec::new();
-        }
-        let (nodes, _) = self.state.seeds.nodes_of(place).await;
-        let others = nodes.iter().map(|(_, seed)| seed).filter(|seed| !sampled.contains(seed));
-        let mut drawn = self.state.chance(|chance| others.sample(chance, MAX_TRIED_SEEDS - sampled.len()));
-        self.state.chance(|chance| drawn.shuffle(chance));
-        drawn.into_iter().cloned().collect()
     }
 
     /// Joins through the first of these seeds that answers. `failure` is the error unless they give a graver one.

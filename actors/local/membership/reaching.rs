@@ -7,9 +7,13 @@ use chinwag_protocol::{
     identity::{Gid, Nid, NodeAddr},
     join::{Lead, Report},
 };
+use rand::seq::{IteratorRandom as _, SliceRandom as _};
 
 use super::{state::SharedMembership, wire};
 use crate::{settings::Seed, wiring::state::NodeState};
+
+/// How many nodes of a long list a ready node tries in a round. A guess. Samples alone can miss the only seed that runs for minutes.
+const MAX_TRIED_SEEDS: usize = 128;
 
 /// Returns the nodes that are tried next for the seed at this place of the settings, and how many it stands for. While its function
 /// fails, they are drawn from its last result.
@@ -30,6 +34,23 @@ pub(super) async fn sample(
     let seeds = sample.iter().map(|(_, seed)| seed.clone()).collect();
     state.seeds.note_sample(place, sample);
     (seeds, listed)
+}
+
+/// Draws further nodes of a list. Until this node is settled, its rounds ask all of them anyway.
+pub(super) async fn unsampled(
+    state: &NodeState,
+    membership: &SharedMembership,
+    place: usize,
+    sampled: &[Seed],
+) -> Vec<Seed> {
+    if !membership.borrow().joining.is_settled() {
+        return Vec::new();
+    }
+    let (nodes, _) = state.seeds.nodes_of(place).await;
+    let others = nodes.iter().map(|(_, seed)| seed).filter(|seed| !sampled.contains(seed));
+    let mut drawn = state.chance(|chance| others.sample(chance, MAX_TRIED_SEEDS - sampled.len()));
+    state.chance(|chance| drawn.shuffle(chance));
+    drawn.into_iter().cloned().collect()
 }
 
 /// Asks a node whether it is settled.

@@ -16,7 +16,7 @@ use rand::seq::SliceRandom as _;
 use super::{
     actor::{ActorHandle, Membership},
     join_through::{Through, join_through_address, ping_anonymously, reach_unless_listed},
-    reaching::{at_address_or_name, question, sample},
+    reaching::{at_address_or_name, question, sample, unsampled},
     state::{MembershipState, SharedMembership, Task, pause, until},
 };
 use crate::{
@@ -42,6 +42,13 @@ enum SeedScope {
     ExceptMembers,
     /// A seed that this node has lost may still count as a member.
     IncludingMembers,
+}
+
+/// What a look at one seed has found, if any node runs there.
+enum Sighting {
+    /// An address of the seed is that of this node or a member.
+    Member,
+    Answer(NodeAddr, Statement),
 }
 
 struct SeedWatch {
@@ -97,34 +104,54 @@ impl SeedWatch {
     }
 
     async fn ask_all(&self, scope: SeedScope) -> impl Iterator<Item = (NodeAddr, Statement)> + use<> {
-        let samples = (0..self.state.seeds.given().len()).map(|place| sample(&self.state, &self.membership, place));
-        let seeds: Vec<Seed> = join_all(samples).await.into_iter().flat_map(|(seeds, _)| seeds).collect();
-        join_all(seeds.iter().map(|seed| self.ask(seed, scope))).await.into_iter().flatten()
+        let places = 0..self.state.seeds.given().len();
+        let sightings = join_all(places.map(|place| self.ask_place(place, scope))).await;
+        sightings.into_iter().flatten().filter_map(|sighting| match sighting {
+            Sighting::Member => None,
+            Sighting::Answer(address, stated) => Some((address, stated)),
+        })
+    }
+
+    /// Asks the nodes that the seed at this place of the settings stands for. Of a long list, it asks a sample, and goes on if no node of
+    /// that runs: a seed that restarts then finds no member, and this node may have forgotten its address. The looks of a node in a
+    /// hurry are too frequent for that.
+    async fn ask_place(&self, place: usize, scope: SeedScope) -> Vec<Sighting> {
+        let (sampled, listed) = sample(&self.state, &self.membership, place).await;
+        let sightings = self.ask_each(&sampled, scope).await;
+        if sightings.is_empty() && scope == SeedScope::ExceptMembers && listed.is_ok_and(|all| all > sampled.len()) {
+            return self.ask_each(&unsampled(&self.state, &self.membership, place, &sampled).await, scope).await;
+        }
+        sightings
+    }
+
+    async fn ask_each(&self, seeds: &[Seed], scope: SeedScope) -> Vec<Sighting> {
+        join_all(seeds.iter().map(|seed| self.ask(seed, scope))).await.into_iter().flatten().collect()
     }
 
     /// Asks the addresses of a seed that are in `scope`, in random order, until one answers.
-    async fn ask(&self, seed: &Seed, scope: SeedScope) -> Option<(NodeAddr, Statement)> {
+    async fn ask(&self, seed: &Seed, scope: SeedScope) -> Option<Sighting> {
         let is_open = |address: &NodeAddr| {
             scope == SeedScope::IncludingMembers || self.membership.borrow().swim.asks_seed(&address.key())
         };
         // a member that states the name of the seed needs no lookup
         if !is_open(&NodeAddr::new(seed.host(), seed.port())) {
-            return None;
+            return Some(Sighting::Member);
         }
         let state = &self.state;
         let found = seed.addresses(&*self.state.transport).await;
         self.membership.borrow_mut().observe(state.now(), &Lead::Name(seed.to_string()), &found);
         let mut found = found.ok()?;
+        let has_member = !found.iter().all(is_open);
         found.retain(is_open);
         state.chance(|chance| found.shuffle(chance));
         for address in found.into_iter().take(MAX_CANDIDATES) {
             let (node, stated) = at_address_or_name(state, seed, &address, async |node| self.ping(node).await).await;
             self.membership.borrow_mut().observe(state.now(), &Lead::Address(address, seed.to_string()), &stated);
             if let Ok(stated) = stated {
-                return Some((node, stated));
+                return Some(Sighting::Answer(node, stated));
             }
         }
-        None
+        has_member.then_some(Sighting::Member)
     }
 
     /// Asks who answers at an address.
