@@ -2,8 +2,10 @@
 //!
 //! ```text
 //! one-way messages   wait in an outbox of the singleton, and then move to that of its next instance, in order
-//! calls              wait behind them, within their deadlines; so do those that the last instance has refused
+//! calls              wait in the same line, within their deadlines; so do those that the last instance has refused
 //! ```
+//!
+//! A call keeps its place. If later one-way messages passed it, the next instance would spend the rest of the call's time on them.
 //!
 //! No message that may have run waits here.
 
@@ -11,7 +13,11 @@ use std::{future::ready, sync::Arc, time::Duration};
 
 use chinwag_protocol::call::{CallError, Client, ErrorKind, Performed, Remote};
 use futures_util::future::{BoxFuture, OptionFuture};
-use tokio::{sync::oneshot, time::Instant};
+use tokio::{
+    sync::oneshot,
+    task::yield_now,
+    time::{Instant, timeout_at},
+};
 
 use super::{
     choice::{Choice, Offering},
@@ -31,6 +37,9 @@ use crate::{
 
 /// The pause before a call is made again that an instance has refused. A guess: the news of its end takes about as long.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// How often the places of calls that have ended are removed from the line. A guess.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A singleton whose messages wait.
 pub(crate) struct Vacancy {
@@ -84,9 +93,10 @@ impl Vacancy {
             if is_refused {
                 clock.sleep(RETRY_PAUSE).await;
             }
+            let (watcher, turn) = oneshot::channel();
             // the call itself meets any error
-            drop(self.until_filled().await);
-            OptionFuture::from(self.waiting.with(OF_NODE, Queue::watch)).await;
+            drop(self.line_up(Item::Watcher(watcher), Pacing::None));
+            drop(turn.await);
         };
         let is_filled = wiring.wait_until(deadline, filled).await?;
         drop(place);
@@ -107,8 +117,12 @@ impl Vacancy {
     /// # Errors
     /// [`ErrorKind::Stopping`] if the node has ended.
     pub(crate) fn hold(self, outgoing: Outgoing, pacing: Pacing) -> Result<Option<oneshot::Receiver<()>>, CallError> {
-        let (room, is_first) =
-            self.waiting.with(OF_NODE, |queue| (queue.room(pacing), queue.push(Item::Letter(outgoing))));
+        self.line_up(Item::Letter(outgoing), pacing)
+    }
+
+    /// Adds an item to the line, and starts the task that empties it.
+    fn line_up(self, item: Item, pacing: Pacing) -> Result<Option<oneshot::Receiver<()>>, CallError> {
+        let (room, is_first) = self.waiting.with(OF_NODE, |queue| (queue.room(pacing), queue.push(item)));
         if is_first {
             self.wiring.clone().post(Box::pin(WaitingLetters(Some(self)).pass_on()))?;
         }
@@ -135,22 +149,32 @@ impl Vacancy {
         }
     }
 
-    /// Moves the messages that wait to the outbox of an instance, or reports them as lost. Returns the other items of the queue.
-    fn move_letters(&self, queue: &mut Queue, instance: &Result<Arc<Target>, CallError>) -> Vec<Item> {
-        let mut watchers = Vec::new();
-        for item in queue.extract(|_| true) {
-            let Item::Letter(outgoing) = item else {
-                watchers.push(item);
-                continue;
-            };
-            let count = outgoing.letters.count();
-            let posted =
-                instance.clone().and_then(|instance| typed::post(&self.wiring, &instance, outgoing, Pacing::None));
-            if let Err(why) = posted {
-                self.wiring.reports.messages_failed(count, MessageKind::OneWay, &self.remote.service, &why);
+    /// Passes on the one-way messages at the front of the line, and then lets the calls behind them go.
+    async fn advance(&self, instance: &Result<Arc<Target>, CallError>) {
+        let Vacancy { wiring, waiting, .. } = self;
+        waiting.with(OF_NODE, |queue| self.move_letters(queue, instance));
+        // a message for an actor of this node passes no outbox, and would overtake these
+        if let Ok(instance) = instance
+            && instance.is_of(&wiring.me)
+            && let Ok(outbox) = instance.outbox(&wiring.traffic.outboxes)
+        {
+            OptionFuture::from(outbox.with(OF_NODE, Queue::watch)).await;
+        }
+        waiting.with(OF_NODE, Queue::pass_watchers);
+    }
+
+    /// Moves the messages before the first call to the outbox of an instance, or reports them as lost.
+    fn move_letters(&self, queue: &mut Queue, instance: &Result<Arc<Target>, CallError>) {
+        while queue.first_letter().is_some() {
+            for outgoing in queue.take_letters(|_, _| true) {
+                let count = outgoing.letters.count();
+                let posted =
+                    instance.clone().and_then(|instance| typed::post(&self.wiring, &instance, outgoing, Pacing::None));
+                if let Err(why) = posted {
+                    self.wiring.reports.messages_failed(count, MessageKind::OneWay, &self.remote.service, &why);
+                }
             }
         }
-        watchers
     }
 }
 
@@ -217,17 +241,18 @@ impl WaitingLetters {
     async fn pass_on(mut self) {
         while let Some(vacancy) = &self.0 {
             let Vacancy { wiring, waiting, .. } = vacancy;
-            let instance = vacancy.until_filled().await;
-            let _calls = waiting.with(OF_NODE, |queue| vacancy.move_letters(queue, &instance));
-            // a message for an actor of this node passes no outbox, and would overtake these
-            if let Ok(instance) = &instance
-                && instance.is_of(&wiring.me)
-                && let Ok(outbox) = instance.outbox(&wiring.traffic.outboxes)
-            {
-                OptionFuture::from(outbox.with(OF_NODE, Queue::watch)).await;
+            match timeout_at(wiring.time.clock.after(SWEEP_INTERVAL), vacancy.until_filled()).await {
+                Ok(instance) => vacancy.advance(&instance).await,
+                Err(_) => {
+                    let has_ended = |item: &Item| matches!(item, Item::Watcher(call) if call.is_closed());
+                    drop(waiting.with(OF_NODE, |queue| queue.extract(has_ended)));
+                }
             }
             if waiting.with(OF_NODE, |queue| queue.items.is_empty() && queue.rest().is_empty()) {
                 self.0 = None;
+            } else {
+                // the calls that were let go leave before the next one-way messages
+                yield_now().await;
             }
         }
     }
