@@ -166,9 +166,11 @@ impl Editing {
             self.order.is_late = restamps == MAX_RESTAMPS;
             self.defer(None).await;
             let mut objection = None;
+            // This node may have lost its view meanwhile. The edit is under way all the same, so the members have to answer for it.
             if self.includes_self
                 && !is_called
                 && let Err(why) = caller.call_local("groups", "edit", self.ordered(&self.order)).await
+                && why.kind != ErrorKind::UnknownGroup
             {
                 objection = Some(objection_in(&why).ok_or(why)?);
             }
