@@ -128,9 +128,14 @@ impl Chronicle {
         self.has(since.., |what| matches!(what, Occurrence::End { node, .. } if *node != except))
     }
 
-    /// Whether a node has stopped cleanly since some time.
+    /// Whether a node has begun or finished a clean stop since some time. Its farewell holds even if it is killed before it ends.
     pub(crate) fn has_stopped(&self, node: usize, since: Duration) -> bool {
-        self.has(since.., |what| matches!(what, Occurrence::End { node: ended, is_clean: true } if *ended == node))
+        self.has(since.., |what| match what {
+            Occurrence::Stop { node: stopped, .. } | Occurrence::End { node: stopped, is_clean: true } => {
+                *stopped == node
+            }
+            _ => false,
+        })
     }
 
     /// Whether a pause of a node has begun during a time.
