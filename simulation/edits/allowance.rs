@@ -44,7 +44,7 @@ pub(crate) enum Allowance {
     ///
     /// `docs/semantics.md`: "Each node has its own view of every group"
     StaleKey,
-    /// The node deleted the group locally, or edited it from outside. If it is brought in, it may get the whole group.
+    /// The node deleted the group locally, edited it from outside, or lists only itself. If it is added, it may get the whole group.
     ///
     /// `docs/groups.md`: "A node that a shared edit adds gets the whole group"
     Recreated,

@@ -450,8 +450,13 @@ impl<'a> Replay<'a> {
 
     /// Follows how an added node gets the group. Through a narrowed view, it may get any set.
     fn admit(&mut self, order: &Order, member: usize, on: Audience) {
-        // a member that has not answered, or that a command names, is given the whole group, too
-        if !self.intent.is_member(member) || !order.holders.contains_key(&member) || on == Audience::Command {
+        let may_be_alone = self.nodes().all(|other| other == member || self.listing(member, other) != Listing::In);
+        // a member that has not answered, that lists only itself, or that a command names, is given the whole group, too
+        if !self.intent.is_member(member)
+            || !order.holders.contains_key(&member)
+            || may_be_alone
+            || on == Audience::Command
+        {
             self.doubt_local_edits(member);
             self.added[member] = Some(order.ended);
         }
