@@ -173,6 +173,27 @@ pub(super) fn account_for_rumors<'a>(
     Ok(all)
 }
 
+/// Iterates over the single rumors of a group. A write is a rumor, too.
+fn rumors_in<'a>(journal: &'a Journal, group: &'a Gid) -> impl Iterator<Item = &'a Entry> {
+    journal
+        .entries
+        .iter()
+        .filter(move |entry| entry.group == *group && (entry.what.is_rumor() || entry.what.is_write()))
+}
+
+fn is_retained(net: &Net, history: &History, entry: &Entry) -> bool {
+    history.retained.is_none() && net.now() < entry.start + net.0.settings.retained_age
+}
+
+/// Whether no member holds the rumors of an operation any more, and the origins of later rumors fill the tables of positions.
+pub(super) fn is_forgotten(net: &Net, history: &History, entry: &Entry) -> bool {
+    let journal = history.journal.borrow();
+    let later =
+        rumors_in(&journal, &entry.group).filter(|other| other.process != entry.process && other.end >= entry.start);
+    let origins = BTreeSet::from_iter(later.map(|other| other.process));
+    !is_retained(net, history, entry) && origins.len() >= net.0.settings.bounds.or(Bounded::Positions, usize::MAX)
+}
+
 /// The rumors of one group.
 struct RumorAudit<'a> {
     net: &'a Net,
@@ -187,12 +208,8 @@ struct RumorAudit<'a> {
 }
 
 impl RumorAudit<'_> {
-    /// A write is a rumor, too.
     fn rumors(&self) -> impl Iterator<Item = &Entry> {
-        self.journal
-            .entries
-            .iter()
-            .filter(|entry| entry.group == self.group && (entry.what.is_rumor() || entry.what.is_write()))
+        rumors_in(self.journal, &self.group)
     }
 
     fn account(&self, node: usize, performed: &BTreeSet<usize>, reports: &mut Reports) -> Result<(), String> {
@@ -241,17 +258,13 @@ impl RumorAudit<'_> {
         }
         if entry.what == Operation::Replay
             && origin != node
-            && self.is_retained(entry)
+            && is_retained(self.net, self.history, entry)
             && self.fellows(node, entry.start).any(|other| self.held[other].contains(&entry.number))
         {
             return Some("which a member retains");
         }
         self.history.exempts(Exemption::BeforeEntry, true);
         None
-    }
-
-    fn is_retained(&self, entry: &Entry) -> bool {
-        self.history.retained.is_none() && self.net.now() < entry.start + self.net.0.settings.retained_age
     }
 
     /// Iterates over the members that list a node, and have run in the group since before some time.
@@ -285,14 +298,7 @@ impl RumorAudit<'_> {
             || history.exempts(Exemption::OwnRumorInCrash, is_own_loss)
             || history.exempts(Exemption::HoldersHaveEnded, !is_held && !self.is_number_known(node, entry))
             || history.exempts(Exemption::GapIsAwaited, !is_with_origin && self.may_wait_for_silent_node(first))
-            || history.exempts(Exemption::OriginWasForgotten, !self.is_retained(entry) && self.is_displaced(entry))
-    }
-
-    /// Whether the origins of later rumors fill the members' tables of positions.
-    fn is_displaced(&self, entry: &Entry) -> bool {
-        let later = self.rumors().filter(|other| other.process != entry.process && other.end >= entry.start);
-        let origins = BTreeSet::from_iter(later.map(|other| other.process));
-        origins.len() >= self.net.0.settings.bounds.or(Bounded::Positions, usize::MAX)
+            || history.exempts(Exemption::OriginWasForgotten, is_forgotten(net, history, entry))
     }
 
     /// Whether a member that runs has performed a rumor, or a later one of its origin.

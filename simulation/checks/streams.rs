@@ -4,7 +4,11 @@ use std::{future::ready, time::Duration};
 
 use chinwag_protocol::bounds::Bounded;
 
-use super::{future::CheckFuture, reports::use_up, rumors::account_for_rumors};
+use super::{
+    future::CheckFuture,
+    reports::use_up,
+    rumors::{account_for_rumors, is_forgotten},
+};
 use crate::{
     Net,
     checks::{
@@ -93,6 +97,12 @@ pub(super) fn incomplete_streams<'a>(net: &'a Net, history: &'a History) -> Chec
                 let mut missing = u64::from(lacking.saturating_sub(exempt(net, history, entry, node)));
                 if entry.what.is_spread() {
                     missing = reports.take_from_gaps(entry, missing);
+                    // only a position shows the loss of the last messages
+                    let mut last = u64::from(Streams::of(net).after_last(entry.number, process));
+                    history.exempts(
+                        Exemption::OriginWasForgotten,
+                        is_forgotten(net, history, entry) && use_up(&mut last, &mut missing),
+                    );
                     history.exempts(
                         Exemption::Counted,
                         use_up(&mut losses.entry(process).or_default().rumors, &mut missing),
