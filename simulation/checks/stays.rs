@@ -6,7 +6,7 @@ use std::{cell::RefCell, collections::BTreeMap, ops::RangeInclusive, rc::Rc, tim
 
 use chinwag_protocol::identity::Gid;
 
-use super::history::History;
+use super::{history::History, timeline::Fault};
 use crate::{
     Net,
     edits::{
@@ -133,8 +133,11 @@ impl<'a> Stays<'a> {
         let heard = if first.at >= meant { first.at } else { self.known_by(meant) };
         // the node asks its sponsor before it answers the call that adds it
         let adding = net.state::<Chronicle>().admissions(node).into_iter().find(|call| call.contains(&heard));
-        let heard = adding.map_or(heard, |call| call.end.min(heard + self.trips));
         let timeline = net.timeline();
+        // a node that is paused meanwhile asks when it goes on
+        let pause = timeline.faults(heard, heard + self.trips).find(|span| span.fault == Fault::Pause(node));
+        let asked = pause.map_or(heard, |pause| pause.to.max(heard));
+        let heard = adding.map_or(heard, |call| call.end.min(asked.saturating_add(self.trips)));
         // a process that ends before that has not stored its entry
         let lives = timeline.lives.range((node, first.life)..=(node, net.life(node)));
         let ready = lives.filter(|(_, life)| life.ended > heard).map(|(_, life)| life.ready).min()?;
