@@ -411,7 +411,9 @@ impl Scenario {
         let waits = history.told.iter().filter(|told| has_ended(told)).any(|told| {
             let has_vanished = self.events.iter().any(|event| event.what == Action::Vanish { node: told.node });
             let another_is_dead = (0..net.len()).any(|node| node != told.node && !net.lives(node));
-            has_writes && self.watch.is_none() && has_vanished
+            let holds_up_another = !is_held(told)
+                && history.told.iter().any(|later| later.node == told.node && later.at > told.at && is_held(later));
+            (has_writes || holds_up_another) && self.watch.is_none() && has_vanished
                 || (has_writes || !is_held(told)) && (self.overlay != Overlay::Clique || another_is_dead)
         });
         if waits { GossipConfig::default().retained_age } else { Duration::ZERO }
