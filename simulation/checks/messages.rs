@@ -21,7 +21,7 @@ use crate::{
     workloads::{
         clients::Operation,
         handlers::{Handler, Sending},
-        lies::was_lied_about,
+        lies::{forged_rumors, was_lied_about},
         streams::Streams,
     },
 };
@@ -150,7 +150,8 @@ pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckF
         let rumors = history.told.len()
             + history.sent.len()
             + history.ledger.borrow().writes as usize
-            + history.journal.borrow().entries.len();
+            + history.journal.borrow().entries.len()
+            + forged_rumors(net);
         let may_be_dropped = history.retained.is_some_and(|retained| rumors > retained as usize);
         let mut done = BTreeSet::new();
         // newcomers may or may not hear messages that are older than their entry

@@ -3,7 +3,7 @@
 //! Its own node works as it should, so that everything that holds without the lies must hold in spite of them.
 
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
@@ -51,6 +51,15 @@ struct FalseFarewells(RefCell<BTreeSet<(usize, u32)>>);
 /// When the first lie about each node was told.
 #[derive(Default)]
 struct Victims(RefCell<BTreeMap<usize, Duration>>);
+
+/// How many rumors were made up in the group of the nodes.
+#[derive(Default)]
+struct Forgeries(Cell<usize>);
+
+/// Returns how many made-up rumors may take the room of true ones among those that members retain.
+pub(crate) fn forged_rumors(net: &Net) -> usize {
+    net.state::<Forgeries>().0.get()
+}
 
 /// Returns whether a member had lied about a node by some time.
 pub(crate) fn was_lied_about(net: &Net, node: usize, by: Duration) -> bool {
@@ -173,6 +182,7 @@ fn body(net: &Net, liar: usize, about: usize, rng: &mut ChaCha8Rng) -> Body {
                 size: 100.into(),
                 message: message.into(),
             };
+            net.state::<Forgeries>().0.set(forged_rumors(net) + usize::from(!group.is_all()));
             gossip(group, Request::Push(rumor))
         }
     }
