@@ -6,7 +6,7 @@ use std::rc::Rc;
 use chinwag_protocol::{
     call::CallError,
     identity::NodeAddr,
-    join::{Lead, MAX_CANDIDATES, other_name},
+    join::{Lead, MAX_CANDIDATES, SAMPLE, other_name},
     peer::{self, Stated},
     swim::{Input, SeedStanding, Statement},
 };
@@ -117,9 +117,15 @@ impl SeedWatch {
     /// hurry are too frequent for that.
     async fn ask_place(&self, place: usize, scope: SeedScope) -> Vec<Sighting> {
         let (sampled, listed) = sample(&self.state, &self.membership, place).await;
-        let sightings = self.ask_each(&sampled, scope).await;
+        let mut sightings = self.ask_each(&sampled, scope).await;
         if sightings.is_empty() && scope == SeedScope::ExceptMembers && listed.is_ok_and(|all| all > sampled.len()) {
-            return self.ask_each(&unsampled(&self.state, &self.membership, place, &sampled).await, scope).await;
+            // each silent node holds a socket until its timeout
+            for further in unsampled(&self.state, &self.membership, place, &sampled).await.chunks(SAMPLE) {
+                sightings = self.ask_each(further, scope).await;
+                if !sightings.is_empty() {
+                    break;
+                }
+            }
         }
         sightings
     }
