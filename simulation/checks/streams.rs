@@ -96,9 +96,11 @@ pub(super) fn incomplete_streams<'a>(net: &'a Net, history: &'a History) -> Chec
                 }
                 let mut missing = u64::from(lacking.saturating_sub(exempt(net, history, entry, node)));
                 if entry.what.is_spread() {
-                    missing = reports.take_from_gaps(entry, missing);
-                    // only a position shows the loss of the last messages
-                    let mut last = u64::from(Streams::of(net).after_last(entry.number, process));
+                    let owed = missing;
+                    missing = reports.take_from_gaps(entry, owed);
+                    // Only a position shows the loss of the last messages. A gap may have reported them already.
+                    let last = u64::from(Streams::of(net).after_last(entry.number, process));
+                    let mut last = last.saturating_sub(owed - missing);
                     history.exempts(
                         Exemption::OriginWasForgotten,
                         is_forgotten(net, history, entry) && use_up(&mut last, &mut missing),

@@ -128,12 +128,11 @@ impl Chronicle {
         self.has(since.., |what| matches!(what, Occurrence::End { node, .. } if *node != except))
     }
 
-    /// Whether a node has begun or finished a clean stop since some time. Its farewell holds even if it is killed before it ends.
+    /// Whether a node has said farewell since some time. It does so at once if it is stopped while it runs, and at the end of a drain.
     pub(crate) fn has_stopped(&self, node: usize, since: Duration) -> bool {
         self.has(since.., |what| match what {
-            Occurrence::Stop { node: stopped, .. } | Occurrence::End { node: stopped, is_clean: true } => {
-                *stopped == node
-            }
+            Occurrence::Stop { node: stopped, answers_late: false, .. }
+            | Occurrence::End { node: stopped, is_clean: true } => *stopped == node,
             _ => false,
         })
     }
