@@ -5,7 +5,8 @@
 //! calls              wait in the same line, within their deadlines; so do those that the last instance has refused
 //! ```
 //!
-//! A call keeps its place. If later one-way messages passed it, the next instance would spend the rest of the call's time on them.
+//! A call is let go before later one-way messages, on which the next instance would otherwise spend the rest of the call's time. The line
+//! does not wait for the caller's thread, which may be blocked, so a call from another thread can still be passed.
 //!
 //! No message that may have run waits here.
 

@@ -215,7 +215,7 @@ pub(crate) enum Item {
     Letter(Outgoing),
     Call(Box<Queued>),
     /// Dropped once the one-way messages before it have arrived, or never will.
-    Watcher(#[allow(dead_code, reason = "its end is the signal")] oneshot::Sender<()>),
+    Watcher(oneshot::Sender<()>),
 }
 
 /// The one-way messages of a queue that have left it.

@@ -252,7 +252,7 @@ impl GroupGossip {
         self.machine.reserve_all();
     }
 
-    /// Returns whether the node has seen rumors since [`record`](Self::record).
+    /// Returns whether the node has seen rumors, or its clock was set, since [`record`](Self::record).
     pub(super) fn has_changes(&self) -> bool {
         self.machine.has_changes()
     }
