@@ -135,7 +135,8 @@ impl<'a> Stays<'a> {
         let adding = net.state::<Chronicle>().admissions(node).into_iter().find(|call| call.contains(&heard));
         let timeline = net.timeline();
         // a node that is paused meanwhile asks when it goes on
-        let pause = timeline.faults(heard, heard + self.trips).find(|span| span.fault == Fault::Pause(node));
+        let pause =
+            timeline.faults(heard, heard.saturating_add(self.trips)).find(|span| span.fault == Fault::Pause(node));
         let asked = pause.map_or(heard, |pause| pause.to.max(heard));
         let heard = adding.map_or(heard, |call| call.end.min(asked.saturating_add(self.trips)));
         // a process that ends before that has not stored its entry
