@@ -18,7 +18,7 @@ use chinwag::{
     actors::transport::Transport,
     protocol::{
         auth::Keyring,
-        call::{CallContext, MAX_DEADLINE, Rights},
+        call::{CallContext, MAX_DEADLINE, Performed, Rights},
         value::Object,
         wire,
     },
@@ -262,8 +262,9 @@ impl Client {
         if is_silent(why) {
             let probe = Call::new(Gid::local(), "status", "get", vec!["sid".into()]);
             if self.try_call(probe, self.timeout.min(PROBE_TIMEOUT)).await.is_err_and(|why| is_silent(&why)) {
+                let doubt = if why.performed() == Performed::Unknown { "; the call may still take effect" } else { "" };
                 return Failure::NotReached(format!(
-                    "{}: {why}; --connect HOST:PORT names another node",
+                    "{}: {why}{doubt}; --connect HOST:PORT names another node",
                     why.kind.name()
                 ));
             }

@@ -165,6 +165,17 @@ fn the_call_command_calls_any_service_and_prints_answers_and_errors() {
     let nobody = run(&["call", "local", "status", "get", "sid", "--connect", "127.0.0.1:1"]);
     assert_eq!(nobody.status.code(), Some(3));
     assert!(text(&nobody.stderr).contains("Unreachable"));
+    assert!(!text(&nobody.stderr).contains("may still take effect"));
+}
+
+#[test]
+fn a_command_that_a_hanging_node_does_not_answer_says_that_it_may_still_take_effect() {
+    // the system accepts connections to this port, and nobody reads them
+    let hanging = TcpListener::bind("127.0.0.1:0").unwrap();
+    let at = hanging.local_addr().unwrap().to_string();
+    let output = run(&["groups", "del", "crew", "--connect", &at, "--timeout", "200ms"]);
+    assert_eq!(output.status.code(), Some(3), "{output:?}");
+    assert!(text(&output.stderr).contains("may still take effect"), "{output:?}");
 }
 
 #[cfg(unix)]
