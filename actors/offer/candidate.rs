@@ -171,6 +171,9 @@ impl Candidate {
                 POLL_INTERVAL
             });
             drop(stated.take());
+            // nothing else wakes this task when a backlog ends
+            let is_last = self.wiring.stage.refuses_sends();
+            let pause = if is_last { pause.min(DRAIN_POLL_INTERVAL) } else { pause };
             tokio::select! {
                 biased;
                 () = candidacy.withdrawn() => break,
@@ -194,7 +197,20 @@ impl Candidate {
     /// Whether the lifecycle lets this node run the actor. A node that drains keeps its instance, and starts none.
     fn is_candidate(&self) -> bool {
         let stage = self.wiring.stage.borrow();
-        stage.is_active(SingletonsPart::NAME) && (stage.phase() != Phase::Draining || self.machine.running().is_some())
+        let is_active = stage.is_active(SingletonsPart::NAME);
+        if stage.phase() != Phase::Draining {
+            return is_active;
+        }
+        // once the node has departed, another one starts an instance
+        self.machine.running().is_some() && (is_active || !stage.has_departed() && self.has_backlog())
+    }
+
+    /// Whether one-way messages wait for the instance. Its end would drop them while the drain still has time, and hide them from its report.
+    fn has_backlog(&self) -> bool {
+        let instance = self.wiring.offers.find(&self.offer.service());
+        // rumors that are left to the data directory stay in the inbox, and are not waited for
+        self.wiring.budgets.has_messages_in_inbox()
+            && instance.is_some_and(|instance| instance.in_inbox.get().is_some_and(|letters| letters.unfinished() > 0))
     }
 
     /// Takes the next step in deciding whether this node runs the instance. Returns when to look again.

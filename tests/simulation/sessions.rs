@@ -222,6 +222,31 @@ fn a_singleton_moves_in_time_although_another_actor_holds_up_the_drain() {
 }
 
 #[test]
+fn a_singleton_works_off_its_mailbox_until_the_end_of_a_drain_which_reports_the_rest() {
+    // each message takes 100 ms, and a drain has 8.5 s
+    for (candidates, messages, fits) in [(1, 80, true), (2, 80, true), (1, 200, false), (2, 200, false)] {
+        on_nodes(2, async |net| {
+            let chief = Player::default();
+            for node in 0..candidates {
+                chief.stand(&net, node).await;
+                net.advance(2 * SECOND).await;
+            }
+            let address = players(&net, 1, "chief").any();
+            for number in 0..messages {
+                address.do_send(Turn::Work(number, 100)).unwrap();
+            }
+            assert!(net.until(SECOND, |_| !chief.numbers().is_empty()).await);
+            let host = net.node(0);
+            net.drain(0);
+            assert!(net.until_ended(0, 10 * SECOND).await);
+            let report = host.not_handed_over();
+            assert_eq!(chief.numbers().len() == messages as usize, fits, "{candidates} candidates");
+            assert_eq!(report.is_empty(), fits, "{candidates} candidates: {report:?}");
+        });
+    }
+}
+
+#[test]
 fn messages_that_wait_for_a_singleton_are_counted_when_its_last_candidate_goes() {
     on_nodes(2, async |net| {
         Player::default().stand(&net, 0).await;
