@@ -14,7 +14,7 @@ use futures_util::FutureExt as _;
 
 use crate::support::{
     formed::Up,
-    process::{PROGRAM, Process, children, send},
+    process::{PROGRAM, Process, children, runs, send},
     *,
 };
 
@@ -27,9 +27,12 @@ fn up_stops_its_nodes_and_dies_by_the_signal() {
     for (signal, number) in [("-INT", 2), ("-TERM", 15), ("-HUP", 1)] {
         let mut up = Up::for_people(2);
         assert!(up.nodes.iter().all(listens));
+        // once a node has ended, another test may get its port
+        let processes = children(up.child.id());
+        assert_eq!(processes.len(), up.nodes.len());
         send(up.child.id(), signal);
         assert_eq!(up.child.wait().unwrap().signal(), Some(number));
-        assert!(!up.nodes.iter().any(listens), "{signal}");
+        assert!(!processes.iter().any(|(process, _)| runs(*process)), "{signal}");
     }
 }
 
