@@ -58,7 +58,7 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
     }
     let (load, not_limits) = sources.read();
     Metrics {
-        started: state.time_of_start,
+        started: state.start_micros / 1_000,
         phase: Some(sources.wiring.stage.phase()),
         calls: state.meters.read(),
         gossip: sources.gossip.heard().traffic(),
@@ -159,7 +159,7 @@ pub(super) fn offers(state: &NodeState, known: &KnownFacts) -> Object {
 
 /// How the last messages of gossip came to this node, or how the one with this id did.
 pub(super) fn rumors(state: &NodeState, heard: &Heard, mid: Option<&str>) -> Value {
-    let began = state.time_of_start as f64;
+    let began = state.start_micros as f64 / 1_000.0;
     let milliseconds = |time: std::time::Duration| time.as_secs_f64() * 1_000.0;
     let entries =
         heard.iter().map(|heard| (heard.id.to_string(), heard)).filter(|(id, _)| mid.is_none_or(|mid| mid == id));
@@ -183,4 +183,39 @@ fn sid(state: &NodeState, nid: &Nid) -> String {
     let groups = state.groups.borrow();
     let known = groups.get(&Gid::all()).ok().and_then(|all| all.sid_of(nid).cloned());
     known.unwrap_or_else(|| nid.sid()).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{
+        sync::{
+            Arc,
+            atomic::{AtomicBool, Ordering},
+        },
+        time::Duration,
+    };
+
+    use chinwag_protocol::call::Remote;
+
+    use crate::node::{self, environment::Environment};
+
+    /// A clock that stands still, except for 7 ms that pass after its first reading, while the node starts.
+    fn clock_of_a_slow_start() -> Duration {
+        static WAS_READ: AtomicBool = AtomicBool::new(false);
+        Duration::from_millis(if WAS_READ.swap(true, Ordering::Relaxed) { 1_007 } else { 1_000 })
+    }
+
+    // On one machine, a rumor reaches all members within a millisecond, so an error of that size reverses its steps.
+    #[actix::test]
+    async fn a_rumor_has_the_exact_time_of_day_at_which_it_came() {
+        let mut environment = Environment::isolated("127.0.0.1:8080".parse().unwrap());
+        environment.boot_clock = Some(clock_of_a_slow_start);
+        environment.time_of_day = Some(Arc::new(|| 1_700_000_000_000_750));
+        let node = node::start(environment);
+        let sent = node.group("all").gossip().send(("sid",), &Remote::new("status", "get")).await.unwrap();
+        assert!(sent.errors.is_empty(), "{sent:?}");
+
+        let rumors: serde_json::Value = node.status().get("rumors").await.unwrap().deserialize().unwrap();
+        assert_eq!(rumors[0]["at"], 1_700_000_000_000.75);
+    }
 }

@@ -68,8 +68,8 @@ pub(crate) struct NodeState {
     pub paths: Arc<Paths<Nid>>,
     pub clock: Clock,
     pub wall_clock: WallClock,
-    /// The time of day at the start, in milliseconds since 1970. The life can be later, if a former process had a fast clock.
-    pub time_of_start: u64,
+    /// The time of day at which `uptime` began, in microseconds since 1970. The life can be later, if a former process had a fast clock.
+    pub start_micros: u64,
     pub uptime: Uptime,
     pub meters: Meters,
     pub admission: Admission,
@@ -95,7 +95,7 @@ impl NodeState {
         let standing = given.standing;
         let wall_clock =
             given.time_of_day.map_or(WallClock::Steady(incarnation, Instant::now(), clock), WallClock::Given);
-        let start_micros = wall_clock.read();
+        let start_micros = wall_clock.read().saturating_sub(given.uptime.read().as_micros() as u64);
         let time_of_start = start_micros / 1_000;
         let setup = Setup::new(me.clone(), settings.scripts.clone());
         let paths = Arc::new(Paths::within(settings.bounds));
@@ -126,7 +126,7 @@ impl NodeState {
             facts: given.facts,
             clock,
             wall_clock,
-            time_of_start,
+            start_micros,
             uptime: given.uptime,
             chance: RefCell::new(Chance::from_seed(seed)),
             settings,
