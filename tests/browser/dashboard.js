@@ -78,6 +78,28 @@ const tests = {
     await page.waitForSelector(`#ring .here:not([data-sid="${other}"])`);
   },
 
+  // a message is replayed even if the page finds it before it has the answer to its own call, and so follows it twice
+  async twice(page, url) {
+    const askings = [];
+    const [first, second] = [0, 1].map(() => new Promise((asked) => askings.push(asked)));
+    await page.route("**/all/gossip/send", async (route) => {
+      const response = await route.fetch({ maxRetries: 3 });
+      await first;
+      await route.fulfill({ response });
+    });
+    await page.route("**/all/status/get", async (route) => {
+      const response = await route.fetch({ maxRetries: 3 });
+      askings.shift()?.();
+      await second;
+      await route.fulfill({ response });
+    });
+    await page.goto(url);
+    await until(page, drawn, 1);
+    await page.click("#send");
+    await page.waitForSelector('#play:text-is("Pause")');
+    await page.unrouteAll({ behavior: "ignoreErrors" });
+  },
+
   // a line leads to every member, from another one or from the origin in the middle
   async tree(page, url, count) {
     await page.goto(url);

@@ -175,6 +175,14 @@ fn a_browser_shows_all_nodes_a_message_on_its_way_and_a_failure() {
 
 #[test]
 #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
+fn a_page_replays_a_message_that_it_finds_while_it_is_sending_it() {
+    let Some(browser) = browser() else { return };
+    let only = Process::start(&["--port", "0", "--control"]);
+    look(&browser, "twice", &[&format!("http://{}/", only.node)]);
+}
+
+#[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_rumor_of_up_is_one_tree() {
     let Some(browser) = browser() else { return };
     let mut command = Command::new(process::PROGRAM);

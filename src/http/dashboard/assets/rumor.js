@@ -82,14 +82,15 @@ export class Rumor {
   }
 
   async take(told, members) {
-    const first = !this.told.length || this.told[0].mid !== told[0].mid;
+    // a later answer can overtake this one, and then starts the replay in its place
+    this.isNew ||= !this.told.length || this.told[0].mid !== told[0].mid;
     [this.told, this.members] = [told, members];
     this.length = Math.max(told.at(-1).end, 0.001);
     this.ring.message(told);
     await frame();
     if (this.told !== told) return;
     this.plot();
-    if (first) this.replay();
+    if (this.isNew) this.replay();
     // the slider is at the end, unless somebody has moved it meanwhile
     else if (!this.playing) this.show(this.slider.value / 1000);
   }
@@ -122,6 +123,7 @@ export class Rumor {
 
   replay() {
     if (!this.told.length) return;
+    this.isNew = false;
     this.stop();
     const began = performance.now();
     // for people who have turned animations off, only the end is shown
