@@ -155,8 +155,11 @@ fn a_backup_works_with_the_lowest_limit_on_messages() {
 #[test]
 #[cfg(unix)]
 fn an_offered_program_gets_a_message_as_long_as_the_limit_allows() {
-    use crate::support::{put, raw};
+    use crate::support::{needs::has_programs, put, raw};
 
+    if !has_programs(&["wc"]) {
+        return;
+    }
     let node = Process::start(&["--port", "0", "--max-message", "16MiB", "--offer", "text.length=wc -c"]);
     let request = text(&put("/local/text/length", &format!("[\"{}\"]", "x".repeat(9_000_000))));
     let request = request.replacen("\r\n", "\r\nChinwag-Deadline: 60000\r\n", 1);

@@ -13,6 +13,7 @@ use crate::{
     support::{
         PATIENCE,
         folder::Folder,
+        needs::has_programs,
         process::{OwnedChild, PROGRAM, Process, StreamReader},
         raw, wait_for,
     },
@@ -201,6 +202,9 @@ fn values_are_on_the_disk_when_a_write_returns() {
 #[test]
 #[cfg_attr(not(unix), ignore = "needs a shell")]
 fn a_command_is_a_service_and_one_that_fails_hangs_or_floods_costs_only_its_call() {
+    if !has_programs(&["cat", "sh", "sleep", "yes"]) {
+        return;
+    }
     let folder = Folder::new("offers");
     fs::create_dir_all(&folder.0).unwrap();
     let offers = [
