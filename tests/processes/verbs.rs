@@ -348,6 +348,51 @@ fn the_exit_code_says_whether_a_node_was_reached() {
     }
 }
 
+/// Starts two nodes. The first sends a message in `pair`, which has both, and then one in `single`. Each group numbers its own messages,
+/// so both get the id that is returned.
+pub(crate) fn one_id_in_two_groups() -> ([Process; 2], String) {
+    let first = Process::start(&["--port", "0", "--control"]);
+    let at = first.node.to_string();
+    let second = Process::start(&["--port", "0", "--join", &at]);
+    let send = |gid: &str, members: &str| {
+        succeeds(&format!("groups put {gid} {members} --connect {at}"));
+        let sent = succeeds(&format!("gossip send {gid} status get sid --json --connect {at}"));
+        serde_json::from_str::<serde_json::Value>(&sent).unwrap()["mid"].as_str().unwrap().to_owned()
+    };
+    let mid = send("pair", &format!("{at} {}", second.node));
+    wait_for(|| {
+        let shown = succeeds(&format!("trace {mid} --connect {at}"));
+        shown.contains("2 of 2 living").then_some(()).ok_or(shown)
+    });
+    assert_eq!(send("single", &at), mid);
+    ([first, second], mid)
+}
+
+#[test]
+fn a_trace_keeps_apart_the_messages_of_two_groups_that_have_one_id() {
+    let ([first, second], mid) = one_id_in_two_groups();
+    let command = format!("trace {mid} --connect {}", first.node);
+    let steps = succeeds(&format!("{command} --json"));
+    let step = |line: &str| {
+        let step: serde_json::Value = serde_json::from_str(line).unwrap();
+        serde_json::json!([step["gid"], step["hop"], step["sid"]])
+    };
+    let [origin, other] = [&first, &second].map(|process| process.node.sid().to_string());
+    let expected = serde_json::json!([["pair", 0, origin], ["pair", 1, other], ["single", 0, origin]]);
+    assert_eq!(serde_json::Value::from_iter(steps.lines().map(step)), expected);
+
+    let shown = succeeds(&command);
+    let summary =
+        Vec::from_iter(shown.lines().filter(|line| line.starts_with("status") || line.ends_with("remember it")));
+    let expected = [
+        "status.get in pair",
+        "2 of 2 living nodes remember it",
+        "status.get in single",
+        "1 of 2 living nodes remember it",
+    ];
+    assert_eq!(summary, expected, "{shown}");
+}
+
 #[test]
 fn a_program_with_the_secret_of_readers_sees_everything_and_changes_nothing() {
     let folder = crate::support::folder::Folder::new("readers");
