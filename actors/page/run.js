@@ -396,8 +396,10 @@ class Page {
     const numbers = new Map(this.run.names.map((sid, node) => [sid, String(node)]));
     this.run.heard.forEach((heard, node) => {
       for (const rumor of heard) {
-        const known = rumors.get(rumor.mid) ?? [];
-        rumors.set(rumor.mid, known);
+        // each group numbers its own messages
+        const key = `${rumor.gid} ${rumor.mid}`;
+        const known = rumors.get(key) ?? [];
+        rumors.set(key, known);
         known.push({ ...rumor, sid: String(node), from: numbers.get(rumor.from) });
       }
     });

@@ -100,6 +100,20 @@ const tests = {
     await page.unrouteAll({ behavior: "ignoreErrors" });
   },
 
+  // a message has neither the times of one with its id in another group, nor those of the last one while a member hangs
+  async apart(page, url) {
+    await page.emulateMedia({ reducedMotion: "reduce" });
+    await page.goto(`${url}?gid=pair`);
+    await page.waitForSelector('#spread:has-text("2 of 2")');
+    await page.locator("#when").fill("0");
+    await until(page, heard, 1);
+
+    await page.route("**/pair/status/get", () => {});
+    await page.click("#send");
+    await page.waitForSelector('#spread:has-text("Asking the members")');
+    await until(page, heard, 0);
+  },
+
   // a line leads to every member, from another one or from the origin in the middle
   async tree(page, url, count) {
     await page.goto(url);

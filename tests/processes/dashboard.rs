@@ -183,6 +183,14 @@ fn a_page_replays_a_message_that_it_finds_while_it_is_sending_it() {
 
 #[test]
 #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
+fn a_page_shows_no_times_of_another_message() {
+    let Some(browser) = browser() else { return };
+    let ([first, _second], _) = crate::verbs::one_id_in_two_groups();
+    look(&browser, "apart", &[&format!("http://{}/", first.node)]);
+}
+
+#[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_rumor_of_up_is_one_tree() {
     let Some(browser) = browser() else { return };
     let mut command = Command::new(process::PROGRAM);

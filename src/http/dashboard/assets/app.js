@@ -35,9 +35,8 @@ function choose({ node = state.node, gid = state.gid }, remember = true) {
     state.members = {};
     clearEvents();
   }
-  rumor.told = [];
   rumor.mid = undefined;
-  ring.message([]);
+  rumor.clear();
   if (remember) {
     const query = new URLSearchParams({ ...(node !== state.own && { node }), ...((gid !== "all" || gid !== state.first) && { gid }) }).toString();
     history.pushState(null, "", query ? `?${query}` : location.pathname);

@@ -47,7 +47,7 @@ export class Rumor {
     const { node, gid } = this.state;
     const rumors = (await call(node, "local", "status", "get", "rumors")).filter((rumor) => rumor.gid === gid);
     const options = rumors.slice(0, 20);
-    list($("#rumors"), options, ({ mid }) => mid, ({ mid, at, calls, from, hop }) => {
+    list($("#rumors"), options, ({ mid }) => `${gid} ${mid}`, ({ mid, at, calls, from, hop }) => {
       const way = from ? `${hop} ${hop === 1 ? "hop" : "hops"} from its origin` : "from this node";
       return h("option", { value: mid }, `${clock(at)}  ${calls}, ${way}`);
     });
@@ -65,20 +65,36 @@ export class Rumor {
   async follow(mid) {
     this.mid = mid;
     const { gid } = this.state;
+    // each group numbers its own messages, so another group can have one with this id
+    const isFollowed = () => this.mid === mid && this.state.gid === gid;
+    const inGroup = ([sid, all]) => all.filter((hearing) => hearing.gid === gid).slice(0, 1).map((hearing) => ({ ...hearing, sid }));
+    if (this.told[0]?.mid !== mid) this.clear("Asking the members…");
     const began = Date.now();
     let heard = 0;
-    while (this.mid === mid && Date.now() - began < PATIENCE) {
+    while (isFollowed() && Date.now() - began < PATIENCE) {
       const answers = await call(this.state.node, gid, "status", "get", "rumors", mid);
-      if (this.mid !== mid) return;
-      const hearings = Object.entries(answers).flatMap(([sid, [hearing]]) => (hearing ? [{ ...hearing, sid }] : []));
+      const hearings = Object.entries(answers).flatMap(inGroup);
       if (hearings.length > heard) {
         heard = hearings.length;
         await frame();
+        if (!isFollowed()) return;
         await this.take(timed(hearings), Object.keys(answers).length);
       }
       if (heard >= Object.keys(answers).length) return;
       await pause(PAUSE);
     }
+  }
+
+  // Shows a note in place of the way of a message.
+  clear(note = "") {
+    this.stop();
+    this.told = [];
+    this.ring.message([]);
+    $("#hops").replaceChildren();
+    attribute($("#hops"), "aria-label", note);
+    text($("#hop-count"), "");
+    text($("#last"), "");
+    text($("#spread"), note);
   }
 
   async take(told, members) {
@@ -112,6 +128,7 @@ export class Rumor {
   }
 
   show(part) {
+    if (!this.told.length) return;
     const time = part * this.length;
     this.ring.at(part >= 1 ? Infinity : time);
     this.slider.value = Math.round(part * 1000);
