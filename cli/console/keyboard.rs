@@ -45,7 +45,7 @@ impl Keyboard {
         // the editor's handler of Ctrl-C would replace that of this program, although the editor sees Ctrl-C as a key
         let mut editor = keeping_interrupts(|| Editor::with_config(config))?;
         editor.set_helper(Some(Help {
-            finished: Finished,
+            finished: Finished(outputs.screen.clone()),
             names: Names(asking.clone()),
             screen: outputs.screen.clone(),
             prompt: prompt.clone(),
@@ -136,14 +136,18 @@ impl Highlighter for Help {
     }
 }
 
-/// Continues a line that JavaScript does not take for finished.
-struct Finished;
+/// Continues a line that JavaScript does not take for finished, and tells the screen of one that is.
+struct Finished(Screen);
 
 impl Validating for Finished {
     fn validate(&self, context: &mut ValidationContext<'_>) -> rustyline::Result<ValidationResult> {
         let line = context.input();
         let goes_on = commands::read(line) == Typed::Script && commands::is_unfinished(line);
-        Ok(if goes_on { ValidationResult::Incomplete } else { ValidationResult::Valid(None) })
+        if goes_on {
+            return Ok(ValidationResult::Incomplete);
+        }
+        self.0.enters();
+        Ok(ValidationResult::Valid(None))
     }
 }
 

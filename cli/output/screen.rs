@@ -7,7 +7,7 @@
 use std::{
     fmt::Write as _,
     io::{self, Write},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
 };
 
 use unicode_width::UnicodeWidthChar;
@@ -20,7 +20,10 @@ const TAB: usize = 8;
 
 /// The terminal of this program. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Screen(Arc<Mutex<Option<Typing>>>);
+pub(crate) struct Screen {
+    typing: Arc<Mutex<Option<Typing>>>,
+    rested: Arc<Condvar>,
+}
 
 /// A line that is being typed.
 #[derive(Clone, Debug, Default)]
@@ -30,6 +33,8 @@ struct Typing {
     /// How much of that is before the cursor, in bytes.
     before_cursor: usize,
     prompt: usize,
+    /// Whether the editor is about to leave the line.
+    is_entered: bool,
 }
 
 /// A place in relation to the first column of the prompt.
@@ -41,25 +46,41 @@ struct Position {
 
 impl Screen {
     fn lock(&self) -> MutexGuard<'_, Option<Typing>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.typing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Notes the line that is being typed, and the place of the cursor in it, in bytes.
     pub(crate) fn types(&self, prompt: &str, line: &str, cursor: usize) {
         let shown = format!("{prompt}{line}");
         let before_cursor = prompt.len() + cursor;
-        *self.lock() = Some(Typing { shown, before_cursor, prompt: prompt.len() });
+        let mut typing = self.lock();
+        let is_entered = is_entered(&typing);
+        *typing = Some(Typing { shown, before_cursor, prompt: prompt.len(), is_entered });
+    }
+
+    /// Notes that the line is complete. Output waits for [`rests`](Screen::rests), because nobody knows until then whether the
+    /// editor has moved the cursor to the next row.
+    pub(crate) fn enters(&self) {
+        if let Some(typing) = self.lock().as_mut() {
+            typing.is_entered = true;
+        }
     }
 
     /// Notes that nobody types. Returns the last line, or `None` if nobody was typing.
     pub(crate) fn rests(&self) -> Option<String> {
-        self.lock().take().map(|mut typing| typing.shown.split_off(typing.prompt))
+        let typing = self.lock().take();
+        self.rested.notify_all();
+        typing.map(|mut typing| typing.shown.split_off(typing.prompt))
     }
 
     /// A writer of output. `is_terminal` says whether it writes to the terminal.
     pub(crate) fn writer(&self, inner: impl Write + Send + 'static, is_terminal: bool) -> impl Write + Send + 'static {
         ScreenWriter { screen: self.clone(), inner, is_terminal }
     }
+}
+
+fn is_entered(typing: &Option<Typing>) -> bool {
+    typing.as_ref().is_some_and(|typing| typing.is_entered)
 }
 
 /// Writes output above the line that is being typed.
@@ -72,7 +93,8 @@ struct ScreenWriter<W> {
 impl<W: Write> Write for ScreenWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         // the lock is held so that the outputs of this program do not mix
-        let typing = self.screen.lock();
+        let typing = self.screen.rested.wait_while(self.screen.lock(), |typing| is_entered(typing));
+        let typing = typing.unwrap_or_else(PoisonError::into_inner);
         match typing.as_ref() {
             Some(typing) if self.is_terminal => self.inner.write_all(&typing.below(bytes, columns()))?,
             _ => self.inner.write_all(bytes)?,
@@ -165,5 +187,22 @@ mod tests {
         assert_eq!(written, "\x1b[1A\r\x1b[Jout\n> one\ntwo\r\x1b[1C");
         assert_eq!(screen.rests().as_deref(), Some("one\ntwo"));
         assert_eq!(screen.rests(), None);
+    }
+
+    #[test]
+    fn output_that_comes_while_a_line_is_entered_does_not_draw_that_line_again() {
+        let screen = Screen::default();
+        let (mut terminal, output) = io::pipe().unwrap();
+        let mut writer = screen.writer(output, true);
+        screen.types("> ", "one", 1);
+        screen.enters();
+        // the editor moves the cursor to the end
+        screen.types("> ", "one", 3);
+        let (written, was_written) = std::sync::mpsc::channel();
+        let logging = std::thread::spawn(move || written.send(writer.write_all(b"log\n").is_ok()));
+        assert!(was_written.recv_timeout(std::time::Duration::from_millis(100)).is_err());
+        assert_eq!(screen.rests().as_deref(), Some("one"));
+        logging.join().unwrap().unwrap();
+        assert_eq!(io::read_to_string(&mut terminal).unwrap(), "log\n");
     }
 }
