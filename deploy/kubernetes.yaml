@@ -62,7 +62,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: chinwag
-          image: chinwag:0.1.5
+          image: chinwag:0.1.6
           args:
             - "--ip=::"
             - --advertise=$(POD_NAME).chinwag:8080

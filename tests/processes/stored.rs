@@ -136,6 +136,7 @@ const OF_4677255B: (u64, u64) = (11_226_163_498_739_499_034, 1_798_566_382_473);
 const OF_E211851D: (u64, u64) = (3_649_826_626_452_228_037, 1_798_634_716_964);
 const OF_CA0F0E25: (u64, u64) = (4_869_102_845_148_189_278, 1_798_724_482_414);
 const OF_8BF17145: (u64, u64) = (7_725_986_090_092_954_279, 1_798_846_314_214);
+const OF_EF916847: (u64, u64) = (7_727_029_872_249_344_303, 1_799_089_338_141);
 
 /// Checks the part of the state that neither a restart nor time changes.
 fn assert_lasting_state(memory: &Memory, (cluster, life): (u64, u64)) {
@@ -321,6 +322,11 @@ fn a_node_continues_with_the_data_directory_of_ca0f0e25_and_has_its_values() {
 #[test]
 fn a_node_continues_with_the_data_directory_of_8bf17145_and_has_its_values() {
     continue_with_values(released("../8bf17145/data"), OF_8BF17145);
+}
+
+#[test]
+fn a_node_continues_with_the_data_directory_of_ef916847_and_has_its_values() {
+    continue_with_values(released("../ef916847/data"), OF_EF916847);
 }
 
 #[test]
