@@ -48,8 +48,9 @@ pub(super) struct Topic {
     pub is_established: bool,
     /// The members whose messages they have had.
     pub publishers: Vec<Nid>,
-    /// The members that may learn of the subscription after it has returned, from a batch that does not say so.
-    pub doubted: Vec<Nid>,
+    /// The members that may learn of the subscription after it has returned, from a batch that does not say so. Each has the version of the
+    /// statements that it has yet to confirm.
+    pub doubted: Vec<(Nid, u64)>,
     /// The other members that have subscribers, in order.
     pub audience: Vec<(Nid, Introduction)>,
     pub present: BTreeMap<EntryId, Presence>,

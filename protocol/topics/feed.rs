@@ -95,6 +95,9 @@ pub(super) struct Feed {
     /// Since when the member has not taken a batch that was due.
     silent_since: Option<Duration>,
     failure: Option<Failure>,
+    /// Whether the member can still get a [timely interest](Feed::has_timely_interest) from the feed that this node had before it dropped
+    /// the member. That ends once it has taken a batch of this one.
+    pub follows_timely_interest: bool,
 }
 
 impl Feed {
@@ -126,6 +129,11 @@ impl Feed {
         topics.chain(self.lost.keys()).collect()
     }
 
+    /// Returns whether the member has yet to take messages on a topic.
+    pub(super) fn has_messages_on(&self, topic: &Text) -> bool {
+        self.unanswered_items().chain(&self.queue).any(|item| matches!(item, Item::Messages(name, _) if name == topic))
+    }
+
     fn unanswered_items(&self) -> impl Iterator<Item = &Item> {
         self.open.iter().flat_map(|open| open.window.batches()).flat_map(|batch| batch.items.iter())
     }
@@ -147,8 +155,9 @@ impl Feed {
         self.open.as_ref().is_some_and(|open| open.confirmed >= Some(version))
     }
 
-    pub(super) fn has_unanswered(&self) -> bool {
-        self.open.as_ref().is_some_and(|open| !open.window.is_empty())
+    /// Returns whether a batch may be under way that announces a subscription as one whose `subscribe` has not returned yet.
+    pub(super) fn has_timely_interest(&self) -> bool {
+        self.follows_timely_interest || self.unanswered_items().any(|item| matches!(item, Item::Interest(_, false)))
     }
 
     /// Returns whether the member has yet to take messages or gaps.
@@ -327,6 +336,7 @@ impl Feed {
         // a member passes a batch on as it takes it, whatever it says
         let update = update.map(|update| WindowUpdate { next: update.next.max(ticket.first() + 1), ..update });
         let batches = open.window.answered(now, ticket, update);
+        self.follows_timely_interest = false;
         open.confirmed = batches.last().map_or(open.confirmed, |last| last.confirms);
         let is_question = batches.iter().all(|batch| batch.items.is_empty());
         self.pause = if is_question {

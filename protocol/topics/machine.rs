@@ -5,7 +5,7 @@ mod sending;
 
 use std::{
     cell::LazyCell,
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     time::Duration,
 };
 
@@ -44,6 +44,9 @@ const MAX_NAMED: usize = 4_096;
 
 /// The number of bits in which a node remembers the topics that it has published on. Two topics with one bit can cause a needless gap.
 const PUBLISHED_BITS: usize = 1 << 18;
+
+/// The most former members that are remembered because a batch for them may still arrive. A guess.
+const MAX_DROPPED: usize = 1_024;
 
 /// How the feed of a member has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -150,8 +153,9 @@ struct Peer {
     feed: Feed,
     /// The id of the member's feed to this node, and how far it has got.
     incoming: Option<(u64, ReceiveWindow)>,
-    /// The id with which the member's last `Open` was answered.
-    offered: Option<u64>,
+    /// The ids with which the member's last `Open` requests were answered, the latest one last. Each request gets its own, so that a delayed
+    /// batch of one feed is not taken for the first of the next.
+    offered: Vec<u64>,
     /// Since when this node may lack statements of the member.
     unknown_since: Option<Duration>,
     /// When its last request or answer came, unless a gap has reported its silence since.
@@ -159,6 +163,8 @@ struct Peer {
     stated_bytes: usize,
     /// Whether any topic may refer to the member.
     has_traces: bool,
+    /// Whether any topic may have it among its doubted members.
+    may_be_doubted: bool,
     /// The topics that were full after the member's messages.
     full: BTreeSet<Text>,
 }
@@ -174,6 +180,8 @@ pub struct Topics {
     peers: BTreeMap<Nid, Peer>,
     /// The members whose statements may still be awaited, so that a publisher need not look at all.
     unknown: BTreeSet<Nid>,
+    /// The former members whose feeds had a [timely interest](Feed::has_timely_interest) under way, the latest one last.
+    dropped: VecDeque<Nid>,
     /// The members for which a request may be due, if the statements of this node still have this version.
     busy: (BTreeSet<Nid>, Option<u64>),
     is_member: bool,
@@ -207,6 +215,7 @@ impl Topics {
             queues,
             peers: BTreeMap::new(),
             unknown: BTreeSet::new(),
+            dropped: VecDeque::new(),
             busy: Default::default(),
             is_member: false,
             is_active: false,
@@ -263,22 +272,50 @@ impl Topics {
         }
         self.is_ending &= was_member == self.is_member;
         for gone in self.peers.keys().filter(|peer| !members.contains(peer)).copied().collect::<Vec<_>>() {
-            self.forget(now, gone, FeedEnd::Abrupt);
-            self.peers.remove(&gone);
-            self.unknown.remove(&gone);
+            self.drop_peer(now, gone);
         }
         for member in members {
-            self.peers.entry(member).or_insert_with(|| {
-                self.unknown.insert(member);
-                self.busy.0.insert(member);
-                let mut peer = Peer { unknown_since: Some(now), ..Peer::default() };
+            if !self.peers.contains_key(&member) {
+                self.add_peer(now, member);
                 // a member that returns may not know that its statements were dropped
                 if was_member {
-                    peer.feed.contact();
+                    self.contact(&member);
                 }
-                peer
-            });
+            }
         }
+    }
+
+    fn drop_peer(&mut self, now: Duration, member: Nid) {
+        self.forget(now, member, FeedEnd::Abrupt);
+        self.unknown.remove(&member);
+        let Some(peer) = self.peers.remove(&member) else { return };
+        let mut is_doubted = peer.feed.has_timely_interest();
+        if is_doubted || peer.may_be_doubted {
+            for topic in self.directory.topics.values_mut() {
+                is_doubted |= topic.doubted.extract_if(.., |(doubted, _)| *doubted == member).count() > 0;
+            }
+        }
+        if is_doubted {
+            if self.dropped.len() == MAX_DROPPED {
+                self.dropped.pop_front();
+            }
+            self.dropped.push_back(member);
+        }
+    }
+
+    fn add_peer(&mut self, now: Duration, member: Nid) {
+        let mut peer = Peer { unknown_since: Some(now), ..Peer::default() };
+        if let Some(place) = self.dropped.iter().position(|dropped| *dropped == member) {
+            self.dropped.remove(place);
+            peer.feed.follows_timely_interest = true;
+            peer.may_be_doubted = true;
+            for topic in self.directory.topics.values_mut().filter(|topic| topic.is_established) {
+                topic.doubted.push((member, self.directory.version));
+            }
+        }
+        self.peers.insert(member, peer);
+        self.unknown.insert(member);
+        self.busy.0.insert(member);
     }
 
     /// Returns whether this node is a member of the group.
@@ -364,9 +401,13 @@ impl Topics {
         let is_confirmed = self.is_confirmed(now, version);
         self.directory.change(name, |topic| {
             if is_confirmed && !std::mem::replace(&mut topic.is_established, true) {
-                let is_doubted = |feed: &Feed| !feed.has_confirmed(version) && feed.has_unanswered();
-                topic.doubted =
-                    self.peers.iter().filter(|(_, peer)| is_doubted(&peer.feed)).map(|(member, _)| *member).collect();
+                topic.doubted.clear();
+                for (member, peer) in &mut self.peers {
+                    if !peer.feed.has_confirmed(version) && peer.feed.has_timely_interest() {
+                        topic.doubted.push((*member, version));
+                        peer.may_be_doubted = true;
+                    }
+                }
             }
             topic.is_established
         })

@@ -220,68 +220,141 @@ struct Subscriber {
     next: Option<[u8; 3]>,
 }
 
+/// Lets events happen, heals everything, and checks that subscribers have each message or a gap, and that presence has converged.
+fn check_events(events: Vec<(usize, Event)>) {
+    let (mut world, room) = (World::new(3), Text::from("room"));
+    let (mut published, mut subscribers, mut tracked) = ([0_u8; 3], Vec::<Subscriber>::new(), BTreeMap::new());
+    for (node, event) in events {
+        let (now, machine) = (world.now, &mut world.nodes[node]);
+        match event {
+            Event::Subscribe => {
+                let (id, version) = machine.subscribe(now, &room).unwrap();
+                subscribers.push(Subscriber { node, id, version, next: None });
+            }
+            Event::Unsubscribe => {
+                subscribers.extract_if(.., |of| of.node == node).for_each(|of| machine.remove(&room, of.id))
+            }
+            Event::Track => match tracked.remove(&node) {
+                Some(id) => machine.remove(&room, id),
+                None => drop(tracked.insert(
+                    node,
+                    machine.track(now, &room, None, Presence { key: "ada".into(), state: Packed::NOTHING }).unwrap().0,
+                )),
+            },
+            Event::Publish(is_large) => {
+                let mut bytes = vec![0; if is_large { 200_000 } else { 2 }];
+                bytes[..2].copy_from_slice(&[node as u8, published[node]]);
+                published[node] +=
+                    u8::from(machine.is_member() && world.publish(node, "room", &bytes::Bytes::from(bytes).into()));
+            }
+            Event::Carry(fate) => drop(world.carry(node, fate)),
+            Event::Repeat(which) => {
+                if let Some((from, to, request)) = world.old.get(which % world.old.len().max(1)).cloned() {
+                    world.nodes[to].receive(now, world.nids[from], request);
+                }
+            }
+            Event::See(without) => world.see(node, without),
+            Event::Wait(milliseconds) => world.now += Duration::from_millis(milliseconds),
+        }
+        for subscriber in subscribers.iter_mut().filter(|subscriber| subscriber.next.is_none()) {
+            subscriber.next =
+                world.nodes[subscriber.node].establish(world.now, &room, subscriber.version).then_some(published);
+        }
+    }
+    (0..3).for_each(|node| world.see(node, None));
+    for _ in 0..4 {
+        world.now += Duration::from_secs(5);
+        world.settle();
+    }
+    for Subscriber { node, id, next, .. } in subscribers {
+        let Some(mut next) = next else { continue };
+        let (mut excused, mut last) = ([false; 3], [None; 3]);
+        while let Some(delivery) = world.nodes[node].take(id) {
+            match delivery {
+                Delivery::Gap(gap) => {
+                    (0..3).for_each(|of| excused[of] |= gap.publisher.is_none_or(|nid| nid == world.nids[of]))
+                }
+                Delivery::Message(message) => {
+                    let (of, number) = (usize::from(message.bytes()[0]), message.bytes()[1]);
+                    assert!(last[of].replace(number) < Some(number), "{number} of {of} is out of order");
+                    assert!(
+                        std::mem::take(&mut excused[of]) || number <= next[of],
+                        "{} of {of} is missing on {node}",
+                        next[of]
+                    );
+                    next[of] = next[of].max(number + 1);
+                }
+            }
+        }
+        assert!((0..3).all(|of| excused[of] || next[of] == published[of]), "{node} has {next:?} of {published:?}");
+    }
+    let mut expected: Vec<EntryId> = tracked.into_iter().map(|(node, id)| (world.nids[node], id)).collect();
+    expected.sort_unstable();
+    for node in &world.nodes {
+        assert_eq!(&node.present("room").map(|(id, _)| *id).collect::<Vec<_>>(), &expected);
+    }
+}
+
+#[test]
+fn a_message_for_a_former_subscriber_hides_no_gap_from_the_next_one() {
+    use {Event::*, Fate::*};
+    check_events(vec![
+        (2, Subscribe),
+        (2, Carry(Arrives)),
+        (2, Carry(Arrives)),
+        (1, Track),
+        (1, Carry(Arrives)),
+        (2, Unsubscribe),
+        (1, Publish(false)),
+        (2, Carry(Arrives)),
+        (2, Subscribe),
+        (2, Carry(RequestLost)),
+        (0, Wait(2000)),
+        (1, Publish(false)),
+        (2, Carry(AnswerLost)),
+        (1, Publish(false)),
+    ]);
+}
+
+#[test]
+fn a_subscription_that_reaches_a_dropped_member_late_has_a_gap_before_its_first_message() {
+    use {Event::*, Fate::*};
+    check_events(vec![
+        (2, Track),
+        (0, Subscribe),
+        (0, Carry(Arrives)),
+        (0, Carry(RequestLost)),
+        (0, See(Some(2))),
+        (0, Wait(2000)),
+        (2, Publish(false)),
+        (0, Repeat(2)),
+        (2, Publish(false)),
+    ]);
+}
+
+#[test]
+fn a_delayed_batch_of_a_former_feed_does_not_displace_that_of_the_next() {
+    let mut world = World::new(2);
+    let room = Text::from("room");
+    let entry = |key: &str| Presence { key: key.into(), state: Packed::NOTHING };
+    world.nodes[1].track(world.now, &room, None, entry("ada")).unwrap();
+    world.carry(1, Fate::Arrives);
+    world.carry(1, Fate::RequestLost);
+    let (_, _, delayed) = world.old.last().cloned().unwrap();
+    world.see(1, Some(0));
+    world.see(1, None);
+    world.nodes[1].track(world.now, &room, None, entry("bob")).unwrap();
+    world.carry(1, Fate::Arrives);
+    world.nodes[0].receive(world.now, world.nids[1], delayed);
+    world.settle();
+    assert_eq!(world.nodes[0].present("room").count(), 2);
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(sized(48, ProptestConfig::default().cases)))]
+    #![proptest_config(crate::properties::seeded(sized(48, 256)))]
 
     #[test]
     fn under_any_failures_subscribers_get_each_message_or_a_gap_and_presence_converges(events in events()) {
-        let (mut world, room) = (World::new(3), Text::from("room"));
-        let (mut published, mut subscribers, mut tracked) = ([0_u8; 3], Vec::<Subscriber>::new(), BTreeMap::new());
-        for (node, event) in events {
-            let (now, machine) = (world.now, &mut world.nodes[node]);
-            match event {
-                Event::Subscribe => {
-                    let (id, version) = machine.subscribe(now, &room).unwrap();
-                    subscribers.push(Subscriber { node, id, version, next: None });
-                }
-                Event::Unsubscribe => subscribers.extract_if(.., |of| of.node == node).for_each(|of| machine.remove(&room, of.id)),
-                Event::Track => match tracked.remove(&node) {
-                    Some(id) => machine.remove(&room, id),
-                    None => drop(tracked.insert(node, machine.track(now, &room, None, Presence { key: "ada".into(), state: Packed::NOTHING }).unwrap().0)),
-                },
-                Event::Publish(is_large) => {
-                    let mut bytes = vec![0; if is_large { 200_000 } else { 2 }];
-                    bytes[..2].copy_from_slice(&[node as u8, published[node]]);
-                    published[node] += u8::from(machine.is_member() && world.publish(node, "room", &bytes::Bytes::from(bytes).into()));
-                }
-                Event::Carry(fate) => drop(world.carry(node, fate)),
-                Event::Repeat(which) => {
-                    if let Some((from, to, request)) = world.old.get(which % world.old.len().max(1)).cloned() {
-                        world.nodes[to].receive(now, world.nids[from], request);
-                    }
-                }
-                Event::See(without) => world.see(node, without),
-                Event::Wait(milliseconds) => world.now += Duration::from_millis(milliseconds),
-            }
-            for subscriber in subscribers.iter_mut().filter(|subscriber| subscriber.next.is_none()) {
-                subscriber.next = world.nodes[subscriber.node].establish(world.now, &room, subscriber.version).then_some(published);
-            }
-        }
-        (0..3).for_each(|node| world.see(node, None));
-        for _ in 0..4 {
-            world.now += Duration::from_secs(5);
-            world.settle();
-        }
-        for Subscriber { node, id, next, .. } in subscribers {
-            let Some(mut next) = next else { continue };
-            let (mut excused, mut last) = ([false; 3], [None; 3]);
-            while let Some(delivery) = world.nodes[node].take(id) {
-                match delivery {
-                    Delivery::Gap(gap) => (0..3).for_each(|of| excused[of] |= gap.publisher.is_none_or(|nid| nid == world.nids[of])),
-                    Delivery::Message(message) => {
-                        let (of, number) = (usize::from(message.bytes()[0]), message.bytes()[1]);
-                        prop_assert!(last[of].replace(number) < Some(number), "{number} of {of} is out of order");
-                        prop_assert!(std::mem::take(&mut excused[of]) || number <= next[of], "{} of {of} is missing on {node}", next[of]);
-                        next[of] = next[of].max(number + 1);
-                    }
-                }
-            }
-            prop_assert!((0..3).all(|of| excused[of] || next[of] == published[of]), "{node} has {next:?} of {published:?}");
-        }
-        let mut expected: Vec<EntryId> = tracked.into_iter().map(|(node, id)| (world.nids[node], id)).collect();
-        expected.sort_unstable();
-        for node in &world.nodes {
-            prop_assert_eq!(&node.present("room").map(|(id, _)| *id).collect::<Vec<_>>(), &expected);
-        }
+        check_events(events);
     }
 }

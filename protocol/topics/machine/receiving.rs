@@ -15,6 +15,9 @@ use crate::{
     window::ReceiveWindow,
 };
 
+/// The most ids that a member can choose from. It uses the last one that it has heard, but an earlier `Open` can arrive after that. A guess.
+const MAX_OFFERED: usize = 4;
+
 impl Topics {
     /// Answers a request of a member.
     pub fn receive(&mut self, now: Duration, from: Nid, request: Request) -> Answer {
@@ -42,9 +45,14 @@ impl Topics {
         let id = mix(self.process.wrapping_add(self.next_id()));
         let peer = self.peers.get_mut(&from)?;
         let Some(Batch { feed, number, items }) = batch else {
-            return Some(FeedReply::Opened(*peer.offered.get_or_insert(id)));
+            if peer.offered.len() == MAX_OFFERED {
+                peer.offered.remove(0);
+            }
+            peer.offered.push(id);
+            return Some(FeedReply::Opened(id));
         };
-        if peer.offered.take_if(|offered| *offered == feed).is_some() {
+        if let Some(place) = peer.offered.iter().position(|offered| *offered == feed) {
+            peer.offered.drain(..=place);
             self.forget(now, from, FeedEnd::Abrupt);
             self.peers.get_mut(&from)?.incoming = Some((feed, ReceiveWindow::default()));
         }
@@ -92,7 +100,8 @@ impl Topics {
                     place.is_err()
                 });
                 self.account(from, if is_new { bytes } else { 0 }, 0)?;
-                if is_new && is_late {
+                // Messages for former subscribers may still be under way. They would hide the place at which later ones were left out.
+                if is_new && (is_late || self.peers.get(&from)?.feed.has_messages_on(&name)) {
                     self.report_late(from, &name)?;
                 }
             }
@@ -169,5 +178,10 @@ fn note_publisher(topic: &mut Topic, member: Nid, peer: &mut Peer) -> Option<boo
         topic.publishers.insert(place, member);
         peer.has_traces = true;
     }
-    Some(topic.doubted.extract_if(.., |doubted| *doubted == member).count() > 0)
+    let Some(place) = topic.doubted.iter().position(|(doubted, _)| *doubted == member) else { return Some(false) };
+    // until the member has confirmed the subscription, its messages can be meant for a former one
+    if peer.feed.has_confirmed(topic.doubted[place].1) {
+        topic.doubted.swap_remove(place);
+    }
+    Some(true)
 }
