@@ -170,6 +170,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(crate::properties::seeded(256))]
+
         #[test]
         fn parse_reverses_display(number in 1u32.., more: u32) {
             let fixed = Fanout::Fixed(NonZeroU32::new(number).unwrap());

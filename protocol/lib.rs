@@ -130,6 +130,9 @@ pub mod peer;
 mod peer_id;
 pub mod pool;
 pub mod prelude;
+#[cfg(test)]
+#[path = "tests/support/properties.rs"]
+mod properties;
 mod records;
 mod ring;
 #[doc(hidden)]

@@ -453,6 +453,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(crate::properties::seeded(256))]
+
         #[test]
         fn every_regular_degree_that_exists_is_drawn(nodes in 1_u32..60, degree in 0_u32..60, seed: u64) {
             let overlay = Overlay::RandomRegular(degree);

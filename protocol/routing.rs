@@ -299,6 +299,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(crate::properties::seeded(256))]
+
         #[test]
         fn only_the_keys_of_a_member_that_goes_move(
             ports in prop::collection::btree_set(1..=u16::MAX, 2..20),

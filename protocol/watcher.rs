@@ -73,6 +73,8 @@ mod tests {
     use super::*;
 
     proptest! {
+        #![proptest_config(crate::properties::seeded(256))]
+
         #[test]
         fn a_reader_of_any_speed_arrives_at_the_present_map(steps in prop::collection::vec((0..5_u8, any::<Option<bool>>(), any::<bool>()), 0..60)) {
             let (mut map, mut read, mut watcher) = (BTreeMap::new(), BTreeMap::new(), Watcher::new([]));

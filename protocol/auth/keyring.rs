@@ -370,7 +370,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig::with_cases(16))]
+        #![proptest_config(crate::properties::seeded(16))]
 
         /// The nodes make each step of a change in any order. Some have restarted since the last one, and some make it twice,
         /// because their answer to the first request was lost.

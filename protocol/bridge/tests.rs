@@ -324,6 +324,8 @@ fn is_graph(value: &Value, graph: &Graph, root: usize) -> bool {
 }
 
 proptest! {
+    #![proptest_config(crate::properties::seeded(256))]
+
     #[test]
     fn trees_are_unchanged_by_the_wire(tree in tree()) {
         let text = encode(&tree);

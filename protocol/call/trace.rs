@@ -185,6 +185,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(crate::properties::seeded(256))]
+
         #[test]
         fn what_is_read_is_written_as_it_was(text in "(00|01|ff)-[0-9a-f]{31,32}-[0-9a-fA-F]{16}-[0-9a-f]{2}") {
             if let Ok(parent) = text.parse::<TraceParent>() {

@@ -257,6 +257,8 @@ fn a_batch_that_could_not_be_written_is_written_with_the_next_one() {
 }
 
 proptest! {
+    #![proptest_config(crate::properties::seeded(256))]
+
     #[test]
     fn no_file_makes_the_reader_panic(bytes in prop::collection::vec(any::<u8>(), 0..200), at in any::<prop::sample::Index>()) {
         let (mut file, _) = file_of(&[vec![set("life", "7")], vec![set("tag/x", "1")]]);

@@ -269,7 +269,7 @@ impl World {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(sized(48, ProptestConfig::default().cases)))]
+    #![proptest_config(crate::properties::seeded(sized(48, 256)))]
 
     #[test]
     fn nodes_that_know_each_other_agree_and_then_compare_no_more(steps in steps()) {

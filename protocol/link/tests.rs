@@ -44,7 +44,7 @@ fn parcels(requests: Vec<Request>) -> Vec<Parcel> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(48))]
+    #![proptest_config(crate::properties::seeded(48))]
 
     #[test]
     fn each_lane_keeps_its_order_at_any_size(sent in prop::collection::vec((0..7_u8, prop_oneof![0..200_usize, 60_000..300_000_usize]), 0..24)) {

@@ -78,6 +78,8 @@ fn survives<T: Serialize + DeserializeOwned + Debug>(message: &T) {
 }
 
 proptest! {
+    #![proptest_config(crate::properties::seeded(256))]
+
     #[test]
     fn typed_values_arrive_unchanged(shape in shapes()) {
         survives(&shape);

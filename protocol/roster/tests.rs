@@ -66,6 +66,8 @@ fn layer() -> impl Strategy<Value = Layer> {
 }
 
 proptest! {
+    #![proptest_config(crate::properties::seeded(256))]
+
     #[test]
     fn merging_is_commutative(one in layer(), other in layer()) {
         prop_assert_eq!(merged([&one, &other]), merged([&other, &one]));

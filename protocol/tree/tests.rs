@@ -13,7 +13,7 @@ fn members(count: u16) -> Vec<NodeAddr> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(sized(48, ProptestConfig::default().cases)))]
+    #![proptest_config(crate::properties::seeded(sized(48, 256)))]
 
     #[test]
     fn every_member_is_settled_once_whatever_relays_do(count in 1..200_u16, verdicts in prop::collection::vec(0..7_u8, 1..9)) {

@@ -221,6 +221,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(crate::properties::seeded(256))]
+
         #[test]
         fn every_date_of_javascript_is_read_as_it_is_written(milliseconds in -LAST..=LAST) {
             let date = Date::new(milliseconds);

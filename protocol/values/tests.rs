@@ -257,7 +257,7 @@ fn events() -> impl Strategy<Value = Vec<(usize, u64, Event)>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: ProptestConfig::default().cases / 4, ..ProptestConfig::default() })]
+    #![proptest_config(crate::properties::seeded(64))]
 
     #[test]
     fn replicas_converge_and_no_value_returns_that_one_of_them_has_replaced(events in events()) {

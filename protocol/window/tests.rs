@@ -103,6 +103,8 @@ impl Pair {
 }
 
 proptest! {
+    #![proptest_config(crate::properties::seeded(256))]
+
     #[test]
     fn under_any_failures_each_number_is_passed_on_once_and_in_order(events in events()) {
         let mut pair = Pair::default();

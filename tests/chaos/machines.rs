@@ -43,7 +43,7 @@ struct Dice(u64);
 
 impl Dice {
     fn new() -> Dice {
-        let seed = crate::support::number("CHINWAG_SEED", rand::random());
+        let seed = crate::support::number("CHINWAG_SEED", 1);
         println!("CHINWAG_SEED={seed}");
         Dice(seed)
     }

@@ -18,6 +18,7 @@ use std::{
 
 use actix::{Actor, Context, Handler, Message};
 use chinwag::{Node, Offer, Remote};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use serde::{Deserialize, Serialize};
 
 use crate::support::{
@@ -126,15 +127,16 @@ async fn a_process_that_is_killed_while_it_writes_performs_nothing_twice() {
     until("it is ready", async || off_thread(check).await.starts_with("HTTP/1.1 200")).await;
     let town = sender.group("town");
     let mut sent = 0_u64;
+    let mut chance = StdRng::seed_from_u64(number("CHINWAG_SEED", 1));
     for _ in 0..number("CHINWAG_KILLS", sized(2, 5)) {
         let nid = member.node().nid();
         until("it is a member", async || town.members().await.is_ok_and(|members| members.contains(&nid))).await;
-        for _ in 0..rand::random_range(5..50) {
+        for _ in 0..chance.random_range(5..50) {
             sent += 1;
             let _ = town.gossip().send((sent,), &Remote::new("journal", "write")).await.unwrap();
         }
         // a moment while the last messages are written and performed
-        tokio::time::sleep(Duration::from_micros(rand::random_range(0..5_000))).await;
+        tokio::time::sleep(Duration::from_micros(chance.random_range(0..5_000))).await;
         member.signal("-KILL");
         member.restart().await;
         member.until_up().await;

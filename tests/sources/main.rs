@@ -3,4 +3,5 @@
 
 mod exemptions;
 mod layers;
+mod properties;
 mod surface;

@@ -363,6 +363,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(crate::properties::seeded(256))]
+
         #[test]
         fn a_changed_request_is_refused_or_can_be_passed_on_as_values(place: prop::sample::Index, byte: u8) {
             let mut bytes = push(5).to_compact(3, None).unwrap().as_blob().unwrap().to_vec();

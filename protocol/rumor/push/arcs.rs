@@ -252,6 +252,8 @@ mod tests {
     use super::*;
 
     proptest! {
+        #![proptest_config(crate::properties::seeded(256))]
+
         #[test]
         fn the_parts_of_an_arc_have_each_id_once_and_go_to_fit_members_of_their_own(
             members in btree_set(0_u32..60, 1..60), linked in proptest::option::of(btree_set(0_u32..60, 0..30)),

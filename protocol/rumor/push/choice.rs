@@ -125,6 +125,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(crate::properties::seeded(256))]
+
         #[test]
         fn as_many_as_asked_for_all_different(
             mut members in proptest::collection::vec(0u8..40, 0..60), around in 0usize..3, count in 0usize..60,

@@ -124,6 +124,8 @@ fn opaque_ids_expire_and_make_room() {
 }
 
 proptest! {
+    #![proptest_config(crate::properties::seeded(256))]
+
     /// In any order and with any repetition, each rumor is new once, as in a plain set.
     #[test]
     fn as_a_plain_set(

@@ -36,6 +36,8 @@ fn updates() -> impl Strategy<Value = Update<u32>> {
 }
 
 proptest! {
+    #![proptest_config(crate::properties::seeded(256))]
+
     #[test]
     fn any_two_views_agree_after_a_comparison(
         ones in prop::collection::btree_map(10..60_u32, 0..3_u32, 0..40),

@@ -8,6 +8,8 @@ mod figures;
 #[path = "../../../tests/support/form.rs"]
 mod form;
 mod network;
+#[path = "../support/properties.rs"]
+mod properties;
 mod schedules;
 
 use figures::{Scenario, Summary, spread, summarize};

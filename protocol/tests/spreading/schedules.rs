@@ -197,7 +197,7 @@ fn play(
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(sized(24, 96)))]
+    #![proptest_config(crate::properties::seeded(sized(24, 96)))]
 
     #[test]
     fn newcomers_perform_what_is_started_after_they_entered(

@@ -199,6 +199,8 @@ fn values() -> impl Strategy<Value = Value> {
 }
 
 proptest! {
+    #![proptest_config(crate::properties::seeded(256))]
+
     #[test]
     fn any_value_is_written_within_exactly_its_length(value in values(), most in 0usize..2_000) {
         check_bound(&value);
