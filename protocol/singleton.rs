@@ -5,7 +5,9 @@
 //! choice        the *incumbent*, which has started the last instance; of several, that with the highest term; without one, the
 //!               candidate with the lowest id
 //! claim         the chosen one claims a term above every term that it has heard of, and says so to all
-//! start         a STEADY later, if it is still chosen, and there is no higher term
+//! tell          it also tells the candidates that could start an instance themselves, and waits until these requests have ended
+//! start         a STEADY after the claim, if it is still chosen, there is no higher term, and no candidate follows an incumbent of
+//!               which it has not heard
 //! stop          as soon as another node is chosen, or an instance has started in a higher term
 //! ```
 //!
@@ -22,7 +24,7 @@
 //! refuses lower ones (a *fencing token*). The node of a higher term can end before any other has heard of it. Only the
 //! resource knows that term then, so the refused instance reports it, and the next one starts above it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -70,6 +72,9 @@ pub struct Incumbency<P> {
     pub seat: Option<u64>,
     /// The highest term in which any instance has started, as far as it knows.
     pub started: Option<Term<P>>,
+    /// The number of the term of the other candidate that it takes for the incumbent. 0.1.5 does not state it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub follows: Option<u64>,
 }
 
 /// What another candidate states.
@@ -98,15 +103,28 @@ pub struct Singleton<P> {
     highest: Option<Term<P>>,
     incumbency: Incumbency<P>,
     refusal: Option<Refusal>,
-    /// The other candidate whose term the last claim has exceeded.
-    outbid: Option<P>,
+    /// The highest seat that this node has seen an incumbent state.
+    highest_seat: Option<u64>,
+    /// The candidates that have to be told of the last claim, and those that are being told.
+    untold: BTreeSet<P>,
+    being_told: BTreeSet<P>,
 }
 
 impl<P: PeerId> Singleton<P> {
     /// Creates a candidate that has heard of no term.
     pub fn new(me: P) -> Self {
-        let incumbency = Incumbency { seat: None, started: None };
-        Self { me, claim: None, is_running: false, highest: None, incumbency, refusal: None, outbid: None }
+        let incumbency = Incumbency { seat: None, started: None, follows: None };
+        Self {
+            me,
+            claim: None,
+            is_running: false,
+            highest: None,
+            incumbency,
+            refusal: None,
+            highest_seat: None,
+            untold: BTreeSet::new(),
+            being_told: BTreeSet::new(),
+        }
     }
 
     /// Returns the term of the instance that runs here.
@@ -136,6 +154,7 @@ impl<P: PeerId> Singleton<P> {
     pub fn stand_down(&mut self) {
         self.stopped();
         self.incumbency.seat = None;
+        self.incumbency.follows = None;
     }
 
     /// Notes that a resource has seen this term. The next step stops an instance of a lower one.
@@ -151,11 +170,42 @@ impl<P: PeerId> Singleton<P> {
         self.refusal = Some(Refusal { at: now, pause });
     }
 
-    /// Returns, once after a claim, the candidate that may be about to start an instance itself. Tell it directly: gossip can take longer
-    /// than [`STEADY`] if its first relays are silent.
+    /// Returns, once after a claim, a candidate that may be about to start an instance itself, and that claim. Tell it directly, because
+    /// gossip can take longer than [`STEADY`]. No instance starts until [`note_told`](Self::note_told).
     #[doc(hidden)]
-    pub fn take_outbid(&mut self) -> Option<P> {
-        self.outbid.take()
+    pub fn next_to_tell(&mut self) -> Option<(P, Term<P>)> {
+        let (claim, _) = self.claim?;
+        let rival = self.untold.pop_first()?;
+        self.being_told.insert(rival);
+        Some((rival, claim))
+    }
+
+    /// Notes that a candidate has heard of a claim, or cannot be reached. It is then on the other side of a partition.
+    #[doc(hidden)]
+    pub fn note_told(&mut self, rival: P, claim: Term<P>) {
+        if self.claim.is_some_and(|(present, _)| present == claim) {
+            self.being_told.remove(&rival);
+        }
+    }
+
+    /// Returns whether another instance may run or start, although this node is chosen.
+    fn is_contested(&self, rivals: &BTreeMap<P, Rival<P>>) -> bool {
+        let mut incumbencies = rivals.values().filter_map(|rival| rival.incumbency);
+        incumbencies.any(|stated| stated.follows > self.highest_seat)
+            || self.being_told.iter().any(|rival| rivals.contains_key(rival))
+    }
+
+    /// Claims a term above all others.
+    fn claim(&mut self, now: Duration, life: u64, rivals: &BTreeMap<P, Rival<P>>) {
+        let number = self.highest.map_or(1, |highest| highest.number.saturating_add(1)).max(life);
+        let term = Term { number, by: self.me };
+        let outbid = self.highest.map(|highest| highest.by).filter(|by| rivals.contains_key(by));
+        // it is chosen in its own view until it hears that this node is a candidate
+        let runner_up = rivals.keys().next().copied();
+        self.untold = outbid.into_iter().chain(runner_up).collect();
+        self.being_told.clear();
+        self.claim = Some((term, now));
+        self.highest = Some(term);
     }
 
     /// Returns whether this node is to run the actor.
@@ -187,29 +237,30 @@ impl<P: PeerId> Singleton<P> {
         if !is_chosen {
             self.incumbency.seat = None;
         }
+        let seat_of_rival = rivals.values().filter_map(|rival| rival.incumbency?.seat).max();
+        self.incumbency.follows = if is_chosen { None } else { seat_of_rival };
+        self.highest_seat = self.highest_seat.max(seat_of_rival);
         // a newcomer can claim a term before it hears of the incumbent
         let highest = if self.is_running { self.incumbency.started } else { self.highest };
         let claim = self.claim.filter(|(term, _)| is_chosen && highest == Some(*term));
         let end_of_pause = self.refusal.map_or(Duration::ZERO, |refusal| refusal.at + refusal.pause);
         match claim {
             Some(_) if self.is_running => Step::Stay,
-            Some((term, since)) if now >= since + STEADY => {
+            Some((_, since)) if now < since + STEADY => Step::Wait(since + STEADY),
+            Some(_) if self.is_contested(rivals) => Step::Wait(now + STEADY),
+            Some((term, _)) => {
                 self.is_running = true;
-                self.incumbency = Incumbency { seat: Some(term.number), started: Some(term) };
+                self.incumbency = Incumbency { seat: Some(term.number), started: Some(term), follows: None };
+                self.highest_seat = self.highest_seat.max(Some(term.number));
                 Step::Start(term)
             }
-            Some((_, since)) => Step::Wait(since + STEADY),
             None if self.is_running => {
                 self.stopped();
                 Step::Stop
             }
             None if is_chosen && now < end_of_pause => Step::Wait(end_of_pause),
             None if is_chosen => {
-                let number = self.highest.map_or(1, |highest| highest.number.saturating_add(1)).max(life);
-                let term = Term { number, by: self.me };
-                self.outbid = self.highest.map(|highest| highest.by).filter(|by| rivals.contains_key(by));
-                self.claim = Some((term, now));
-                self.highest = Some(term);
+                self.claim(now, life, rivals);
                 Step::Wait(now + STEADY)
             }
             None => {
@@ -357,6 +408,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(crate::properties::seeded(256))]
+
         #[test]
         fn each_side_runs_one_instance_in_the_highest_term_that_is_known_there(events in events()) {
             let mut candidates = Candidates::new();
@@ -402,11 +455,40 @@ mod tests {
     fn an_incumbent_yields_to_an_earlier_release_or_a_higher_instance_and_not_to_a_claim() {
         let highest = Some(Term { number: 9, by: 3 });
         for (incumbency, step) in [
-            (Some(Incumbency { seat: None, started: None }), Step::Stay),
-            (Some(Incumbency { seat: Some(9), started: highest }), Step::Stop),
+            (Some(Incumbency { seat: None, started: None, follows: None }), Step::Stay),
+            (Some(Incumbency { seat: Some(9), started: highest, follows: None }), Step::Stop),
             (None, Step::Stop),
         ] {
             assert_eq!(incumbent().step_among(STEADY, 1, &[(3, Rival { highest, incumbency })].into()), step);
+        }
+    }
+
+    #[test]
+    fn an_instance_starts_only_once_the_runner_up_has_been_told() {
+        let incumbency = Some(Incumbency { seat: None, started: None, follows: None });
+        let rivals = BTreeMap::from([7, 8].map(|id| (id, Rival { highest: None, incumbency })));
+        let mut node = Singleton::new(5);
+        node.step_among(Duration::ZERO, 1, &rivals);
+        let (rival, claim) = node.next_to_tell().unwrap();
+        assert_eq!((rival, node.next_to_tell()), (7, None));
+        assert!(matches!(node.step_among(2 * STEADY, 1, &rivals), Step::Wait(_)));
+        node.note_told(rival, claim);
+        assert_eq!(node.step_among(2 * STEADY, 1, &rivals), Step::Start(claim));
+    }
+
+    #[test]
+    fn no_instance_starts_while_a_rival_follows_an_unknown_incumbent() {
+        let started = Some(Term { number: 9, by: 3 });
+        let rival = |seat, follows| Rival { highest: started, incumbency: Some(Incumbency { seat, started, follows }) };
+        let follower = BTreeMap::from([(7, rival(None, Some(9)))]);
+        for has_known_incumbent in [false, true] {
+            let mut node = Singleton::new(5);
+            if has_known_incumbent {
+                node.step_among(Duration::ZERO, 1, &[(3, rival(Some(9), None))].into());
+                assert_eq!(node.incumbency().follows, Some(9));
+            }
+            node.step_among(Duration::ZERO, 1, &follower);
+            assert_eq!(matches!(node.step_among(STEADY, 1, &follower), Step::Start(_)), has_known_incumbent);
         }
     }
 

@@ -135,6 +135,9 @@ pub(super) struct Candidate {
 /// The questions of the roll call that are under way. An answer gives the member, and when it was asked.
 type Questions = FuturesUnordered<BoxFuture<'static, Option<(Nid, Duration)>>>;
 
+/// The requests that tell other candidates of a claim. Each ends with its candidate and that claim.
+type Notices = FuturesUnordered<BoxFuture<'static, (Nid, Term<Nid>)>>;
+
 impl Candidate {
     pub(super) fn new(
         wiring: Arc<NodeWiring>,
@@ -164,6 +167,7 @@ impl Candidate {
         let mut groups = self.wiring.cluster.group_changes.subscribe();
         let mut phases = self.wiring.stage.subscribe();
         let mut questions = Questions::new();
+        let mut notices = Notices::new();
         let mut retirement = pin!(retire(self.wiring.clone(), self.gid.clone(), self.offer.clone()));
         while self.is_candidate() || !matches!(self.wiring.stage.phase(), Phase::Draining | Phase::Ended) {
             let pause = self.follow(&mut questions).await.unwrap_or_else(|why| {
@@ -171,6 +175,7 @@ impl Candidate {
                 POLL_INTERVAL
             });
             drop(stated.take());
+            self.tell_rivals(&mut notices);
             // nothing else wakes this task when a backlog ends
             let is_last = self.wiring.stage.refuses_sends();
             let pause = if is_last { pause.min(DRAIN_POLL_INTERVAL) } else { pause };
@@ -179,6 +184,7 @@ impl Candidate {
                 () = candidacy.withdrawn() => break,
                 () = &mut retirement => break,
                 Ok(()) = self.reported.changed() => {}
+                Some((rival, claim)) = notices.next() => self.machine.note_told(rival, claim),
                 // the node has these as long as this task
                 _ = facts.changed() => {}
                 _ = groups.changed() => {}
@@ -268,10 +274,6 @@ impl Candidate {
         // first, because a candidate without this fact counts as one of an earlier release
         self.wiring.set_fact(&self.incumbency_key, Some(incumbency)).await?;
         self.wiring.set_fact(&self.key, Some(highest)).await?;
-        if let Some(rival) = self.machine.take_outbid() {
-            // the step must not fail with this shortcut, because gossip brings the facts to the rival, too
-            let _ = self.wiring.actors.ask_membership(ShareFacts(rival)).await;
-        }
         match step {
             Step::Stay => {}
             Step::Wait(until) => return Ok(until.saturating_sub(now).min(POLL_INTERVAL)),
@@ -292,6 +294,18 @@ impl Candidate {
         Ok(POLL_INTERVAL)
     }
 
+    /// Tells the candidates that have to hear of a new claim.
+    fn tell_rivals(&mut self, notices: &mut Notices) {
+        while let Some((rival, claim)) = self.machine.next_to_tell() {
+            let wiring = self.wiring.clone();
+            notices.push(Box::pin(async move {
+                // without membership, there are no rivals
+                let _ = wiring.actors.ask_membership(ShareFacts(rival)).await;
+                (rival, claim)
+            }));
+        }
+    }
+
     /// Returns the other members that can run the actor.
     fn rivals(&self) -> BTreeMap<Nid, Rival<Nid>> {
         let known = self.wiring.cluster.facts.known();
@@ -309,7 +323,11 @@ impl Candidate {
         let is_plausible = |term: &Term<Nid>| term.number <= latest;
         Some(Rival {
             highest: highest.filter(is_plausible),
-            incumbency: incumbency.map(|stated| Incumbency { started: stated.started.filter(is_plausible), ..stated }),
+            incumbency: incumbency.map(|stated| Incumbency {
+                started: stated.started.filter(is_plausible),
+                follows: stated.follows.filter(|seat| *seat <= latest),
+                ..stated
+            }),
         })
     }
 

@@ -346,7 +346,8 @@ pub(crate) struct GroupChanged {
     pub spawned: Option<Nid>,
 }
 
-/// Begins a comparison of facts with a member, which has to hear of a change sooner than gossip may bring it.
+/// Compares facts with a member, which has to hear of a change sooner than gossip may bring it. The answer comes when the comparison has
+/// ended or failed.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 pub(crate) struct ShareFacts(pub Nid);

@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use actix::{Context, Handler, Message};
+use actix::{Context, Handler, Message, ResponseFuture};
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     facts::{Changes, Compare, Compared, Comparison, FactStore, Learned, View},
@@ -172,15 +172,15 @@ impl Membership {
         })
     }
 
-    fn begin_comparing_facts(&self, to: NodeAddr) {
+    fn compare_facts(&self, to: NodeAddr) -> impl Future<Output = ()> + use<> {
         let state = self.state.clone();
         let handle = self.handle.clone();
-        crate::runtime::task::spawn(async move {
+        async move {
             // a failed comparison is repeated with the next peer whose facts differ
             if let Err(why) = compare(&state, &handle, &to).await {
                 log::debug!(target: "chinwag::membership", peer:% = to, cause:% = why; "cannot compare facts with {to}: {why}");
             }
-        });
+        }
     }
 
     /// Creates the request that carries a comparison.
@@ -269,17 +269,18 @@ impl Handler<CompareFacts> for Membership {
             self.update_facts(&membership, |store, view| (store.should_compare(now, view, theirs), Vec::new()));
         if compares && !membership.swim.expects_news(now) && membership.swim.status(&peer).is_some_and(Status::is_known)
         {
-            self.begin_comparing_facts(to.clone());
+            crate::runtime::task::spawn(self.compare_facts(to.clone()));
         }
     }
 }
 
 impl Handler<ShareFacts> for Membership {
-    type Result = ();
+    type Result = ResponseFuture<()>;
 
-    fn handle(&mut self, ShareFacts(peer): ShareFacts, _: &mut Context<Membership>) {
-        if let Some(to) = self.membership.borrow().address(&peer) {
-            self.begin_comparing_facts(to.clone());
+    fn handle(&mut self, ShareFacts(peer): ShareFacts, _: &mut Context<Membership>) -> ResponseFuture<()> {
+        match self.membership.borrow().address(&peer) {
+            Some(to) => Box::pin(self.compare_facts(to.clone())),
+            None => Box::pin(std::future::ready(())),
         }
     }
 }
