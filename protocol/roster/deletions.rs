@@ -98,5 +98,6 @@ impl Rosters {
             self.raise_horizon(time.saturating_add(1));
         }
         self.remove_roster(&gid);
+        self.overflows += 1;
     }
 }

@@ -191,11 +191,16 @@ impl Roster {
         Some(Seat::from(declaration.node.clone()))
     }
 
-    /// Returns whether a node was only in the group because it remembered that, and has started without the memory.
+    /// Returns whether a node was only in the group because it remembered a declaration, and has started without the memory. An edit that
+    /// has overruled that declaration ends the seat, too, even if a slow clock has stamped it.
     fn has_lapsed(&self, nid: &Nid, declarations: &Declarations) -> bool {
-        let decides = |mark: &Mark| self.base().is_none_or(|base| base.stamp < mark.stamp);
-        self.mark(nid).is_some_and(|mark| mark.stamp.is_remembered() && decides(mark))
-            && declarations.of(nid).is_some_and(|declaration| declaration.lacks(&self.gid))
+        let Some(mark) = self.mark(nid).filter(|mark| mark.stamp.is_remembered()) else { return false };
+        if self.base().is_some_and(|base| base.stamp >= mark.stamp) {
+            return false;
+        }
+        let is_overruled = |life| self.layers().any(|layer| layer.overruled.contains_key(&(*nid, life)));
+        mark.stamp.remembered_life().is_some_and(is_overruled)
+            || declarations.of(nid).is_some_and(|declaration| declaration.lacks(&self.gid))
     }
 
     pub(super) fn lists(&self, nid: &Nid, declarations: &Declarations) -> bool {

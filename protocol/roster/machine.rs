@@ -62,6 +62,8 @@ pub struct Rosters {
     pub(super) services: ServiceChanges,
     pub(super) news: RosterNews,
     pub(super) bounds: Bounds,
+    /// How often rosters or removals were forgotten for lack of room, here or by the node whose layer this one has merged.
+    pub(super) overflows: u64,
 }
 
 /// A node that has failed or left.
@@ -145,6 +147,7 @@ impl Rosters {
             services: ServiceChanges::default(),
             news: RosterNews::default(),
             bounds: groups.bounds(),
+            overflows: 0,
         }
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{
     declarations::Declaration,
     layer::{Layer, Mark},
-    layers::Side,
+    layers::{Roster, Side},
     machine::{Absence, Rosters},
 };
 use crate::{
@@ -148,11 +148,9 @@ impl Rosters {
         named.retain(|gid| !gid.is_all() && !gid.is_local());
         named.retain(|gid| self.rosters.contains_key(gid) || nid == self.me);
         for gid in named.iter().filter(|gid| declaration.remembers(gid)) {
-            if self
-                .rosters
-                .get(gid)
-                .is_some_and(|roster| !roster.shared().overruled.contains_key(&(nid, declaration.started)))
-            {
+            // a newcomer can hear of past lives after an edit that has overruled a later one
+            let is_overruled = |roster: &Roster| roster.shared().last_overruled(&nid) >= Some(declaration.started);
+            if self.rosters.get(gid).is_some_and(|roster| !is_overruled(roster)) {
                 self.keep_seat(gid, &nid, groups);
             }
         }
@@ -175,8 +173,8 @@ impl Rosters {
         }
     }
 
-    /// Turns a declaration into a mark, for a node that remembers the group and does not declare it again. The mark is as early as it
-    /// can be, so every edit that this node has missed wins. It lapses when the node starts without that memory.
+    /// Turns a declaration into a mark, for a node that remembers the group and does not declare it again. The mark dates from the start
+    /// with that declaration, so of the edits that this node has missed, only later ones win. It lapses when the node starts without that memory.
     /// Like the declaration, it reaches all nodes, because any of them may be the seed of another member.
     fn keep_seat(&mut self, gid: &Gid, nid: &Nid, groups: &mut Groups) {
         for side in [Side::Shared, Side::Private] {
@@ -188,7 +186,8 @@ impl Rosters {
                 continue;
             }
             let Some(seat) = roster.seat(nid, &self.declarations) else { return };
-            let mark = Mark { stamp: roster.layer(side).latest(Some(nid)).remembered(), seat: Some(seat) };
+            let started = self.declarations.naming(gid, nid).map_or(0, |declaration| declaration.started);
+            let mark = Mark { stamp: roster.layer(side).latest(Some(nid)).remembered(started), seat: Some(seat) };
             self.write(gid, side, Layer { is_public: side == Side::Shared, ..Layer::of_mark(*nid, mark) }, groups);
         }
     }

@@ -37,16 +37,22 @@ impl Stamp {
         self.author == 0
     }
 
-    /// Returns the stamp, just after this one, of a mark that stands for a declaration which its node remembers.
-    pub(super) const fn remembered(self) -> Stamp {
-        Stamp { author: REMEMBERED_AUTHOR, ..self.next() }
+    /// Returns the stamp of a mark that stands for a declaration which its node remembers. It is that of the life in which the node has
+    /// `started` with that declaration, or else just after this one.
+    pub(super) fn remembered(self, started: u64) -> Stamp {
+        Stamp { time: self.next().time.max(started.saturating_mul(1_000)), author: REMEMBERED_AUTHOR }
+    }
+
+    /// Returns the life for whose declaration a remembered mark stands, if the stamp shows it.
+    pub(super) fn remembered_life(self) -> Option<u64> {
+        if self.is_remembered() && self.time.is_multiple_of(1_000) { Some(self.time / 1_000) } else { None }
     }
 
     pub(super) const fn is_remembered(self) -> bool {
         self.author == REMEMBERED_AUTHOR
     }
 
-    /// Returns whether the stamp says where an edit stands among the others. A remembered one is just after those that its author knew.
+    /// Returns whether the stamp says where an edit stands among the others. A remembered one follows those that its author knew.
     pub(super) const fn is_dated(self) -> bool {
         self.time > 2 * Stamp::UNDATED.time || self.is_remembered()
     }

@@ -8,6 +8,7 @@ use super::{
     Edit, MemberTable, NodeSet, Rosters, StoredGroups,
     declarations::Declaration,
     layer::{Base, Layer, MAX_REMOVALS, Mark},
+    layers::Side,
     snapshot::Snapshot,
     stamp::Stamp,
 };
@@ -143,5 +144,25 @@ fn a_removal_just_after_an_upgrade_outlasts_the_declaration_that_arrives_later()
             rosters.merge_declaration(Declaration::partial(node(1), life, town()), &mut groups);
             assert_eq!(groups.lists(&town(), &node(1).key()), is_listed, "{life}");
         }
+    }
+}
+
+#[test]
+fn a_remembered_seat_outlasts_an_earlier_deletion_unless_that_has_overruled_its_start() {
+    const STARTED: u64 = 5_000;
+    let deletion = |millis: u64| Layer::of_base(Base { stamp: Stamp::by(&node(1).key(), millis * 1_000), put: None });
+    let overruled = [((node(0).key(), STARTED), Stamp::relayed(1_000))].into();
+    let by_slow_clock = Layer { overruled, ..deletion(STARTED - 1_000) };
+    for (missed, stays) in
+        [(deletion(STARTED - 1_000), true), (deletion(STARTED + 1_000), false), (by_slow_clock, false)]
+    {
+        let mut groups = Groups::new(node(0));
+        let mut rosters = Rosters::new(node(0).key(), true, &groups, &MemberTable::default());
+        rosters.merge_declaration(Declaration::partial(node(0), STARTED, town()), &mut groups);
+        let restarted = Declaration::partial(node(0), 2 * STARTED, town());
+        rosters.merge_declaration(Declaration { remembered: Some(vec![town()]), ..restarted }, &mut groups);
+        assert!(groups.lists(&town(), &node(0).key()));
+        rosters.write(&town(), Side::Shared, missed, &mut groups);
+        assert_eq!(groups.lists(&town(), &node(0).key()), stays);
     }
 }

@@ -26,6 +26,12 @@ impl Rosters {
         (self.rosters.len(), self.bounds.or(Bounded::Rosters, MAX_ROSTERS))
     }
 
+    /// Returns how often rosters or removals were forgotten for lack of room.
+    #[doc(hidden)]
+    pub const fn overflows(&self) -> u64 {
+        self.overflows
+    }
+
     /// Merges edits into a layer, and brings the view up to date.
     pub(super) fn write(&mut self, gid: &Gid, side: Side, edits: Layer, groups: &mut Groups) {
         let touched = self.merge(gid, side, edits, groups);
@@ -60,10 +66,12 @@ impl Rosters {
         self.make_room_for_roster(gid, groups);
         let mut touched: Vec<Nid> = edits.marked().collect();
         let roster = self.roster_mut(gid);
-        if edits.horizon > roster.layer(side).horizon {
+        let drops_removals = edits.horizon > roster.layer(side).horizon;
+        if drops_removals {
             touched.extend(roster.layer(side).marked());
         }
         roster.merge(side, edits);
+        self.overflows += u64::from(drops_removals);
         let layer = self.rosters[gid].layer(side);
         let matters = |nid: &Nid| self.declarations.of(nid).is_some() || groups.has_met(nid);
         // a roster can reach a newcomer before the members of its seed, and all of them would look forgotten
@@ -72,6 +80,7 @@ impl Rosters {
         if let Some(compaction) = layer.compaction(if knows_members { most } else { MAX_UNJUDGED_REMOVALS }, matters) {
             touched.extend(layer.marked());
             self.roster_mut(gid).merge(side, compaction);
+            self.overflows += 1;
         }
         touched
     }
