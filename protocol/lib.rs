@@ -94,6 +94,8 @@
 #![forbid(unsafe_code)]
 
 pub mod allowance;
+#[doc(hidden)]
+pub mod assumptions;
 pub mod auth;
 pub mod backlog;
 #[doc(hidden)]

@@ -158,6 +158,8 @@ pub mod actors {
 
 /// The types of the protocols that applications meet. The state machines are in the crate `chinwag-protocol`.
 pub mod protocol {
+    #[doc(hidden)]
+    pub use chinwag_protocol::assumptions;
     pub use chinwag_protocol::{Chance, auth, call, fanout, group, identity, overlay, routing, swim, value, wire};
 
     #[allow(deprecated, reason = "programs still use it")]

@@ -25,6 +25,7 @@
 //! | `topics.memberBytes`, `topics.queuedBytes` | those of the other members, and the messages that subscribers have yet to take | 256 MiB each |
 //! | `values.heldBytes`, `values.totalBytes` | the maps and counters of the fullest group, and of all | 64 MiB, [`Settings`](crate::settings::Settings) |
 //! | `unauthorizedRequests` | requests without a valid signature since the start, on a node with a secret | nothing |
+//! | `overflows.origins` … `overflows.missedEdits`, `clockSteps` | how often a full record has dropped entries early, and how often the clock was stepped, since the start; absent while 0 | nothing |
 //! | `sessions` | sessions of those that sign their requests | a constant of the HTTP server |
 //! | `data.unsaved` | with a folder for its state: changes that are not on the disk yet | |
 //! | `data.failing` | 1 while the disk takes no changes | |
@@ -43,6 +44,7 @@
 
 use std::collections::BTreeMap;
 
+use chinwag_protocol::assumptions::CLOCK_STEPS;
 use serde::{Deserialize, Serialize};
 
 /// How much a node holds of something, and how much it may hold.
@@ -119,7 +121,8 @@ pub fn is_limit(name: &str) -> bool {
 
 /// Returns whether the load entry `name`, which must not belong to a part, is a limit.
 pub(crate) fn is_limit_of_node(name: &str) -> bool {
-    !CACHES.contains(&name) && !name.starts_with("data.") && !["unauthorizedRequests", CERTIFICATE].contains(&name)
+    let is_count = name.starts_with("overflows.") || ["unauthorizedRequests", CLOCK_STEPS].contains(&name);
+    !CACHES.contains(&name) && !is_count && !name.starts_with("data.") && name != CERTIFICATE
 }
 
 /// The entry of the [`Load`] that has the seconds for which the node's certificate is still valid, out of those of its lifetime.

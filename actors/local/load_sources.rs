@@ -7,6 +7,7 @@ use std::{
 };
 
 use chinwag_protocol::{
+    assumptions::{CLOCK_STEPS, Record},
     group::{MAX_TOTAL_MEMBERS, MAX_TOTAL_OPTION_BYTES},
     value::{Object, Value},
 };
@@ -109,6 +110,23 @@ impl LoadSources {
         }
         for (name, fill) in state.saving.iter().flat_map(|saving| saving.load()) {
             put(name, fill);
+        }
+        self.visit_failed_assumptions(put);
+    }
+
+    /// Visits the counts of overflows and of steps of the clock, as far as they are above 0.
+    fn visit_failed_assumptions(&self, put: &mut dyn FnMut(&str, Fill)) {
+        let mut overflows = self.gossip.overflows();
+        overflows.add(Record::Rosters, self.state.rosters.borrow().overflows());
+        if let Some(membership) = &self.membership {
+            membership.borrow().count_overflows(&mut overflows);
+        }
+        for (record, count) in overflows.iter() {
+            put(record.load_entry(), Fill { held: count, most: count });
+        }
+        let steps = self.state.count_clock_steps();
+        if steps > 0 {
+            put(CLOCK_STEPS, Fill { held: steps, most: steps });
         }
     }
 

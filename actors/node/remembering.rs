@@ -56,8 +56,9 @@ pub(super) fn restore(
     if let Some((_, all)) = memory.groups.iter().find(|(config, _)| config.gid.is_all()) {
         departures.complete(all, &memory.lives, &memory.left);
     }
-    if written_at.is_some_and(|written| written.cast_signed() > epoch) {
-        // the clock was set back, so that every rumor may look older than these
+    let was_clock_set_back = written_at.is_some_and(|written| written.cast_signed() > epoch);
+    if was_clock_set_back {
+        // every rumor may look older than these
         stays.clear();
     }
     let former_lives = first_life.unwrap_or(memory.former_life)..=memory.former_life;
@@ -82,8 +83,15 @@ pub(super) fn restore(
     rosters.restore_absences(departures.nodes(), known);
     let members = members_to_join(me, known, &departures);
     let saving = Saving::new(storage, clock, recorder, memory.performing);
-    let returning =
-        Returning { former_lives, lives: memory.lives, cluster: memory.cluster, members, groups, departures };
+    let returning = Returning {
+        former_lives,
+        lives: memory.lives,
+        cluster: memory.cluster,
+        members,
+        groups,
+        departures,
+        was_clock_set_back,
+    };
     Restored {
         saving: Some(Rc::new(saving)),
         // a node that starts for the first time does not join members again
@@ -132,6 +140,7 @@ pub(super) fn keep_saving(
             if let Some(membership) = &membership {
                 membership.borrow().record_failures(recorder, &state);
             }
+            gossip.record_changed_stays(recorder, &state);
             return;
         }
         recorder.life(state.standing.life());

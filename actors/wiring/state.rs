@@ -1,9 +1,17 @@
 //! [`NodeState`]: what the actors on the thread of a node have in common.
 
-use std::{cell::RefCell, collections::BTreeMap, ops::RangeInclusive, rc::Rc, sync::Arc, time::Duration};
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeMap,
+    ops::RangeInclusive,
+    rc::Rc,
+    sync::Arc,
+    time::Duration,
+};
 
 use chinwag_protocol::{
     Chance,
+    assumptions::ClockSteps,
     call::{Call, CallContext},
     durable::StoredDepartures,
     group::{Groups, Member},
@@ -82,6 +90,7 @@ pub(crate) struct NodeState {
     /// Whether other nodes can reach this node. `None` if they can from the start.
     reachable: Option<watch::Receiver<bool>>,
     chance: RefCell<Chance>,
+    clock_steps: Cell<ClockSteps>,
 }
 
 impl NodeState {
@@ -129,6 +138,7 @@ impl NodeState {
             start_micros,
             uptime: given.uptime,
             chance: RefCell::new(Chance::from_seed(seed)),
+            clock_steps: Cell::new(ClockSteps::since(start_micros)),
             settings,
             reachable,
         }
@@ -185,6 +195,16 @@ impl NodeState {
     /// The time of day as it is now, in microseconds since 1970.
     pub(crate) fn time_of_day(&self) -> u64 {
         self.wall_clock.read()
+    }
+
+    /// Looks whether the time of day was stepped, and returns how many steps the node has noticed.
+    pub(crate) fn count_clock_steps(&self) -> u64 {
+        let mut steps = self.clock_steps.get();
+        let before = self.now();
+        let time_of_day = self.time_of_day();
+        steps.note(before..=self.now(), time_of_day);
+        self.clock_steps.set(steps);
+        steps.count() + u64::from(self.returning.as_ref().is_some_and(|returning| returning.was_clock_set_back))
     }
 
     /// Makes a call past the lanes of `comm` and on behalf of no other call, as membership does on nodes that do not take part.
@@ -249,6 +269,8 @@ pub(crate) struct Returning {
     pub groups: Vec<Gid>,
     /// The members that are not known to be alive.
     pub departures: StoredDepartures,
+    /// Whether the state was written at a time of day that has yet to come.
+    pub was_clock_set_back: bool,
 }
 
 /// The parts of a node's state other than its identity and its settings.

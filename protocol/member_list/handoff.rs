@@ -161,6 +161,7 @@ pub struct Handoff {
     numbers: u64,
     bounds: Bounds,
     bytes: Allowance,
+    overflows: u64,
 }
 
 impl Default for Handoff {
@@ -172,7 +173,13 @@ impl Default for Handoff {
 impl Handoff {
     #[doc(hidden)]
     pub fn within(bounds: Bounds) -> Handoff {
-        Handoff { peers: BTreeMap::new(), numbers: 0, bounds, bytes: Allowance::new(MAX_HINT_BYTES) }
+        Handoff { peers: BTreeMap::new(), numbers: 0, bounds, bytes: Allowance::new(MAX_HINT_BYTES), overflows: 0 }
+    }
+
+    /// Returns how many changes were dropped for lack of room.
+    #[doc(hidden)]
+    pub const fn overflows(&self) -> u64 {
+        self.overflows
     }
 
     /// Returns the memory of the changes that wait.
@@ -232,6 +239,7 @@ impl Handoff {
         {
             waiting.hints.pop_first();
             count -= 1;
+            self.overflows += 1;
             oldest.extend(first(peer, waiting));
         }
     }

@@ -299,6 +299,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.store.trim(&self.config);
     }
 
+    /// Returns how often the record of seen rumors has lacked room since the last call.
+    #[doc(hidden)]
+    pub fn take_overflows(&mut self) -> u64 {
+        self.seen.take_overflows()
+    }
+
     /// Returns how many bytes of memory the rumors take that are held for others.
     pub fn retained_bytes(&self) -> usize {
         self.store.bytes()

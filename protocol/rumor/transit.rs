@@ -14,6 +14,9 @@ use crate::{
 /// The most lives whose clocks are remembered. A guess.
 const MAX_LIVES: usize = 1_024;
 
+/// How long a request can lie in a socket. Linux repeats a segment for about as long.
+const MAX_TIME_IN_SOCKET: Duration = Duration::from_secs(16 * 60);
+
 /// A request with no more delay than this becomes the one that later requests are compared with. A guess.
 const MAX_TIMELY_DELAY: Duration = Duration::from_millis(50);
 
@@ -22,6 +25,7 @@ const MAX_TIMELY_DELAY: Duration = Duration::from_millis(50);
 pub struct Transits<P> {
     readings: BTreeMap<(P, u64), Reading>,
     max_lives: usize,
+    overflows: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -41,7 +45,13 @@ impl<P> Default for Transits<P> {
 impl<P> Transits<P> {
     #[doc(hidden)]
     pub fn within(bounds: Bounds) -> Self {
-        Transits { readings: BTreeMap::new(), max_lives: bounds.or(Bounded::Clocks, MAX_LIVES) }
+        Transits { readings: BTreeMap::new(), max_lives: bounds.or(Bounded::Clocks, MAX_LIVES), overflows: 0 }
+    }
+
+    /// Returns how many clocks were forgotten while requests of their lives could still be under way.
+    #[doc(hidden)]
+    pub const fn overflows(&self) -> u64 {
+        self.overflows
     }
 }
 
@@ -69,7 +79,11 @@ impl<P: Copy + Ord> Transits<P> {
         let Some(last) = self.readings.get_mut(&(peer, life)) else {
             if self.readings.len() >= self.max_lives {
                 let oldest = self.readings.iter().min_by_key(|(_, reading)| reading.arrived).map(|(key, _)| *key);
-                oldest.and_then(|key| self.readings.remove(&key));
+                if let Some(forgotten) = oldest.and_then(|key| self.readings.remove(&key))
+                    && now < forgotten.arrived + MAX_TIME_IN_SOCKET
+                {
+                    self.overflows += 1;
+                }
             }
             self.readings.insert((peer, life), new);
             return Duration::ZERO;

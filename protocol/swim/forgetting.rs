@@ -55,6 +55,12 @@ impl<P: PeerId> Swim<P> {
         self.find(peer).filter(|member| !member.is_remnant).map(|member| member.incarnation)
     }
 
+    /// Returns how many removed peers were forgotten early, for lack of room.
+    #[doc(hidden)]
+    pub const fn overflows(&self) -> u64 {
+        self.forgetting.overflows
+    }
+
     /// Returns how many records have expired so far.
     pub(crate) fn expired(&self) -> u64 {
         self.forgetting.expired
@@ -109,6 +115,7 @@ impl<P: PeerId> Swim<P> {
             && let Some(at) = self.oldest(|member| !member.is_remnant)
         {
             self.expire(at);
+            self.forgetting.overflows += 1;
             self.drop_remnants(now);
         }
     }
@@ -120,6 +127,7 @@ impl<P: PeerId> Swim<P> {
             && !self.is_full()
             && let Some(at) = self.oldest(|_| true)
         {
+            self.forgetting.overflows += u64::from(!self.members[at].is_remnant);
             self.remove(at);
         }
     }

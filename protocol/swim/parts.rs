@@ -119,6 +119,8 @@ pub(super) struct Forgetting {
     pub(super) remnants: usize,
     /// How many records have expired so far.
     pub(super) expired: u64,
+    /// How many of them were forgotten early, for lack of room.
+    pub(super) overflows: u64,
     /// Nothing expires before this second.
     pub(super) due: u32,
 }

@@ -2,7 +2,8 @@
 #![cfg(unix)]
 
 use std::{
-    fs,
+    fs::{self, File},
+    io::Write as _,
     path::Path,
     process::{Command, Stdio},
 };
@@ -202,7 +203,7 @@ fn limits_that_are_too_low_or_reached_are_found() {
 
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs LD_PRELOAD")]
-fn a_clock_that_is_off_is_found() {
+fn the_doctor_finds_a_clock_that_is_off_and_shows_the_step_that_corrects_it() {
     if !has_programs(&["cc"]) {
         return;
     }
@@ -220,6 +221,11 @@ fn a_clock_that_is_off_is_found() {
     });
     let finding = format!("the clock of {} is 3600 s ahead of the clock of this machine", second.node.sid());
     finds(&first, &first.node.to_string(), &finding, "Synchronize the clocks");
+    // the process has mapped this file, so it must not be truncated
+    File::options().write(true).open(&off).unwrap().write_all(&0_i64.to_ne_bytes()).unwrap();
+    let output = text(&run(&["doctor", "--json", "--connect", &first.node.to_string()]).stdout);
+    let step = format!("since its start, {} has counted clockSteps 1;", second.node.sid());
+    assert!(output.lines().any(|line| line.contains(&step) && line.contains(r#""well":true"#)), "{output}");
     drop([first, second]);
     fs::remove_dir_all(folder).unwrap();
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use chinwag::Value;
 use chinwag_actors::settings::Settings;
-use chinwag_protocol::{identity::Gid, swim::Status};
+use chinwag_protocol::{bounds::Bounded, identity::Gid, swim::Status};
 use chinwag_simulation::{Disk, GROUP, Latency, Net, Simulation, Skew};
 
 use crate::{
@@ -239,6 +239,30 @@ fn a_node_that_was_removed_from_all_leaves_its_groups_while_it_hangs() {
         until_view(&net, 0, GROUP, &[0, 1, 2, 3]).await;
         assert_eq!(view(&net, 0, "all").await, Some(vec![0, 1, 2]));
         assert_eq!(status(&net, 0, 3).await, Some(Status::Expelled));
+    });
+    test.unwrap();
+}
+
+#[test]
+fn a_node_counts_its_overflows_and_the_steps_of_its_clock() {
+    let mut settings = Settings::default();
+    settings.bounds = [(Bounded::Positions, 2)].into_iter().collect();
+    let test = Simulation::new(1).nodes(3).settings(settings).run(async |net| {
+        let counts = async |node| {
+            let load = net.node(node).status().load().await.unwrap();
+            let counts = load.into_iter().filter(|(name, _)| name.starts_with("overflows.") || name == "clockSteps");
+            Vec::from_iter(counts.map(|(name, fill)| format!("{name} {}", fill.held)))
+        };
+        for origin in 0..2 {
+            net.tell(origin, &format!("from {origin}"));
+        }
+        net.advance(MINUTE).await;
+        assert_eq!(counts(0).await, [""; 0]);
+        net.tell(2, "from 2");
+        net.jump_clock(1, 5_000).unwrap();
+        net.advance(Duration::from_secs(1)).await;
+        assert_eq!(counts(0).await, ["overflows.positions 1"]);
+        assert_eq!(counts(1).await, ["clockSteps 1", "overflows.positions 1"]);
     });
     test.unwrap();
 }

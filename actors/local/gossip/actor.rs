@@ -131,6 +131,9 @@ impl Gossip {
         }
         let performed = self.carry_out(gid, group, &entry, outputs);
         self.poll_flow(gid, group, &entry);
+        for (record, count) in group.take_overflows() {
+            shared.overflows.borrow_mut().add(record, count);
+        }
         if group.has_changes() {
             self.state.touch();
         }
@@ -150,12 +153,10 @@ impl Gossip {
             self.shared.founded.borrow_mut().retain(|founded| founded != gid);
             let mut overtakers = Vec::new();
             if let Some(group) = self.shared.groups.borrow_mut().get_mut(gid) {
+                self.end_flow(gid, group);
                 overtakers = group.flow.order().overtakers();
                 if let Some(last) = group.flow.last_milestone() {
                     self.shared.deleted_groups.borrow_mut().remember_stream(gid.clone(), last);
-                }
-                for rumor in std::mem::take(&mut group.flow).into_rumors() {
-                    self.perform_received(gid, group, &Default::default(), rumor);
                 }
             }
             self.shared.delete_group(gid, overtakers, &self.state);
@@ -200,6 +201,7 @@ impl Gossip {
         self.delete_groups(&deleted);
         self.shared.deleted_groups.borrow_mut().expire(self.state.now());
         self.shared.outcomes.borrow_mut().expire(self.state.now());
+        self.state.count_clock_steps();
         let is_at_rest = found.is_empty();
         for gid in found {
             if let Err(why) = self.drive(&gid, |_, _, _, _| Ok(())) {

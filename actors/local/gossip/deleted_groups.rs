@@ -43,6 +43,8 @@ pub(crate) struct DeletedGroups {
     /// The last own rumor in each group, in the order of the deletions.
     streams: VecDeque<(Gid, Milestone)>,
     bounds: Bounds,
+    /// How many groups and streams were forgotten early.
+    overflows: u64,
 }
 
 struct DeletedGroup {
@@ -75,6 +77,7 @@ impl DeletedGroups {
             let Some((deleted, first)) = self.by_age.first().cloned() else { break };
             self.forgotten = self.forgotten.max(Some(deleted));
             self.remove(&first);
+            self.overflows += 1;
         }
         self.bytes += bytes;
         self.by_age.insert((now, gid.clone()));
@@ -85,6 +88,7 @@ impl DeletedGroups {
     pub(crate) fn remember_stream(&mut self, gid: Gid, last: Milestone) {
         if self.streams.len() >= self.bounds.or(Bounded::DeletedGroups, MAX_STREAMS) {
             self.streams.pop_front();
+            self.overflows += 1;
         }
         self.streams.push_back((gid, last));
     }
@@ -120,6 +124,10 @@ impl DeletedGroups {
     /// Returns whether a group is remembered.
     pub(crate) fn remembers(&self, gid: &Gid) -> bool {
         self.by_group.contains_key(gid)
+    }
+
+    pub(crate) fn overflows(&self) -> u64 {
+        self.overflows
     }
 
     /// Returns how many bytes are in use.

@@ -3,17 +3,20 @@
 use actix::{Context, Handler};
 use chinwag_protocol::{
     call::{self, Call, CallError, ErrorKind, Rights},
-    group::{Entry, Member},
+    group::{Entry, Group, Member},
     identity::{Gid, Nid},
     peer::Method,
-    rumor::flow::{Question, Reply},
+    rumor::{
+        Step,
+        flow::{Question, Reply},
+    },
 };
 
 use super::{
     actor::{Gossip, left_group},
     broadcasting::too_far_behind,
     group::GroupGossip,
-    host::{FlowInput, FlowOutput, client_of},
+    host::{FlowInput, FlowOutput, NewRumor, client_of},
     performing::tell,
     questions,
     timers::Wait,
@@ -58,17 +61,27 @@ impl Gossip {
         }
     }
 
+    /// Performs or reports the rumors that wait in a group that is gone.
+    pub(super) fn end_flow(&self, gid: &Gid, group: &mut GroupGossip) {
+        while let Some((origin, step)) = group.next_step_after_stay(self.state.now()) {
+            match step {
+                Step::Perform(rumor) => self.perform_received(gid, group, &Group::default(), rumor),
+                Step::Skip(rumor) => skip(group, rumor),
+                Step::Gap(missed) => self.report_gap(gid, origin, missed),
+            }
+        }
+    }
+
+    fn report_gap(&self, gid: &Gid, origin: Nid, missed: u64) {
+        self.caller.wiring().reports.rumors_missed(gid, &origin.sid(), missed);
+        self.liveness.notify(Event::Gap { gid: gid.clone(), origin, missed });
+    }
+
     fn carry_out_for_flow(&self, gid: &Gid, group: &mut GroupGossip, entry: &Entry, output: FlowOutput) {
         match output {
             FlowOutput::Perform(rumor) => self.perform_received(gid, group, &entry.members, rumor),
-            FlowOutput::Skip(rumor) => {
-                group.reserve(&rumor.id);
-                tell(rumor.outcome, value(()));
-            }
-            FlowOutput::Gap { origin, missed } => {
-                self.caller.wiring().reports.rumors_missed(gid, &origin.sid(), missed);
-                self.liveness.notify(Event::Gap { gid: gid.clone(), origin, missed });
-            }
+            FlowOutput::Skip(rumor) => skip(group, rumor),
+            FlowOutput::Gap { origin, missed } => self.report_gap(gid, origin, missed),
             FlowOutput::Seek(id) => {
                 let mut outputs = Vec::new();
                 group.seek(entry, &self.state, &id, &mut outputs);
@@ -139,6 +152,12 @@ impl Gossip {
         }
         questions::write_reply(reply)
     }
+}
+
+/// Drops a rumor that a gap has counted.
+fn skip(group: &mut GroupGossip, rumor: NewRumor) {
+    group.reserve(&rumor.id);
+    tell(rumor.outcome, value(()));
 }
 
 impl Handler<Request> for Gossip {

@@ -9,6 +9,7 @@ use std::{
 };
 
 use chinwag_protocol::{
+    assumptions::Record,
     bounds::{Bounded, Bounds},
     call::{CallError, ErrorKind},
     durable::Recorder,
@@ -26,7 +27,7 @@ use chinwag_protocol::{
 use tokio::sync::oneshot;
 
 use super::{
-    host::{Flow, FlowHost, can_ask, client_of},
+    host::{Flow, FlowHost, NewRumor, can_ask, client_of},
     liveness::{KnownLives, LivenessObserver},
     options::{FanoutOption, Options},
     pending::{BroadcastReplies, OwnPush, PendingBroadcast},
@@ -93,6 +94,8 @@ pub(crate) struct GroupGossip {
     pub stopped: bool,
     /// Whether another node has taken part in the group's gossip.
     has_had_peers: bool,
+    /// Whether a stay has begun or ended since the group was last recorded.
+    has_unrecorded_stay: bool,
 }
 
 /// A group as the state machine sees it.
@@ -205,6 +208,7 @@ impl GroupGossip {
             deadlines: Deadlines::default(),
             stopped: false,
             has_had_peers: false,
+            has_unrecorded_stay: false,
         }
     }
 
@@ -215,15 +219,31 @@ impl GroupGossip {
 
     /// Records what this node has seen in the group.
     pub(super) fn record(&mut self, gid: &Gid, recorder: &mut Recorder) {
+        self.has_unrecorded_stay = false;
         recorder.gossip(gid, &mut self.machine);
+    }
+
+    pub(super) fn has_unrecorded_stay(&self) -> bool {
+        self.has_unrecorded_stay
     }
 
     /// Begins or ends the stay of this node as its tenure says. Returns whether it has done either.
     pub(super) fn follow(&mut self, tenure: Tenure, state: &NodeState) -> bool {
-        self.machine.follow(state.now(), tenure, || state.time_of_day().cast_signed())
+        let has_changed = self.machine.follow(state.now(), tenure, || state.time_of_day().cast_signed());
+        self.has_unrecorded_stay |= has_changed;
+        has_changed
     }
 
-    /// Takes the rumors that have overtaken others in a deleted group of the same name.
+    /// Returns what becomes of the next rumor that waits, because the group is gone.
+    pub(super) fn next_step_after_stay(&mut self, now: Duration) -> Option<(Nid, rumor::Step<NewRumor>)> {
+        self.flow.next_step_after_stay(now, &self.machine)
+    }
+
+    /// Returns how often the records of origins and of positions have overflowed since the last call.
+    pub(super) fn take_overflows(&mut self) -> [(Record, u64); 2] {
+        [(Record::Origins, self.machine.take_overflows()), (Record::Positions, self.flow.take_overflows())]
+    }
+
     /// Gives the flow what it needs of a deleted group with the same name.
     pub(super) fn recall_deleted(&mut self, overtakers: &[RumorId], last_own: Option<flow::Milestone>) {
         self.flow.recall_overtakers(overtakers, &self.options.config);

@@ -165,7 +165,12 @@ impl LivenessObserver {
         })
     }
 
-    /// Returns the address of a peer that has failed. One that has left may have saved its last rumors for its next start.
+    /// Returns whether a peer has said farewell.
+    pub(super) fn has_left(&self, peer: &Nid) -> bool {
+        self.read().is_some_and(|membership| membership.swim().status(peer) == Some(Status::Left))
+    }
+
+    /// Returns the address of a peer that has failed.
     pub(super) fn last_address(&self, peer: &Nid) -> Option<NodeAddr> {
         let membership = self.read()?;
         let address = membership.address(peer)?;

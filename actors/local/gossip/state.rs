@@ -9,6 +9,7 @@ use std::{
 };
 
 use chinwag_protocol::{
+    assumptions::{Overflows, Record},
     durable::{Recorder, StoredCounts},
     identity::{Gid, Nid},
     rumor::{self, Remembered, StoredStay, Transits},
@@ -59,6 +60,8 @@ pub(crate) struct GossipState {
     /// How the last messages came to this node.
     pub(super) heard: RefCell<Heard>,
     pub(super) transits: RefCell<Transits<Nid>>,
+    /// How often the records of the groups have overflowed.
+    pub(super) overflows: RefCell<Overflows>,
     /// The rumors that have not begun, on a node with a folder for its state.
     pub(super) backlog: OnceCell<Rc<Backlog>>,
     former: RefCell<FormerGossip>,
@@ -105,6 +108,7 @@ impl GossipState {
             outcomes: RefCell::default(),
             heard: RefCell::default(),
             transits: RefCell::new(Transits::within(settings.bounds)),
+            overflows: RefCell::default(),
             backlog: OnceCell::new(),
             former: RefCell::new(former),
             epoch,
@@ -204,6 +208,25 @@ impl GossipState {
         recorder.forget_gossip(|gid| groups.contains_key(gid) || deleted.remembers(gid) || is_former(gid));
     }
 
+    /// Records the groups in which a stay has begun or ended, on a node that stops and records no others. Its next process would
+    /// otherwise continue a stay that is over.
+    pub(crate) fn record_changed_stays(&self, recorder: &mut Recorder, state: &NodeState) {
+        for (gid, group) in &mut *self.groups.borrow_mut() {
+            group.follow(state.rosters.borrow().tenure(gid), state);
+            if group.has_unrecorded_stay() {
+                group.record(gid, recorder);
+            }
+        }
+    }
+
+    /// Returns how often each record of gossip has overflowed.
+    pub(crate) fn overflows(&self) -> Overflows {
+        let mut overflows = *self.overflows.borrow();
+        overflows.add(Record::Clocks, self.transits.borrow().overflows());
+        overflows.add(Record::DeletedGroups, self.deleted_groups.borrow().overflows());
+        overflows
+    }
+
     /// Returns a hash of the rumors that this node holds in a group, or 0 if it holds none. Nodes with equal hashes have
     /// nothing to exchange.
     pub(crate) fn hash(&self, gid: &Gid, now: Duration) -> u64 {
@@ -214,9 +237,11 @@ impl GossipState {
     /// the replies that have arrived, or the error that the group was deleted.
     pub(super) fn delete_group(&self, gid: &Gid, overtakers: Vec<rumor::Id<Nid>>, state: &NodeState) {
         let Some(mut group) = self.groups.borrow_mut().remove(gid) else { return };
-        if let Some(saving) = state.saving.as_ref().filter(|saving| !saving.is_frozen()) {
-            // its messages that wait are still performed, and this is the last chance to store them as seen
-            group.reserve_all();
+        if let Some(saving) = state.saving.as_ref() {
+            if !saving.is_frozen() {
+                // its messages that wait are still performed, and this is the last chance to store them as seen
+                group.reserve_all();
+            }
             group.follow(Tenure::Removed, state);
             saving.record(|recorder| group.record(gid, recorder));
         }

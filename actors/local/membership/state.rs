@@ -11,6 +11,7 @@ use std::{
 };
 
 use chinwag_protocol::{
+    assumptions::{Overflows, Record},
     call::{CallError, Client, ErrorKind},
     durable::Recorder,
     group::{Group, Groups},
@@ -606,6 +607,12 @@ impl MembershipState {
             ("membership.relays", Fill::new(self.relays.held(), defaults::RELAYS)),
             ("membership.subscribers", self.subscribers.fill()),
         ]
+    }
+
+    /// Adds how often the records of the membership have overflowed.
+    pub(crate) fn count_overflows(&self, overflows: &mut Overflows) {
+        overflows.add(Record::Members, self.swim.overflows());
+        overflows.add(Record::MissedEdits, self.handoff.overflows());
     }
 
     /// Ends the tasks that call other nodes.

@@ -1,5 +1,6 @@
 //! `chinwag doctor`: looks for what commonly goes wrong in a cluster, and says what to do about it.
 
+mod assumptions;
 mod findings;
 mod limits;
 mod messages;
@@ -96,6 +97,7 @@ pub(super) async fn run(args: DoctorArgs) -> Result<(), Failure> {
     messages::examine(&metrics, &mut findings);
     views::examine(&client, &me, &members, &mut findings).await?;
     limits::examine(&loads, &mut findings);
+    assumptions::examine(&loads, &mut findings);
     drop(shown);
     let is_well = findings.0.iter().all(|finding| finding.remedy.is_none());
     for Finding { what, remedy } in &findings.0 {

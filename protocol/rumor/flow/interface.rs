@@ -25,6 +25,12 @@ pub trait Host<P, T, W>: View<P> {
     /// Whether the membership takes this life of a node to be over.
     fn has_ended(&self, node: P, life: u64) -> bool;
 
+    /// Whether a node has said farewell, so that it is asked for nothing.
+    #[doc(hidden)]
+    fn has_left(&self, _node: P) -> bool {
+        false
+    }
+
     /// Returns for how long the node remembers a member that has failed or left.
     #[doc(hidden)]
     fn forget_after(&self) -> Duration {

@@ -12,7 +12,7 @@ use super::{
 use crate::{
     bounds::{Bounded, Bounds},
     peer_id::PeerId,
-    rumor::{Arrival, Content, Gossip, GossipConfig, Id, Order, Place, Progress, Request, micros},
+    rumor::{Arrival, Content, Gossip, GossipConfig, Id, Order, Place, Progress, Request, Step, micros},
 };
 
 /// How soon a node looks again for room in its inbox, and whether members have to be asked.
@@ -27,8 +27,8 @@ pub struct Flow<P, T, W> {
     /// Whether an origin before the cursor waits for room in the node.
     pub(super) lacks_room: bool,
     pub(super) to_seek: Vec<Id<P>>,
-    /// The origins that have to say where a coming gap begins.
-    pub(super) to_date: Vec<P>,
+    /// The missing rumors that only other members than their origin can supply.
+    pub(super) to_seek_among_members: Vec<Id<P>>,
     /// The origins whose missing rumor has been sought, and has not been requested since.
     pub(super) sought: BTreeSet<P>,
     pub(super) last_sought: Duration,
@@ -57,7 +57,7 @@ impl<P, T, W> Flow<P, T, W> {
             cursor: Bound::Unbounded,
             lacks_room: false,
             to_seek: Vec::new(),
-            to_date: Vec::new(),
+            to_seek_among_members: Vec::new(),
             sought: BTreeSet::new(),
             last_sought: Duration::ZERO,
             positions: Positions::new(bounds.or(Bounded::Positions, MAX_POSITIONS)),
@@ -133,6 +133,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
                 self.origin_answered(context, from, asked, reply);
             }
             Input::Answered { from, question: Question::EarlierPositions { .. }, reply, .. } => {
+                self.order.note_end_of_dating(from, reply != Reply::Silent);
                 self.count_from_entry(context, from, reply);
             }
             Input::PeerEntered(_) if self.current_positions(context).next().is_none() => {}
@@ -186,7 +187,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
     pub fn poll<M: Content>(&mut self, context: &mut Context<'_, P, M, impl Host<P, T, W>>) -> Option<Output<P, T, W>> {
         let sought = self.to_seek.pop().map(Output::Seek);
         sought
-            .or_else(|| self.poll_dates(context))
+            .or_else(|| self.to_seek_among_members.pop().map(Output::SeekAmongMembers))
             .or_else(|| self.poll_survey(context))
             .or_else(|| self.poll_order(context))
             .or_else(|| self.sending.as_mut()?.poll(context))
@@ -265,7 +266,19 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         }
     }
 
-    /// Returns these rumors in order, because the group ends.
+    /// Returns the next step for the rumors that wait, and their origin, because the group ends.
+    #[doc(hidden)]
+    pub fn next_step_after_stay<M: Content>(&mut self, now: Duration, gossip: &Gossip<P, M>) -> Option<(P, Step<T>)> {
+        self.order.step_after_stay(now, gossip)
+    }
+
+    /// Returns how many positions were forgotten for lack of room since the last call.
+    #[doc(hidden)]
+    pub fn take_overflows(&mut self) -> u64 {
+        self.positions.take_overflows()
+    }
+
+    /// Returns the rumors that wait, in order, because the group ends.
     pub fn into_rumors(self) -> impl Iterator<Item = T> {
         self.order.into_rumors()
     }

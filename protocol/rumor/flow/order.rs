@@ -24,6 +24,9 @@ use crate::{
 /// holds it.
 const DENIALS: u8 = 8;
 
+/// How often a silent origin is asked for the dates of its rumors. A guess.
+const MAX_DATE_QUESTIONS: u8 = 2;
+
 /// How many messages an origin can be ahead of its first peers. A guess: what a stream brings while one rumor spreads.
 const MAX_MESSAGES_AHEAD: u64 = 8_192;
 
@@ -106,6 +109,34 @@ struct Held<T> {
     /// Since when the first of them has been the first, and how often its predecessor was denied since.
     since: Duration,
     denials: u8,
+    dating: Dating,
+    /// The last of them that the node performs even if it stops.
+    promised: Option<(u64, u64)>,
+}
+
+/// How far the origin has been asked which of the missing rumors precede the stay. Without its answer, a gap counts these, too.
+#[derive(Clone, Copy, Debug)]
+enum Dating {
+    Due { failures: u8 },
+    Asked { failures: u8 },
+    Over,
+}
+
+impl<T> Held<T> {
+    fn since(now: Duration) -> Held<T> {
+        Held { rumors: BTreeMap::new(), since: now, denials: 0, dating: Dating::Due { failures: 0 }, promised: None }
+    }
+
+    /// Notes that another rumor is the first now.
+    fn begin_wait(&mut self, now: Duration) {
+        self.since = now;
+        self.denials = 0;
+        self.dating = Dating::Due { failures: 0 };
+    }
+
+    fn may_still_come(&self, now: Duration, config: &GossipConfig) -> bool {
+        self.denials < DENIALS && now.saturating_sub(self.since) < config.retained_age
+    }
 }
 
 #[derive(Debug)]
@@ -323,14 +354,13 @@ impl<P: Copy + Ord, T> Order<P, T> {
 
     /// Adds a rumor that follows the one with replay that has the sequence `replayed`.
     pub(crate) fn add_after(&mut self, now: Duration, origin: P, sequence: u64, arrival: Arrival<T>, replayed: u64) {
-        let held = self.held.entry(origin).or_insert_with(|| Held { rumors: BTreeMap::new(), since: now, denials: 0 });
+        let held = self.held.entry(origin).or_insert_with(|| Held::since(now));
         let key = (arrival.place.life, sequence);
         if arrival.rumor.is_none() && arrival.messages == 0 && held.rumors.contains_key(&key) {
             return;
         }
         if held.rumors.first_key_value().is_some_and(|(first, _)| key < *first) {
-            held.since = now;
-            held.denials = 0;
+            held.begin_wait(now);
         }
         self.count += 1;
         self.bytes += arrival.bytes;
@@ -338,6 +368,18 @@ impl<P: Copy + Ord, T> Order<P, T> {
             self.count -= 1;
             self.bytes -= replaced.arrival.bytes;
         }
+    }
+
+    /// Notes that the node performs a waiting rumor even if it stops.
+    pub(crate) fn note_promise(&mut self, origin: P, life: u64, sequence: u64) {
+        if let Some(held) = self.held.get_mut(&origin) {
+            held.promised = held.promised.max(Some((life, sequence)));
+        }
+    }
+
+    /// Returns whether a rumor precedes one that was promised.
+    pub(crate) fn precedes_promised(&self, origin: P, life: u64, sequence: u64) -> bool {
+        self.held.get(&origin).is_some_and(|held| held.promised > Some((life, sequence)))
     }
 
     /// Counts a new rumor as performed if it follows the last one of its life, and nothing of its origin waits. It then needs no entry.
@@ -413,6 +455,28 @@ impl<P: Copy + Ord, T> Order<P, T> {
         self.held.get(&origin).is_some_and(|held| held.denials > 0)
     }
 
+    /// Returns whether an origin has to be asked now which of its missing rumors precede the stay, because their gap is about to be
+    /// counted. The gap then waits until the question has [ended](Self::note_end_of_dating).
+    pub(crate) fn begin_dating(&mut self, now: Duration, origin: P, config: &GossipConfig) -> bool {
+        let Some(held) = self.held.get_mut(&origin) else { return false };
+        match held.dating {
+            Dating::Due { failures } if !held.may_still_come(now, config) => {
+                held.dating = Dating::Asked { failures };
+                true
+            }
+            Dating::Due { .. } | Dating::Asked { .. } | Dating::Over => false,
+        }
+    }
+
+    pub(crate) fn note_end_of_dating(&mut self, origin: P, is_answered: bool) {
+        if let Some(held) = self.held.get_mut(&origin)
+            && let Dating::Asked { failures } = held.dating
+        {
+            let is_over = is_answered || failures + 1 >= MAX_DATE_QUESTIONS;
+            held.dating = if is_over { Dating::Over } else { Dating::Due { failures: failures + 1 } };
+        }
+    }
+
     /// Returns the origins whose rumors wait.
     pub fn origins(&self) -> Vec<P> {
         self.held.keys().copied().collect()
@@ -449,7 +513,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
     fn step(&mut self, now: Duration, origin: P, config: &GossipConfig, past: &mut impl Past<P>) -> Option<Step<T>> {
         loop {
             let held = self.held.get_mut(&origin)?;
-            let is_patient = held.denials < DENIALS && now.saturating_sub(held.since) < config.retained_age;
+            let is_patient = held.may_still_come(now, config) || matches!(held.dating, Dating::Asked { .. });
             let (&(life, sequence), waiting) = held.rumors.iter_mut().next()?;
             let mut done = self.done.get(&(origin, life)).copied().unwrap_or_default();
             let mut head = Head { origin, sequence, waiting, done: &mut done };
@@ -488,8 +552,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
         let ((_, sequence), waiting) = held.rumors.pop_first()?;
         self.count -= 1;
         self.bytes -= waiting.arrival.bytes;
-        held.since = now;
-        held.denials = 0;
+        held.begin_wait(now);
         if held.rumors.is_empty() {
             self.held.remove(&origin);
             crate::release_if_empty(&mut self.held);
@@ -497,34 +560,60 @@ impl<P: Copy + Ord, T> Order<P, T> {
         Some((sequence, waiting))
     }
 
-    /// Takes the next rumor of a member that has left the group. It misses nothing any more, and begins each stream anew if it returns.
-    /// It only remembers which rumors have overtaken others, so that no replay follows them.
-    pub(crate) fn pop_after_stay(&mut self, now: Duration, config: &GossipConfig) -> Option<T> {
+    /// Takes the next step of a member that has left the group, and returns it with its origin. The member misses nothing any more, and
+    /// begins each stream anew if it returns. It is then owed the rumors with replay, so it performs none that follows a missing one of these.
+    pub(crate) fn step_after_stay<M: Content>(&mut self, now: Duration, machine: &Gossip<P, M>) -> Option<(P, Step<T>)>
+    where
+        P: PeerId,
+    {
+        while let Some(origin) = self.first_origin(Bound::Unbounded) {
+            let overtaking = self.count_overtaking(origin, machine);
+            if overtaking > 0 {
+                return Some((origin, Step::Gap(overtaking)));
+            }
+            let (sequence, Waiting { arrival, is_counted, .. }) = self.pop(now, origin)?;
+            let Some(rumor) = arrival.rumor else { continue };
+            let mut done = self.done.get(&(origin, arrival.place.life)).copied().unwrap_or_default();
+            if is_counted || sequence <= done.lost {
+                return Some((origin, Step::Skip(rumor)));
+            }
+            // a relay of an earlier release does not say which rumor with replay precedes this one
+            done.has_overtaken = true;
+            done.sequence = done.sequence.max(sequence);
+            self.save(origin, arrival.place.life, done, &machine.config);
+            return Some((origin, Step::Perform(rumor)));
+        }
         for done in self.done.values_mut().filter(|done| done.has_overtaken) {
             *done = Done::overtaken_by(done.sequence);
         }
         self.done.retain(|_, done| done.number.is_none() && done.lost == 0);
-        loop {
-            let origin = self.first_origin(Bound::Unbounded)?;
-            let (sequence, Waiting { arrival, .. }) = self.pop(now, origin)?;
-            if arrival.rumor.is_some() {
-                self.save(origin, arrival.place.life, Done::overtaken_by(sequence), config);
-                return arrival.rumor;
-            }
-        }
+        None
     }
 
-    /// Returns the last rumor of each life that has overtaken others, or does so if the group ends now.
+    /// Counts the waiting messages of the first life of an origin as lost, if they follow a rumor with replay that may still come.
+    fn count_overtaking(&mut self, origin: P, past: &impl Past<P>) -> u64 {
+        let Some(held) = self.held.get_mut(&origin) else { return 0 };
+        let Some((&(life, _), first)) = held.rumors.first_key_value() else { return 0 };
+        let done = self.done.get(&(origin, life)).copied().unwrap_or_default();
+        let replay = Id::Numbered { origin, incarnation: life, sequence: first.replayed };
+        if first.is_counted || first.replayed <= done.lost.max(done.sequence) || past.has_seen(&replay) {
+            return 0;
+        }
+        let mut messages = 0;
+        for (_, waiting) in held.rumors.range_mut((life, 0)..=(life, u64::MAX)) {
+            if !std::mem::replace(&mut waiting.is_counted, true) {
+                messages += waiting.arrival.messages;
+            }
+        }
+        messages
+    }
+
+    /// Returns the last rumor of each life that has overtaken others.
     #[doc(hidden)]
     pub fn overtakers(&self) -> Vec<Id<P>> {
-        let performed = self.done.iter().filter(|(_, done)| done.has_overtaken);
-        let mut last = BTreeMap::from_iter(performed.map(|(life, done)| (*life, done.sequence)));
-        for (origin, held) in &self.held {
-            let waiting = held.rumors.iter().filter(|(_, waiting)| waiting.arrival.rumor.is_some());
-            last.extend(waiting.map(|((life, sequence), _)| ((*origin, *life), *sequence)));
-        }
-        last.into_iter()
-            .map(|((origin, incarnation), sequence)| Id::Numbered { origin, incarnation, sequence })
+        let overtaken = self.done.iter().filter(|(_, done)| done.has_overtaken);
+        overtaken
+            .map(|(&(origin, incarnation), done)| Id::Numbered { origin, incarnation, sequence: done.sequence })
             .collect()
     }
 
@@ -669,6 +758,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(crate::properties::seeded(256))]
+
         #[test]
         fn rumors_are_performed_in_order_however_they_arrive(arriving in Just(Vec::from_iter(0..30_u64)).prop_shuffle()) {
             let mut member = Member::default();

@@ -63,10 +63,9 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
             return arrival.rumor;
         }
         context.gossip.postpone(id);
-        let is_awaited = || self.order.missing(origin).is_some_and(|(missing, _)| *id <= missing);
-        if let Some(rumor) = arrival.rumor.as_mut()
-            && (!context.host.is_stopping() || is_awaited())
-        {
+        // A node that stops refuses the rumors that it has not promised. It promises none after one of these, which would leave a hole.
+        let is_promised = !context.host.is_stopping() || self.order.precedes_promised(origin, place.life, sequence);
+        if is_promised && let Some(rumor) = arrival.rumor.as_mut() {
             context.host.promise(rumor);
         }
         let replayed = match expired {
@@ -76,6 +75,9 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
             None => replayed,
         };
         self.order.add_after(context.now, origin, sequence, arrival, replayed);
+        if is_promised {
+            self.order.note_promise(origin, place.life, sequence);
+        }
         None
     }
 
@@ -149,8 +151,24 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         }
     }
 
-    pub(super) fn poll_dates<M: Content, H>(&mut self, context: &Context<'_, P, M, H>) -> Option<Output<P, T, W>> {
-        ask_for_dates(context, self.to_date.pop()?)
+    /// Asks an origin how far it had come before this node's stay, if a gap is about to count its rumors.
+    fn ask_for_dates<M: Content>(
+        &mut self,
+        context: &Context<'_, P, M, impl Host<P, T, W>>,
+        origin: P,
+    ) -> Option<Output<P, T, W>> {
+        let age = context.gossip.length_of_stay(context.now)?;
+        if !self.order.begin_dating(context.now, origin, &context.gossip.config) {
+            return None;
+        }
+        let (id @ Id::Numbered { incarnation, sequence, .. }, _) = self.order.missing(origin)? else { return None };
+        let is_missing = sequence > 0 && !context.gossip.knows(&id);
+        if is_missing && context.host.can_ask(origin) && !context.host.has_ended(origin, incarnation) {
+            return Some(Output::Ask { to: origin, question: Question::EarlierPositions { age } });
+        }
+        let is_answered = true;
+        self.order.note_end_of_dating(origin, is_answered);
+        None
     }
 
     pub(super) fn poll_order<M: Content>(
@@ -158,18 +176,19 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         context: &mut Context<'_, P, M, impl Host<P, T, W>>,
     ) -> Option<Output<P, T, W>> {
         if !context.gossip.is_in_group() {
-            return self.order.pop_after_stay(context.now, &context.gossip.config).map(Output::Perform);
+            let (origin, step) = self.order.step_after_stay(context.now, context.gossip)?;
+            return Some(output_of(origin, step));
         }
         self.take_doubtful(context);
         while let Some(origin) = self.order.first_origin(self.cursor) {
             self.cursor = Bound::Included(origin);
             if context.host.has_room_for(origin) {
+                if let Some(question) = self.ask_for_dates(context, origin) {
+                    return Some(question);
+                }
                 let config = context.gossip.config.clone();
-                match self.order.next_of(context.now, origin, &config, context.gossip) {
-                    Some(Step::Perform(rumor)) => return Some(Output::Perform(rumor)),
-                    Some(Step::Gap(missed)) => return Some(Output::Gap { origin, missed }),
-                    Some(Step::Skip(rumor)) => return Some(Output::Skip(rumor)),
-                    None => {}
+                if let Some(step) = self.order.next_of(context.now, origin, &config, context.gossip) {
+                    return Some(output_of(origin, step));
                 }
             } else {
                 self.lacks_room = true;
@@ -198,9 +217,6 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
             };
             // no member may send it any more, so it needs no answer of its origin
             if position.is_some_and(is_expired) {
-                if !self.order.has_denied(origin) && !context.host.has_ended(origin, incarnation) {
-                    self.to_date.push(origin);
-                }
                 self.order.denied(&id);
             }
             // nobody can be asked, and the rumor holds up those of the origin's next process
@@ -208,6 +224,13 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
                 self.order.denied(&id);
             }
             let waited = context.now.saturating_sub(since);
+            // a farewell says as much as a closed port
+            if context.host.has_left(origin) && waited >= context.gossip.lateness() {
+                if self.note_denial_of_ended(context, origin, &id) {
+                    self.to_seek_among_members.push(id);
+                }
+                continue;
+            }
             let ticks = waited.div_duration_f64(tick) as u32;
             let is_gone = context.host.has_ended(origin, incarnation)
                 && !context.host.can_ask(origin)
@@ -221,8 +244,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         }
     }
 
-    /// Notes that an origin has not sent a missing rumor. Returns whom to ask instead, or the question that tells where the
-    /// coming gap begins.
+    /// Notes that an origin has not sent a missing rumor. Returns whom to ask instead.
     pub(super) fn denied<M: Content>(
         &mut self,
         context: &Context<'_, P, M, impl Host<P, T, W>>,
@@ -230,21 +252,32 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         is_refusal: bool,
     ) -> Option<Output<P, T, W>> {
         let Id::Numbered { origin, incarnation, .. } = *id else { return None };
-        let has_ended = is_refusal || context.host.has_ended(origin, incarnation);
-        let since = context.now.saturating_sub(context.gossip.config.retained_age);
+        if is_refusal || context.host.has_ended(origin, incarnation) {
+            let is_first = self.note_denial_of_ended(context, origin, id);
+            return is_first.then(|| Output::SeekAmongMembers(id.clone()));
+        }
+        self.order.denied(id);
+        None
+    }
+
+    /// Notes that an origin cannot supply a rumor, because it has ended. Returns whether that is new.
+    fn note_denial_of_ended<M>(
+        &mut self,
+        context: &Context<'_, P, M, impl Host<P, T, W>>,
+        origin: P,
+        id: &Id<P>,
+    ) -> bool {
         let is_first = !self.order.has_denied(origin);
-        if has_ended && context.host.misses_another(origin, since) {
+        let since = context.now.saturating_sub(context.gossip.config.retained_age);
+        if context.host.misses_another(origin, since) {
             self.order.denied_in_partition(id);
         } else {
             self.order.denied(id);
         }
-        if has_ended {
-            return is_first.then(|| Output::SeekAmongMembers(id.clone()));
-        }
-        ask_for_dates(context, origin)
+        is_first
     }
 
-    /// Takes the answer to that question, and leaves the messages from before this node's entry out of the gap.
+    /// Takes the answer to the [question for dates](Self::ask_for_dates), and leaves the messages from before this node's entry out of the gap.
     pub(super) fn count_from_entry<M: Content, H>(
         &mut self,
         context: &Context<'_, P, M, H>,
@@ -262,10 +295,12 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
     }
 }
 
-/// Returns the question how far an origin had come before this node's stay, unless that began before every rumor.
-fn ask_for_dates<P: PeerId, M: Content, H, T, W>(context: &Context<'_, P, M, H>, origin: P) -> Option<Output<P, T, W>> {
-    let age = context.gossip.length_of_stay(context.now)?;
-    Some(Output::Ask { to: origin, question: Question::EarlierPositions { age } })
+fn output_of<P, T, W>(origin: P, step: Step<T>) -> Output<P, T, W> {
+    match step {
+        Step::Perform(rumor) => Output::Perform(rumor),
+        Step::Gap(missed) => Output::Gap { origin, missed },
+        Step::Skip(rumor) => Output::Skip(rumor),
+    }
 }
 
 /// Returns the sequence of a rumor in the life of its place. An origin that has had to take a later life gives one more rumor a place in

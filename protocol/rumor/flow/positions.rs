@@ -71,11 +71,17 @@ impl<P: Copy> Record<P> {
 pub(super) struct Positions<P> {
     records: Vec<Record<P>>,
     capacity: usize,
+    /// How many were forgotten for lack of room since they were last counted.
+    overflows: u64,
 }
 
 impl<P> Positions<P> {
     pub(super) fn new(capacity: usize) -> Self {
-        Positions { records: Vec::new(), capacity }
+        Positions { records: Vec::new(), capacity, overflows: 0 }
+    }
+
+    pub(super) fn take_overflows(&mut self) -> u64 {
+        std::mem::take(&mut self.overflows)
     }
 }
 
@@ -114,6 +120,7 @@ impl<P: PeerId> Positions<P> {
             && let Some(oldest) = self.records.iter().min_by_key(|record| record.born)
         {
             self.forget(oldest.key());
+            self.overflows += 1;
         }
     }
 
@@ -162,5 +169,6 @@ mod tests {
         }
         assert_eq!(positions.records().len(), MAX_POSITIONS);
         assert_eq!(positions.records()[0].origin, 2);
+        assert_eq!(positions.take_overflows(), 2);
     }
 }

@@ -48,6 +48,8 @@ pub(crate) struct Seen<P> {
     opaque_horizon: Birth,
     /// What has changed since it was last stored, on a node that stores what it has seen.
     changed: Option<Box<Changed<P>>>,
+    /// How often something was forgotten for lack of room since that was last counted.
+    overflows: u64,
 }
 
 /// The parts of the set that have changed.
@@ -108,6 +110,7 @@ impl<P> Default for Seen<P> {
             opaque_by_birth: BTreeSet::new(),
             opaque_horizon: Birth::MIN,
             changed: None,
+            overflows: 0,
         }
     }
 }
@@ -149,6 +152,10 @@ impl<P: Copy + Ord> Seen<P> {
         while self.opaque_by_birth.first().is_some_and(|(born, _)| *born < limit) {
             self.forget_oldest_opaque();
         }
+    }
+
+    pub(crate) fn take_overflows(&mut self) -> u64 {
+        std::mem::take(&mut self.overflows)
     }
 
     /// Returns the number of (origin, life) pairs, of stretches above their watermarks, and of opaque ids.
@@ -315,6 +322,7 @@ impl<P: Copy + Ord> Seen<P> {
             self.forget_origins(expired);
         }
         if self.lives.len() >= config.origins.max(1) && !self.make_room(now, config) {
+            self.overflows += 1;
             return Mark::Full;
         }
         let horizon = self.horizon;
@@ -339,6 +347,7 @@ impl<P: Copy + Ord> Seen<P> {
             if count <= limit {
                 return;
             }
+            self.overflows += u64::from(!have_expired);
             self.lives.remove(&(origin, oldest));
             if let Some(life) = self.lives.get_mut(&(origin, next)) {
                 life.youngest = youngest;
@@ -368,6 +377,7 @@ impl<P: Copy + Ord> Seen<P> {
         origins.truncate((origins.len() / 8).max(1));
         let before = self.lives.len();
         for (youngest, origin) in origins.into_iter().take_while(|(youngest, _)| *youngest < limit) {
+            self.overflows += 1;
             self.horizon = self.horizon.max(youngest);
             let keys: Vec<_> = self.lives.range((origin, 0)..=(origin, u64::MAX)).map(|(key, _)| *key).collect();
             for key in keys {
@@ -388,6 +398,7 @@ impl<P: Copy + Ord> Seen<P> {
             match self.opaque_by_birth.first() {
                 Some((oldest, _)) if *oldest < limit => {
                     self.opaque_horizon = self.opaque_horizon.max(*oldest);
+                    self.overflows += 1;
                     self.note_horizons();
                     self.forget_oldest_opaque();
                 }
