@@ -38,6 +38,7 @@ use futures_util::{FutureExt as _, future::LocalBoxFuture};
 use tokio::time::{sleep, timeout};
 
 use super::{
+    checks::assumptions::Assumptions,
     checks::timeline::{Fault, Losses, Timeline},
     disk::{Contents, DiskWrites},
     edits::chronicle::{Chronicle, Occurrence},
@@ -242,13 +243,15 @@ impl Net {
 
     fn end(&self, index: usize, state: NodeState) {
         let (life, has_stopped) = self.slot(index, |slot| (slot.life, slot.has_stopped));
+        Assumptions::look_at(self, index);
         self.0.timeline.borrow_mut().end(self.now(), (index, life), !has_stopped);
         if index >= self.0.seeded || self.is_missing(index) {
             self.0.timeline.borrow_mut().retire(self.now(), index, !has_stopped);
         }
         self.chronicle(Occurrence::End { node: index, is_clean: has_stopped });
         if self.lives(index) && (self.0.seeded > 0 || self.0.has_handlers) {
-            self.0.timeline.borrow_mut().losses.insert((index, life), Losses::of(&self.node(index), self.now()));
+            let losses = Losses { was_killed: !has_stopped, ..Losses::of(&self.node(index), self.now()) };
+            self.0.timeline.borrow_mut().losses.insert((index, life), losses);
         }
         self.0.network.end(index, state);
     }

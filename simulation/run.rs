@@ -9,16 +9,17 @@ use chinwag_protocol::{
     call::{Call, Performed, Remote},
     group::Group,
     identity::Gid,
-    rumor::GossipConfig,
 };
 use futures_util::FutureExt as _;
 use serde::Serialize;
 use tokio::task::{JoinHandle, yield_now};
 
 use super::{
-    Net, Overlay, Simulation, SimulationError, Tracing,
+    Net, Simulation, SimulationError, Tracing,
     checks::{
         self, CLIENTS, CheckResults, PADDING, Property, READY, SEEDED, SEEDED_WITHIN, TRUE_GAPS, Violation,
+        assumptions::Assumptions,
+        awaiting::time_for_gaps,
         exemptions::Exemption,
         history::{History, Sent, Told},
         timeline::Fault,
@@ -71,6 +72,9 @@ const REJOIN_TIME: Duration = Duration::from_secs(60);
 /// How long the test of an application waits after healing for chinwag to come to rest. An application with work of its own never lets it.
 const REST_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The time between two checks while a run waits for a gap.
+const LONG_STEP: Duration = Duration::from_secs(5);
+
 /// The number of nodes above which the checks run only at every tenth tick, because they cost the square of the number.
 const LARGE_CLUSTER: usize = 64;
 
@@ -80,6 +84,9 @@ const LARGE_CLUSTER: usize = 64;
 pub struct Outcome {
     /// The checks that failed.
     pub violations: Vec<Violation>,
+    /// The times that were longer than usual, and that the manual does not promise. They are no failures.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub delays: Vec<Violation>,
     /// The number of checks made.
     pub checked: u64,
     /// The number of messages that were started.
@@ -154,6 +161,7 @@ impl Scenario {
         let of_clients = history.journal.borrow().entries.iter().filter(|entry| entry.what.is_rumor()).count();
         let violations = trial.findings.violations;
         Ok(Outcome {
+            delays: results.delays,
             checked: results.checked,
             told: (history.told.len() + of_clients) as u64,
             untold: history.untold,
@@ -291,6 +299,7 @@ impl Scenario {
             if let Action::Join { node, .. } = event.what {
                 history.will_join(net, node).await;
             }
+            Assumptions::look_at_times(net);
             tasks.extend(perform(&event.what, net, history, application));
             // a test has hundreds of actions
             if !application.is_tested || !matches!(event.what, Action::Act { .. }) {
@@ -306,6 +315,7 @@ impl Scenario {
             }
         }
         self.settle(net, witness, tasks, progress, application).await;
+        progress.results.note_delays(self, net, &progress.history).await;
     }
 
     /// Waits for these tasks, heals the network, and waits until the checks hold or their time is over.
@@ -330,7 +340,7 @@ impl Scenario {
         let is_own = |check: &&dyn Property| own.iter().any(|own| own.name() == check.name());
         let mut checks: Vec<&dyn Property> = self.checks(application);
         checks.extend(own.iter().map(|check| -> &dyn Property { check }));
-        let step =
+        let mut step =
             Duration::from_millis(if net.len() > LARGE_CLUSTER || !self.seeds.is_empty() { 10 * TICK } else { TICK });
         // messages under way arrive, and the last rumors are sent
         net.advance(Duration::from_millis(2 * TICK)).await;
@@ -338,9 +348,13 @@ impl Scenario {
             if application.is_tested && net.now() - idle >= REST_TIMEOUT {
                 checks.retain(|check| is_own(check) || check.name() == READY);
             }
-            if net.now() - idle >= self.time_limit(history) + self.waiting_time(net, history) {
-                results.all(checks.iter(), net, history).await;
-                break;
+            if let Some(overtime) = (net.now() - idle).checked_sub(self.time_limit(history)) {
+                if overtime >= time_for_gaps(net, history, self.overlay) {
+                    results.all(checks.iter(), net, history).await;
+                    break;
+                }
+                results.exemptions.insert(Exemption::GapIsAwaited);
+                step = LONG_STEP;
             }
             if net.now() - healed >= SEEDED_WITHIN {
                 results.all(checks.iter().filter(|check| check.name() == SEEDED.name), net, history).await;
@@ -392,31 +406,6 @@ impl Scenario {
         Duration::from_millis(TICK * (TICKS + TICKS_PER_NODE * self.total() as u64) + watched + slow as u64)
             + self.handling_time(history)
             + if self.has_shares() { SHARING_TIME } else { Duration::ZERO }
-    }
-
-    /// The time for which rumors may wait for one that was lost with its origin. On an overlay, most nodes lack the address of the origin.
-    /// They cannot tell that it has ended, and wait for as long as rumors are retained. So do all nodes for a member that is gone, and
-    /// may hold the rumor, and for an origin that has vanished without a verdict.
-    fn waiting_time(&self, net: &Net, history: &History) -> Duration {
-        let living = || (0..net.len()).filter(|node| net.lives(*node));
-        // a disk keeps only the ids of the rumors that were performed
-        let is_held = |told: &Told| {
-            living().any(|node| {
-                net.heard(node).iter().any(|heard| heard.life == net.life(node) && *heard.message == *told.message)
-            })
-        };
-        let has_ended = |told: &Told| !net.lives(told.node) || net.life(told.node) != told.life;
-        // a write to a shared value is a rumor, too, and nobody records who has it
-        let has_writes = history.ledger.borrow().writes > 0;
-        let waits = history.told.iter().filter(|told| has_ended(told)).any(|told| {
-            let has_vanished = self.events.iter().any(|event| event.what == Action::Vanish { node: told.node });
-            let another_is_dead = (0..net.len()).any(|node| node != told.node && !net.lives(node));
-            let holds_up_another = !is_held(told)
-                && history.told.iter().any(|later| later.node == told.node && later.at > told.at && is_held(later));
-            (has_writes || holds_up_another) && self.watch.is_none() && has_vanished
-                || (has_writes || !is_held(told)) && (self.overlay != Overlay::Clique || another_is_dead)
-        });
-        if waits { GossipConfig::default().retained_age } else { Duration::ZERO }
     }
 
     /// The time that the built-in handlers may take: for their bursts, or until a rumor for a missing method is reported.

@@ -97,6 +97,14 @@ pub(super) fn swarm(report: &swarm::Report) -> String {
         let rows = report.exemptions.iter().map(|(name, seeds)| (name.clone(), seeds.to_string())).collect();
         text += &format!("\nseeds in which the checks have applied an exemption:\n{}", two_columns(rows, width()));
     }
+    let kinds = [
+        ("seeds with a delay, which is no failure", &report.delays),
+        ("seeds that each check has failed", &report.failed_checks),
+    ];
+    for (title, seeds) in kinds.into_iter().filter(|(_, seeds)| !seeds.is_empty()) {
+        let rows = seeds.iter().map(|(check, seeds)| (check.clone(), seeds.len().to_string())).collect();
+        text += &format!("\n{title}:\n{}", two_columns(rows, width()));
+    }
     if !report.failures.is_empty() {
         let seeds: Vec<String> = report.failures.iter().map(u64::to_string).collect();
         text += &format!("\nfailed: {}", seeds.join(", "));

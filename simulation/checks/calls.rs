@@ -141,10 +141,11 @@ pub(super) fn wrong_audiences<'a>(net: &'a Net, history: &'a History) -> CheckFu
                 (Standing::In, 0) if is_ready && replies.errors.is_empty() => "has left out the member",
                 _ => return None,
             };
-            // a node that starts has to wait, or to refuse the call
-            let has_fault = timeline
-                .faults_among(&[caller, node], entry.start, entry.end)
-                .any(|span| !(is_starting && span.fault.is_absence_of(caller)));
+            // A member that has failed is in no view. A node that starts has to wait, or to refuse the call.
+            let has_fault = runs(net, node, entry) == 0
+                && timeline
+                    .faults_among(&[caller, node], entry.start, entry.end)
+                    .any(|span| !(is_starting && span.fault.is_absence_of(caller)));
             let state = if is_starting {
                 "starting"
             } else if stays.has_listed(caller, caller, &time) {

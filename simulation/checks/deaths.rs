@@ -8,7 +8,7 @@ use crate::{
     checks::{
         exemptions::Exemption,
         history::History,
-        timeline::{Fault, Life, Process, REMOVED_WITHIN, SAVED_WITHIN, SPREAD, Span},
+        timeline::{Life, Process, REMOVED_WITHIN, SAVED_WITHIN, SPREAD, Span},
     },
     edits::chronicle::Chronicle,
     records::sightings::{Fate, Notice, Sightings},
@@ -96,17 +96,17 @@ impl Death<'_> {
     /// Finds an observer that has reported the arrival and not the end, although it has had the time.
     fn missing_report(&self) -> Option<String> {
         let timeline = self.net.timeline();
-        if self.net.state::<Chronicle>().has_expelled(self.node, self.life.started) {
-            return None;
-        }
+        let is_expelled = self.net.state::<Chronicle>().has_expelled(self.node, self.life.started);
         let due = self.life.ended + REMOVED_WITHIN + self.history.trips();
         let is_calm = timeline.faults(self.life.ended, due).all(|span| span.fault.is_absence_of(self.node));
         let (observer, _) = timeline.lives.iter().find(|(observer, life)| {
             let watched_until = life.stopping.min(life.ended).min(self.vacant.end);
             let last = self.notices.iter().rfind(|notice| notice.observer == **observer);
-            (watched_until == Duration::MAX || is_calm && due < watched_until)
-                && last.is_some_and(|notice| notice.fate == Fate::Present && notice.at <= self.life.ended)
-                && !timeline.has(Fault::Left(observer.0))
+            let had_time = watched_until == Duration::MAX || is_calm && due < watched_until;
+            last.is_some_and(|notice| notice.fate == Fate::Present && notice.at <= self.life.ended)
+                && watched_until > self.life.ended
+                && !self.history.exempts(Exemption::ObserverHadNoTime, !had_time)
+                && !self.history.exempts(Exemption::RemovedFromCluster, is_expelled)
         })?;
         Some(format!("node {} has reported no end", observer.0))
     }

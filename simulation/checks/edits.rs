@@ -9,9 +9,9 @@ use std::{
     time::Duration,
 };
 
-use chinwag_protocol::call::Remote;
+use chinwag_protocol::{assumptions::Record, call::Remote};
 
-use super::future::CheckFuture;
+use super::{assumptions::has_overflowed, future::CheckFuture};
 use crate::{
     GROUP, Net,
     checks::{exemptions::Exemption, history::History},
@@ -40,6 +40,7 @@ struct Canary {
 /// One group, as it should be and as it is.
 struct Survey<'a> {
     net: &'a Net,
+    history: &'a History,
     group: &'a str,
     replay: Replay<'a>,
     /// The views of the running nodes that know the group.
@@ -83,25 +84,29 @@ async fn check(net: &Net, history: &History) -> Result<(), String> {
         let is_edited = history.edited.contains(survey.group);
         canaries.push(if is_edited { survey.send_rumors().await? } else { Vec::new() });
     }
-    history.canaries.borrow_mut().extend(canaries.iter().flatten().map(|canary| canary.message.clone()));
+    history
+        .canaries
+        .borrow_mut()
+        .extend(canaries.iter().flatten().map(|canary| (canary.sender, canary.message.clone())));
     net.advance(OBSERVING).await;
     for (survey, canaries) in surveys.iter_mut().zip(canaries) {
         survey.check_views().await?;
         survey.check_rumors(&canaries)?;
-        survey.note_exemptions(history);
+        survey.note_exemptions();
     }
     Ok(())
 }
 
 impl<'a> Survey<'a> {
-    async fn checked(net: &'a Net, history: &History, group: &'a str) -> Result<Survey<'a>, String> {
+    async fn checked(net: &'a Net, history: &'a History, group: &'a str) -> Result<Survey<'a>, String> {
         let replay = Replay::of(group, &history.founders(net), &net.state::<Chronicle>().0.borrow());
-        let mut survey = Survey { net, group, replay, views: BTreeMap::new() };
+        let mut survey = Survey { net, history, group, replay, views: BTreeMap::new() };
         survey.check_views().await?;
         Ok(survey)
     }
 
-    fn note_exemptions(&self, history: &History) {
+    fn note_exemptions(&self) {
+        let history = self.history;
         for &viewer in self.views.keys() {
             history.exempts(Exemption::LocalEdits, self.replay.intent.has_local_edits(viewer));
             for member in 0..self.net.len() {
@@ -148,14 +153,27 @@ impl<'a> Survey<'a> {
     }
 
     fn unmeant(&self, viewer: usize) -> Option<String> {
-        // a node outside the group may hold a stale view
-        let mut members = (0..self.net.len()).filter(|member| *member == viewer || self.lists(viewer, viewer));
-        members.find_map(|member| match (self.replay.listing(viewer, member), self.lists(viewer, member)) {
-            (Listing::In, false) => Some(format!("node {viewer} misses node {member}")),
-            (Listing::Out, true) => Some(format!("node {viewer} lists node {member}")),
-            (_, true) => self.wrong_key(viewer, member),
-            (_, false) => None,
+        (0..self.net.len()).find_map(|member| {
+            let is_outside = member != viewer && !self.lists(viewer, viewer);
+            if is_outside && !self.views.contains_key(&viewer) {
+                return None;
+            }
+            let wrong = match (self.replay.listing(viewer, member), self.lists(viewer, member)) {
+                (Listing::In, false) => format!("node {viewer} misses node {member}"),
+                (Listing::Out, true) => format!("node {viewer} lists node {member}"),
+                (_, true) => self.wrong_key(viewer, member)?,
+                (_, false) => return None,
+            };
+            let is_exempt = self.history.exempts(Exemption::OutsiderHasStaleView, is_outside)
+                || self.has_lost_removal(viewer, member);
+            (!is_exempt).then_some(wrong)
         })
+    }
+
+    /// Whether a node lists a member whose removal its roster may have dropped. Members have to agree nevertheless.
+    fn has_lost_removal(&self, viewer: usize, member: usize) -> bool {
+        let is_full = has_overflowed(self.net, viewer, &[Record::Rosters], self.net.now());
+        self.history.exempts(Exemption::RecordIsFull, is_full && self.lists(viewer, member))
     }
 
     fn wrong_key(&self, viewer: usize, member: usize) -> Option<String> {
@@ -193,7 +211,8 @@ impl<'a> Survey<'a> {
     fn check_rumors(&self, canaries: &[Canary]) -> Result<(), String> {
         let intent = &self.replay.intent;
         let present = self.replay.present();
-        let is_removed = |node| present.iter().all(|viewer| intent.is_removed(*viewer, node));
+        let is_removed =
+            |node| present.iter().all(|viewer| intent.is_removed(*viewer, node)) && !self.has_lost_removal(node, node);
         for Canary { sender, message, peers } in canaries {
             let has_performed = |node| self.net.heard(node).iter().any(|heard| *heard.message == **message);
             if let Some(node) = present.iter().find(|node| has_performed(**node) && is_removed(**node)) {

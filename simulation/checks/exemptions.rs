@@ -52,6 +52,10 @@ pub(crate) enum Exemption {
     ///
     /// `docs/semantics.md`: "Messages bypass a cut link through a third node"
     DetourToSilentMember,
+    /// Members retain so few rumors that they still offer each other different ones.
+    ///
+    /// `docs/limits.md`: "the rumors of each group that a node retains"
+    RetentionsDiffer,
     /// An edit has just named the dead node, which is probed again.
     ///
     /// `docs/groups.md`: "named by a `put` or an `add`, and not removed since"
@@ -60,12 +64,36 @@ pub(crate) enum Exemption {
     ///
     /// `docs/failures.md`: "A refused connection is evidence"
     FarewellDuringFault,
+    /// The observer has ended, or the address had its next process, before a verdict was due.
+    ///
+    /// `docs/semantics.md`: "All members remove a killed node from their views"
+    ObserverHadNoTime,
+    /// An operator had removed the node from `all`, so that its end is no event there.
+    ///
+    /// `docs/groups.md`: "A node that was removed from `all` returns when it starts again"
+    RemovedFromCluster,
+    /// The node holds a view of a group that it is not in.
+    ///
+    /// `docs/semantics.md`: "Each node has its own view of every group"
+    OutsiderHasStaleView,
 
     // Messages that have not run.
     /// The message was sent before its receiver was ready and certainly in the group, or to a former life.
     ///
     /// `docs/semantics.md`: "The stay begins when the node's view lists it"
     BeforeEntry,
+    /// The edits leave open whether the receiver was a member, or the origin did not list it.
+    ///
+    /// `docs/scenarios.md`: "Sometimes the history does not decide whether a node is a member"
+    StayIsOpen,
+    /// A node has joined a cluster without seeds, in which the simulator does not follow when it became ready.
+    ///
+    /// `docs/semantics.md`: "The stay begins when the node's view lists it"
+    EntryIsUnknown,
+    /// The node has performed a rumor that was sent a few latencies before its stay began.
+    ///
+    /// `docs/semantics.md`: "the node can perform a rumor that was sent up to one request's latency before it"
+    SentJustBeforeEntry,
     /// The origin was still joining, and has told the sender that it has sent nothing.
     ///
     /// `docs/semantics.md`: "A node that is still joining does not answer for a group"
@@ -78,15 +106,19 @@ pub(crate) enum Exemption {
     ///
     /// `docs/semantics.md`: "Clocks need only run at about the same rate"
     WrongClockRate,
-    /// The receiver has reported a gap of that origin, of which the message uses up one unit.
+    /// No member can still hold the rumor. The receiver has reported a gap of that origin, of which the message uses up one unit.
     ///
     /// `docs/semantics.md`: "A member misses a rumor, and reports a gap"
     WithinGap,
-    /// The same, although another member holds the rumor: that member was out of reach after the origin's restart.
+    /// The same, although a member holds the rumor: its origin has ended, and that member was out of reach.
     ///
     /// `docs/semantics.md`: "the wait also ends when the origin restarts and sends a rumor"
-    GapAfterRestart,
-    /// The rumor has not expired, and the receiver cannot know yet that nobody holds it.
+    HolderWasOutOfReach,
+    /// The same, because the receiver has left the group while the rumor waited.
+    ///
+    /// `docs/semantics.md`: "reports a gap for those that follow a missing rumor with `replay`"
+    StayHasEnded,
+    /// The run has gone on for up to the retention age, until the gap had come.
     ///
     /// `docs/semantics.md`: "It takes longer if the rumors are younger than the retention age"
     GapIsAwaited,
@@ -98,15 +130,11 @@ pub(crate) enum Exemption {
     ///
     /// `docs/semantics.md`: "A crash can lose the rumors that the node was performing"
     SkippedInCrash,
-    /// The sender or the receiver was outside the cluster while the message was under way.
-    ///
-    /// `docs/semantics.md`: "refuses messages, rumors and writes"
-    NodeHasLeft,
     /// The origin is gone without having handed the rumor over, and no member that runs has performed it or a later one.
     ///
     /// `docs/limits.md`: "nobody reports the loss of these rumors"
     HoldersHaveEnded,
-    /// The group has had more origins than its members remember.
+    /// The group has had more origins than its members remember, and one of them has counted that.
     ///
     /// `docs/limits.md`: "forgets those that have been quiet longest"
     OriginWasForgotten,
@@ -118,6 +146,10 @@ pub(crate) enum Exemption {
     ///
     /// `docs/semantics.md`: "its own rumors that still waited to be sent"
     SenderHasEnded,
+    /// The sender has stopped cleanly while its rumor waited for a missing method, and has a disk.
+    ///
+    /// `docs/semantics.md`: "saves the others in its data directory"
+    LeftToNextProcess,
     /// The receiver was killed while the message can have been in its mailbox.
     ///
     /// `docs/semantics.md`: "ends with the actor, as in actix"
@@ -126,53 +158,37 @@ pub(crate) enum Exemption {
     ///
     /// `docs/semantics.md`: "reports what it could not hand over"
     ReportedByDrain,
-    /// No seed, or no origin, could tell a newcomer that the rumor predates it.
+    /// The origin could not tell a newcomer that the rumor predates it.
     ///
     /// `docs/semantics.md`: "its gap may also count some from before it entered"
     UndatedRumor,
-    /// A node has started while a rumor was on a lagging link to it, and only the origin was left to date that rumor.
+    /// A rumor has passed a lagging link just before the node started, and no member that could date it was in reach.
     ///
-    /// `docs/semantics.md`: "If no member knows which rumors preceded the restart"
+    /// `docs/semantics.md`: "If no member in reach knows which rumors preceded the restart"
     PushWasUnderWay,
     /// The newcomer's clocks disagree on the length of its stay, because its time of day has jumped.
     ///
     /// `docs/semantics.md`: "its clock was set forward"
     ClockWasSetForward,
-    /// The group has had so many origins that the member has dropped what it had performed of one, and counts that in a gap.
+    /// The node has read its disk after the scenario had moved its clock.
     ///
-    /// `docs/limits.md`: "Nothing, or else a gap"
+    /// `docs/semantics.md`: "Its clock was set back while it was down"
+    ClockWasSetBack,
+    /// The node has counted an overflow of the record concerned.
+    ///
+    /// `docs/semantics.md`: "A record overflows"
     RecordIsFull,
 
     // Calls and delays.
-    /// A start was slow during a fault, other than one member that hangs.
-    ///
-    /// `docs/lifecycle.md`: "waits until each silent member answers or is declared failed"
-    SlowStartDuringFault,
-    /// `gossip.send` was slow during the fault of a member, other than a cut link that its origin knows of.
-    ///
-    /// `docs/semantics.md`: "answers with the results of the members to which the origin itself has sent"
-    SlowSendDuringFault,
-    /// A flood was slow during the fault of a member, other than cuts that a third node bridges.
-    ///
-    /// `docs/semantics.md`: "When an unreachable member lags by half of the retained rumors, the origin waits"
-    FloodDuringFault,
-    /// Rumors have expired sooner than a flood can go around a cut.
-    ///
-    /// `docs/semantics.md`: "if it is away for longer than the others"
-    RetentionIsShort,
-    /// A member had a backlog at that time.
-    ///
-    /// `docs/semantics.md`: "wait without a deadline if a member lags"
-    SlowMember,
     /// The node that was late was paused at that time.
     ///
     /// `docs/scenarios.md`: "The node is suspended, or continues"
     NodeWasPaused,
-    /// The caller, the callee or the network between them had a fault during the call.
+    /// A call has failed or was late while the caller, the callee or the network between them had a fault. This excuses no loss.
     ///
     /// `docs/semantics.md`: "`DeadlineExceeded` for each member that has not answered"
     CallDuringFault,
-    /// The hosts of two instances, or the network between them, had a fault other than a drain.
+    /// A fault has kept the hosts of two instances apart, or has ended just before.
     ///
     /// `docs/semantics.md`: "During a partition, each side runs an instance"
     OverlapDuringFault,
@@ -180,12 +196,24 @@ pub(crate) enum Exemption {
     ///
     /// `docs/semantics.md`: "nodes that start together can each run one until they have met"
     OverlapWhileForming,
+    /// The singleton had no instance that had run in one place for some seconds.
+    ///
+    /// `docs/semantics.md`: "reaches the instance whenever that runs there"
+    InstanceWasMoving,
+    /// The node of a higher term has ended during a fault.
+    ///
+    /// `docs/semantics.md`: "The node that used that term may have ended before any other heard of it"
+    TermEndedWithItsNode,
 
     // Values and topics.
     /// A writer without a disk has ended during a fault, or so has each holder of a replicated write.
     ///
     /// `docs/values.md`: "They also succeed if no member answers"
     WriterHasEnded,
+    /// The writer has not stayed in the group since its write.
+    ///
+    /// `docs/scenarios.md`: "A value lasts while its writer stays in the group"
+    WriterHasLeftGroup,
     /// The write has had no time to spread since the last fault.
     ///
     /// `docs/values.md`: "A read can be stale"

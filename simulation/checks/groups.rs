@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chinwag_protocol::{identity::Nid, swim::Status};
+use chinwag_protocol::{assumptions::Record, identity::Nid, swim::Status};
 
-use super::{edits::wrong_views, future::CheckFuture};
+use super::{assumptions::has_overflowed, edits::wrong_views, future::CheckFuture};
 use crate::{
     Net,
     checks::{
@@ -209,14 +209,16 @@ pub(super) fn puts<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
             for (other, nid) in &everyone {
                 let held = view.contains(nid);
                 let named = put.members.contains(other);
-                let stays =
-                    net.is_up(*other) && history.same_cluster(net, *other, on) && !has_left_by_a_lie(net, *other);
+                let stays = net.is_up(*other) && history.same_cluster(net, *other, on);
                 if held && !named {
                     return Some(format!("in {gid}, node {on} has node {other}, which was not put there"));
                 }
                 // without membership, no node is removed from a group
                 let must_stay = || {
-                    stays && !has_retired(net, history, *other, put) && !has_restarted_apart(net, history, *other, on)
+                    stays
+                        && !history.exempts(Exemption::MemberLies, has_left_by_a_lie(net, *other))
+                        && !has_retired(net, history, *other, put)
+                        && !has_restarted_apart(net, history, *other, on)
                 };
                 if named && !held && (!history.watched || must_stay()) {
                     return Some(format!("in {gid}, node {on} misses node {other}, which is alive"));
@@ -245,15 +247,15 @@ pub(super) fn puts<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
 /// before the restart does not notice the restart.
 pub(super) async fn unknown_groups_after_restart(net: &Net, history: &History) -> Option<String> {
     let puts: Vec<&Put> = history.puts().filter(|put| net.is_up(put.on) && net.life(put.on) == put.life).collect();
-    // a node at its limit forgets an absent member to make room, and then hears of it as a new one
-    let is_crowded = net.len() - 1 > net.0.settings.membership.detection.members as usize;
     for member in (0..net.len()).filter(|&node| net.is_up(node)) {
         let same_cluster = |other: usize| history.same_cluster(net, other, member);
         let listing: Vec<&Put> =
             puts.iter().copied().filter(|put| put.members.contains(&member) && same_cluster(put.on)).collect();
         let missed = |put: &&&Put| {
             put.life_of(member) != Some(net.life(member))
-                && !history.exempts(Exemption::RestartWasUnnoticed, !put.missed.contains(&member) || is_crowded)
+                && !history.exempts(Exemption::RestartWasUnnoticed, !put.missed.contains(&member))
+                // a node at its limit forgets an absent member to make room, and then hears of it as a new one
+                && !history.exempts(Exemption::RecordIsFull, has_overflowed(net, put.on, &[Record::Members], net.now()))
         };
         for put in listing.iter().filter(missed) {
             if puts.iter().any(|own| own.on == member && own.group == put.group) {

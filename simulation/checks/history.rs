@@ -48,8 +48,8 @@ pub(crate) struct History {
     pub retained: Option<u32>,
     /// Whether nodes may enter or leave the group in which the cluster begins.
     pub changes_group: bool,
-    /// The rumors that checks have sent.
-    pub canaries: RefCell<Vec<String>>,
+    /// The rumors that checks have sent, each with its origin.
+    pub canaries: RefCell<Vec<(usize, String)>>,
     /// Whether nodes have membership.
     pub watched: bool,
     /// The time from which on each cluster of more than one node has an id.
@@ -164,6 +164,8 @@ pub(crate) struct Joined {
     pub through: Vec<(usize, u32)>,
     /// Whether the node joins only `all`.
     pub ungrouped: bool,
+    /// Whether a partition or a pause can have kept the node from its seeds at first.
+    was_cut_off: bool,
 }
 
 impl History {
@@ -250,8 +252,9 @@ impl History {
         {
             self.may_have_joined.extend([before, after]);
         }
+        let was_cut_off = self.is_split || !through.iter().all(|seed| net.is_up(*seed));
         let through = through.iter().map(|seed| (*seed, net.life(*seed))).collect();
-        self.joins.insert(node, Joined { life: net.life(node), through, ungrouped });
+        self.joins.insert(node, Joined { life: net.life(node), through, ungrouped, was_cut_off });
     }
 
     /// Prepares for the restart of a node: records which nodes that list it have heard of one of its lives.
@@ -277,13 +280,14 @@ impl History {
     }
 
     /// Whether a node may be in either of two clusters. It restarted on its old address to join another cluster, and its seed
-    /// was not there for some of the time, so that its old cluster may have found it. Or its seed has moved to another
+    /// was not there or out of reach for some of the time, so that its old cluster may have found it. Or its seed has moved to another
     /// cluster, while the node may still have been asking the seed to let it in, which is a request to merge.
     pub(crate) fn may_be_in_either_cluster(&self, net: &Net, node: usize) -> bool {
-        let Some((seed, life)) = self.joined(net, node).and_then(|joined| joined.through.first()) else { return false };
+        let Some(joined) = self.joined(net, node) else { return false };
+        let Some((seed, life)) = joined.through.first() else { return false };
         let restarted = net.life(*seed) != *life;
         let moved = restarted && self.cluster_of_address(*seed) != self.cluster(net, *seed);
-        let gone = restarted || !net.is_up(*seed);
+        let gone = restarted || !net.is_up(*seed) || joined.was_cut_off;
         moved || (gone && self.is_clique(node) && self.cluster_of_address(node) != self.cluster(net, node))
     }
 

@@ -75,6 +75,8 @@ pub(super) fn unfinished_changes<'a>(net: &'a Net, _: &'a History) -> CheckFutur
 pub(super) const MUST_EMPTY: [&str; 6] =
     ["calls", "relayedCalls", "gossip.ownInFlight", "gossip.queued", "gossip.waiting", "gossip.wanted"];
 
+const CALLS: [&str; 2] = ["calls", "relayedCalls"];
+
 /// The probes that a node makes for others. If a round trip exceeds the timeout of a probe, new ones keep coming, and some node has one at
 /// almost any time. So each node has to be without one at some time, and not all at once.
 pub(super) const RELAYS: &str = "membership.relays";
@@ -86,8 +88,9 @@ pub(super) fn unfinished_work<'a>(net: &'a Net, history: &'a History) -> CheckFu
         let waits_for_values =
             !history.watched || reporting(net).any(|node| net.node(node).waits_for().contains_key("values"));
         let has_detours = (history.ledger.borrow().uses_topics || waits_for_values) && lists_silent_member(net).await;
-        history.exempts(Exemption::DetourToSilentMember, has_detours);
-        let names = MUST_EMPTY.into_iter().filter(|name| !has_detours || !matches!(*name, "calls" | "relayedCalls"));
+        let has_calls = remaining(net, reporting(net), &CALLS).is_some();
+        let has_detours = history.exempts(Exemption::DetourToSilentMember, has_detours && has_calls);
+        let names = MUST_EMPTY.into_iter().filter(|name| !has_detours || !CALLS.contains(name));
         let relays = unfinished_relays(net, history);
         remaining(net, reporting(net), &names.collect::<Vec<_>>()).or(relays)
     })
@@ -117,8 +120,10 @@ async fn lists_silent_member(net: &Net) -> bool {
     false
 }
 
-pub(super) fn unsent_requests<'a>(net: &'a Net, _: &'a History) -> CheckFuture<'a> {
-    Box::pin(ready(remaining(net, reporting(net), &["gossip.requests"])))
+pub(super) fn unsent_requests<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
+    // the check of a cluster at rest finds offers that never end
+    let left = remaining(net, reporting(net), &["gossip.requests"]);
+    Box::pin(ready(left.filter(|_| !history.exempts(Exemption::RetentionsDiffer, history.retained.is_some()))))
 }
 
 /// What is left of these parts on these nodes.

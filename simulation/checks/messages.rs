@@ -5,24 +5,25 @@ use std::{
     time::Duration,
 };
 
-use chinwag_protocol::{bounds::Bounded, call::DEFAULT_DEADLINE};
+use chinwag_protocol::call::DEFAULT_DEADLINE;
 
-use super::{future::CheckFuture, reports::use_up, stays::Stays, streams::expire_before_detour};
+use super::{
+    assumptions::has_restarted_with_moved_clock, future::CheckFuture, gaps::reported_gaps, reports::use_up,
+    stays::Stays,
+};
 use crate::{
     Net,
     checks::{
         exemptions::Exemption,
         history::{History, Sent, Told},
-        timeline::{Fault, Losses, MOMENT, Process, ReportedGap, SPREAD, Timeline},
+        timeline::{Losses, Process, SPREAD},
     },
     edits::chronicle::Chronicle,
     gid,
     net::{RefusedTells, TimedOutTells},
     workloads::{
-        clients::Operation,
         handlers::{Handler, Sending},
         lies::{forged_rumors, was_lied_about},
-        streams::Streams,
     },
 };
 
@@ -70,22 +71,33 @@ pub(super) fn unperformed_own_messages<'a>(net: &'a Net, history: &'a History) -
 pub(super) fn unreported_messages<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
         let timeline = net.timeline();
-        let has_ended_with = |process: Process, told: &Told| {
-            timeline.losses.get(&process).is_some_and(|losses| losses.at < told.at + MAX_WAITING_TIME)
+        let has_ended_with = |process: Process, told: &Told, if_killed: Exemption| {
+            let ended = timeline.losses.get(&process).filter(|losses| losses.at < told.at + MAX_WAITING_TIME);
+            ended.is_some_and(|losses| {
+                history.exempts(if_killed, losses.was_killed)
+                    || history.exempts(Exemption::ReportedByDrain, losses.has_kept_some)
+            })
         };
         let mut open: BTreeMap<(Process, &str), u64> = BTreeMap::new();
         for Sent { told, to: (to, life), how, handler } in &history.sent {
             let sender = (told.node, told.life);
             let has_run = net.heard(*to).iter().any(|heard| *heard.message == *told.message);
-            if has_run
-                || *how == Sending::Call
-                || history.exempts(Exemption::SenderHasEnded, has_ended_with(sender, told))
-            {
+            if has_run || *how == Sending::Call || has_ended_with(sender, told, Exemption::SenderHasEnded) {
                 continue;
             }
             match how {
+                // a clean stop saves a rumor that waits for its method
+                Sending::Gossip
+                    if history.exempts(
+                        Exemption::LeftToNextProcess,
+                        net.has_disk(told.node)
+                            && timeline
+                                .losses
+                                .get(&sender)
+                                .is_some_and(|losses| losses.at < told.at + MAX_WAITING_TIME),
+                    ) => {}
                 Sending::Gossip => *open.entry((sender, "rumor")).or_default() += 1,
-                Sending::Post if !history.exempts(Exemption::ReceiverWasKilled, has_ended_with((*to, *life), told)) => {
+                Sending::Post if !has_ended_with((*to, *life), told, Exemption::ReceiverWasKilled) => {
                     if *to == told.node && *handler == Handler::Slow && told.life == 0 && !told.at.is_zero() {
                         return Some(format!(
                             "node {to} has accepted {:?} for its own actor, which has not run it",
@@ -154,7 +166,9 @@ pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckF
             + forged_rumors(net);
         let may_be_dropped = history.retained.is_some_and(|retained| rumors > retained as usize);
         let mut done = BTreeSet::new();
-        // newcomers may or may not hear messages that are older than their entry
+        let lacks_some = |node: &usize| history.told.iter().any(|told| !has_performed(*node, &told.message));
+        let mut newcomers = (0..net.len()).filter(|node| net.is_up(*node) && history.joined(net, *node).is_some());
+        history.exempts(Exemption::EntryIsUnknown, newcomers.any(|node| lacks_some(&node)));
         let counts =
             |node: usize| net.is_up(node) && history.joined(net, node).is_none() && stays.since(node).is_some();
         for start in 0..net.len() {
@@ -185,20 +199,23 @@ pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckF
                     let is_unavailable = with.is_empty() || may_be_dropped;
                     let is_denied = is_denied_after_restart(net, history, told);
                     // only the origin itself can state the life that it has taken against a lie
-                    let has_lost_life = was_lied_about(net, told.node, told.at)
+                    let has_lost_life = was_lied_about(net, told.node, told.at..=told.at)
                         && net.state::<Chronicle>().has_crashed(told.node, told.at..told.at + SPREAD);
                     let misjudged = (history.healed + SPREAD).saturating_sub(told.at).mul_f64(history.drift);
                     !history.exempts(Exemption::HoldersHaveEnded, with.is_empty() && !has_gone_on)
-                        && !history.exempts(Exemption::GapIsAwaited, may_be_dropped && !has_gone_on)
                         && !history.exempts(
                             Exemption::MemberLies,
-                            has_lost_life || is_unavailable && was_lied_about(net, told.node, net.now()),
+                            has_lost_life
+                                || is_unavailable && was_lied_about(net, told.node, told.at..=history.healed + SPREAD),
                         )
                         && !history.exempts(Exemption::BeforeEntry, is_newcomer && entered >= told.at)
                         && !history.exempts(Exemption::WrongClockRate, is_newcomer && entered + misjudged >= told.at)
                         && !history.exempts(Exemption::WithinGap, is_unavailable && use_up(&mut gaps[node], &mut 1))
-                        && !history.exempts(Exemption::GapAfterRestart, is_denied && use_up(&mut gaps[node], &mut 1))
+                        && !history
+                            .exempts(Exemption::HolderWasOutOfReach, is_denied && use_up(&mut gaps[node], &mut 1))
                         && !history.exempts(Exemption::SkippedInCrash, use_up(&mut skipped[node], &mut 1))
+                        && !history
+                            .exempts(Exemption::ClockWasSetBack, has_restarted_with_moved_clock(net, node, told.at))
                         && !history.exempts(
                             Exemption::OwnRumorInCrash,
                             node == told.node && net.state::<Chronicle>().has_crashed(node, told.at..told.at + SPREAD),
@@ -241,43 +258,21 @@ pub(super) fn overtaken_messages<'a>(net: &'a Net, history: &'a History) -> Chec
         let sent = history.told.iter().map(|told| (told, Sending::Gossip)).chain(posts).enumerate();
         let sent: BTreeMap<&str, _> = sent
             .map(|(place, (told, how))| {
-                (told.message.as_str(), (place, (told.node, told.life, told.service, how == Sending::Post)))
+                (told.message.as_str(), (place, told.at, (told.node, told.life, told.service, how == Sending::Post)))
             })
             .collect();
         (0..net.len()).find_map(|node| {
             let mut last = BTreeMap::new();
             net.heard(node).into_iter().find_map(|heard| {
-                let (place, sender) = *sent.get(&*heard.message)?;
+                let (place, at, sender) = *sent.get(&*heard.message)?;
                 let (before, earlier) =
                     last.insert((heard.life.min(net.remembers(node)), sender), (place, heard.message.clone()))?;
-                (before > place && !history.exempts(Exemption::MemberLies, was_lied_about(net, sender.0, heard.at)))
-                    .then(|| format!("node {node} has heard {:?} after {:?}", shown(&heard.message), shown(&earlier)))
+                (before > place
+                    && !history.exempts(Exemption::MemberLies, was_lied_about(net, sender.0, at..=heard.at)))
+                .then(|| format!("node {node} has heard {:?} after {:?}", shown(&heard.message), shown(&earlier)))
             })
         })
     })
-}
-
-/// Whether a newcomer that `began` at some time could still ask the origin in the round trips before it reported a gap.
-fn could_ask_origin(net: &Net, history: &History, gap: &ReportedGap, began: Duration) -> bool {
-    let timeline = net.timeline();
-    let asker = gap.process.0;
-    let is_cut = |origin: usize| {
-        let mut faults = timeline.faults(gap.at.saturating_sub(history.trips()), gap.at);
-        faults.any(|span| span.fault == Fault::Cut(asker.min(origin), asker.max(origin)))
-    };
-    // without the time to go around a cut, the gap comes before the answer
-    let expire_early = expire_before_detour(net);
-    let mut lives = timeline.lives.iter().filter(|((origin, _), _)| net.addr(*origin).nid() == gap.origin);
-    lives.all(|((origin, _), life)| {
-        let is_out_of_reach = timeline.are_apart(asker, *origin, gap.at, gap.at) || expire_early && is_cut(*origin);
-        !(began..=gap.at).contains(&life.ended) && !is_out_of_reach
-    })
-}
-
-/// Whether a node has reported a gap while it had left the cluster, so that the origin refused its questions.
-fn has_gap_after_leaving(timeline: &Timeline, node: usize) -> bool {
-    let mut gaps = timeline.gaps.iter().filter(|gap| gap.process.0 == node);
-    gaps.any(|gap| timeline.faults(gap.at, gap.at).any(|span| span.fault == Fault::Left(node)))
 }
 
 fn was_refused(net: &Net, history: &History, told: &Told) -> bool {
@@ -287,99 +282,4 @@ fn was_refused(net: &Net, history: &History, told: &Told) -> bool {
             net.state::<TimedOutTells>().0.borrow().contains(&*told.message)
                 && net.state::<Chronicle>().was_paused(told.node, told.at..told.at + DEFAULT_DEADLINE),
         )
-}
-
-/// How many messages a node has reported as gaps in its present life.
-fn reported_gaps(net: &Net, node: usize) -> u64 {
-    net.node(node).message_failures().iter().filter(|of| of.reason == "gap").map(|of| of.count).sum()
-}
-
-/// Finds a node that has reported more missed rumors than it has missed of those that were due to it. None is due that had started before
-/// the first life that the node remembers. A node that performs a rumor after its gap fails this check, too.
-pub(super) fn false_gaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
-    Box::pin(async move {
-        for node in (0..net.len()).filter(|node| net.is_up(*node)) {
-            let reported = reported_gaps(net, node);
-            if reported == 0 {
-                continue;
-            }
-            let heard = net.heard(node).into_iter().filter(|heard| heard.life >= net.remembers(node));
-            let heard: BTreeSet<_> = heard.map(|heard| heard.message).collect();
-            // only a seed that runs from a newcomer's start until it is ready can tell it which rumors predate it
-            let timeline = net.timeline();
-            let began = net.remembers_since(node);
-            let mut seeds = timeline.lives.iter().filter(|((seed, _), _)| timeline.seeds.contains(seed));
-            let is_paused = |seed| timeline.faults(began, began).any(|span| span.fault == Fault::Pause(seed));
-            let first_life = timeline.lives.get(&(node, net.remembers(node)));
-            let entered = first_life.map(|life| life.ready).filter(|ready| *ready <= net.now()).unwrap_or(began);
-            let is_told = timeline.seeds.is_empty()
-                || seeds.any(|((seed, _), life)| life.ready <= began && entered < life.ended && !is_paused(*seed));
-            let mut gaps = timeline.gaps.iter().filter(|gap| gap.process.0 == node && gap.at >= began);
-            let could_ask = if first_life.is_some() {
-                gaps.all(|gap| could_ask_origin(net, history, gap, began))
-            } else {
-                // the timeline does not follow this node, so the origin can be any other
-                !net.state::<Chronicle>().has_another_ended(node, began)
-            };
-            let has_left = has_gap_after_leaving(&timeline, node);
-            let is_told = is_told && could_ask && !has_left;
-            let has_jumped = timeline.was_set_forward(node, began);
-            drop(timeline);
-            let is_due = |started: Duration| {
-                started >= began
-                    || history.exempts(Exemption::UndatedRumor, !is_told)
-                    || history.exempts(Exemption::ClockWasSetForward, has_jumped)
-            };
-            let is_missed = |message: &str| {
-                !heard.contains(message) && net.reach(message).curve.first().is_none_or(|(first, _)| is_due(*first))
-            };
-            let ledger = history.ledger.borrow();
-            let journal = history.journal.borrow();
-            let told = history.told.iter().filter(|told| is_missed(&told.message));
-            // nobody performs these
-            let sent = history
-                .sent
-                .iter()
-                .filter(|sent| sent.how == Sending::Gossip && is_due(sent.told.at + DEFAULT_DEADLINE));
-            // a write to a shared value is a rumor, too
-            let old_writes = ledger.written.iter().filter(|at| !is_due(**at - net.0.network.started));
-            let stays = Stays::of_clients(net, history);
-            let canaries = history.canaries.borrow().iter().filter(|canary| is_missed(canary)).count();
-            let of_clients = journal.entries.iter().filter(|entry| {
-                if entry.what == Operation::Replay {
-                    return !heard.contains(entry.message().as_str());
-                }
-                let sending = entry.start..=entry.end.saturating_add(MOMENT + history.trips());
-                is_due(entry.end)
-                    && (entry.what.is_write() || entry.what.is_rumor() && is_missed(&entry.message()))
-                    && (!stays[&entry.group].was_outside(node, &sending)
-                        || history.exempts(
-                            Exemption::UndatedRumor,
-                            has_left || net.timeline().lives[&entry.process].ended < Duration::MAX,
-                        ))
-            });
-            let streams = Streams::of(net);
-            let spread = journal.entries.iter().filter(|entry| entry.what.is_spread());
-            let mut of_streams: u32 = 0;
-            for entry in spread {
-                // `spread` only queues a message, so the last ones can start long after their loop has ended
-                let earlier = if is_due(entry.end) { 0 } else { streams.started_before(entry.number, began) };
-                of_streams += streams.lacking(entry.number, (node, net.life(node))).saturating_sub(earlier);
-            }
-            let missed = told.count() + sent.count() + ledger.writes as usize - old_writes.count()
-                + of_clients.count()
-                + canaries
-                + of_streams as usize;
-            let has_heard_lies = (0..net.len()).any(|origin| origin != node && was_lied_about(net, origin, net.now()));
-            let origins = BTreeSet::from_iter(journal.entries.iter().map(|entry| entry.process));
-            let is_record_full = origins.len() >= net.0.settings.bounds.or(Bounded::Origins, usize::MAX);
-            if reported > missed as u64
-                && !history.exempts(Exemption::MemberLies, has_heard_lies)
-                && !history.exempts(Exemption::RecordIsFull, is_record_full)
-            {
-                return Some(format!("node {node} has reported a gap of {reported} rumors, and has missed {missed}"));
-            }
-        }
-        None
-    })
 }

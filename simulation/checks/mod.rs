@@ -1,15 +1,21 @@
 //! The properties that must hold after a network has healed.
 
+pub(crate) mod assumptions;
+pub(crate) mod awaiting;
 mod calls;
 mod chains;
 mod deaths;
+mod delays;
 mod edits;
 pub(crate) mod exemptions;
 mod future;
+mod gaps;
 mod groups;
 pub(crate) mod history;
+mod holders;
 mod lifecycle;
 mod load;
+mod losses;
 mod messages;
 mod reports;
 mod rumors;
@@ -29,7 +35,7 @@ use std::collections::BTreeSet;
 
 use groups::{joins, mixed_clusters, puts, views};
 use load::{exceeded_limits, unfinished_changes, unfinished_work, unsent_requests};
-use messages::{duplicates, false_gaps, missing_messages, overtaken_messages, unperformed_own_messages};
+use messages::{duplicates, missing_messages, overtaken_messages, unperformed_own_messages};
 
 use self::{exemptions::Exemption, history::History};
 use super::{
@@ -101,7 +107,7 @@ pub const ORDER_CHECKS: [Check; 2] = [
         is_final: true,
         find: overtaken_messages,
     },
-    Check { name: TRUE_GAPS, applies: |_| true, is_final: true, find: false_gaps },
+    Check { name: TRUE_GAPS, applies: |_| true, is_final: true, find: gaps::false_gaps },
 ];
 
 /// The checks of the network, beside [`ORDER_CHECKS`] and that nothing panics.
@@ -156,13 +162,7 @@ pub const CHECKS: [Check; 11] = [
         find: unfinished_changes,
     },
     Check { name: "nothing is under way any more", applies: |_| true, is_final: false, find: unfinished_work },
-    Check {
-        name: "nothing is left to send",
-        // the check of a cluster at rest finds the offers of rumors that their receivers have dropped
-        applies: |scenario| scenario.retained.is_none(),
-        is_final: false,
-        find: unsent_requests,
-    },
+    Check { name: "nothing is left to send", applies: |_| true, is_final: false, find: unsent_requests },
 ];
 
 /// The check of scenarios with the built-in handlers.
@@ -274,12 +274,6 @@ pub(super) const CLIENTS: &[Check] = &[
         find: streams::pending_streams,
     },
     Check {
-        name: "members that reach each other through a third keep up",
-        applies: |scenario| scenario.has_client(|what| what == Operation::Flood),
-        is_final: false,
-        find: streams::lagging_members,
-    },
-    Check {
         name: "no member performs a rumor from before its start",
         applies: |scenario| scenario.has_client(|what| what.is_rumor()),
         is_final: true,
@@ -290,12 +284,6 @@ pub(super) const CLIENTS: &[Check] = &[
         applies: |scenario| scenario.has_client(|what| what.is_rumor()),
         is_final: true,
         find: rumors::swapped_rumors,
-    },
-    Check {
-        name: "gossip waits for nobody while all members run",
-        applies: |scenario| scenario.has_client(|what| what == Operation::Gossip),
-        is_final: true,
-        find: rumors::slow_sends,
     },
     Check {
         name: "no call fails because a node drains",
@@ -316,10 +304,10 @@ pub(super) const CLIENTS: &[Check] = &[
         find: subscriptions::silent_subscriptions,
     },
     Check {
-        name: "nodes start and drain in time",
+        name: "nodes drain in time",
         applies: |scenario| !scenario.seeds.is_empty(),
         is_final: true,
-        find: lifecycle::slow_starts_and_drains,
+        find: lifecycle::slow_drains,
     },
     Check {
         name: READY,
@@ -425,6 +413,28 @@ pub(super) const CLIENTS: &[Check] = &[
     },
 ];
 
+/// The times that the manual does not promise. They are looked at once, at the end, and fail no run.
+pub(super) const DELAYS: [Check; 3] = [
+    Check {
+        name: "gossip waits although all members run",
+        applies: |scenario| scenario.has_client(|what| what == Operation::Gossip),
+        is_final: true,
+        find: delays::slow_sends,
+    },
+    Check {
+        name: "members that reach each other through a third fall behind",
+        applies: |scenario| scenario.has_client(|what| what == Operation::Flood),
+        is_final: true,
+        find: delays::lagging_members,
+    },
+    Check {
+        name: "a node starts slowly beside a seed that is ready",
+        applies: |scenario| !scenario.seeds.is_empty(),
+        is_final: true,
+        find: delays::slow_starts,
+    },
+];
+
 /// The check of scenarios in which nodes join. It has to hold [`SEEDED_WITHIN`] after healing.
 pub(super) const SEEDED: Check = Check {
     name: "nodes that reach a common seed are one cluster within 30 s",
@@ -452,6 +462,8 @@ pub(super) fn all() -> impl Iterator<Item = &'static Check> {
 pub(super) struct CheckResults {
     pub checked: u64,
     pub violations: Vec<Violation>,
+    /// What [`DELAYS`] have found.
+    pub delays: Vec<Violation>,
     /// Those with which a check has passed.
     pub exemptions: BTreeSet<Exemption>,
     /// The check that has failed last in [`holds`](CheckResults::holds).
@@ -490,6 +502,15 @@ impl CheckResults {
             }
         }
         true
+    }
+
+    /// Looks for delays.
+    pub(crate) async fn note_delays(&mut self, scenario: &Scenario, net: &Net, history: &History) {
+        for check in DELAYS.iter().filter(|check| (check.applies)(scenario)) {
+            if let Some(what) = Property::find(check, net, history).await {
+                self.delays.push(Violation { check: check.name, what, at: net.now() });
+            }
+        }
     }
 
     /// Makes all checks, and keeps the violations.

@@ -1,12 +1,15 @@
 //! [`Reports`]: what a node has said of the rumors that it has not performed. Each missing rumor uses up one unit.
 
+use std::ops::RangeInclusive;
+
+use super::holders::excuse_of_gap;
 use crate::{
     Net,
     checks::{exemptions::Exemption, history::History, timeline::ReportedGap},
     workloads::clients::Entry,
 };
 
-/// The units that are left, of the lives that a node remembers.
+/// The units that are left, of lives that remember each other.
 pub(super) struct Reports<'a> {
     net: &'a Net,
     history: &'a History,
@@ -15,27 +18,57 @@ pub(super) struct Reports<'a> {
 }
 
 impl<'a> Reports<'a> {
+    /// Returns the reports of the lives that a node remembers.
     pub(super) fn of(net: &'a Net, history: &'a History, node: usize) -> Reports<'a> {
-        let lives = (node, net.remembers(node))..=(node, net.life(node));
-        let gaps = net.timeline().gaps.iter().filter(|gap| lives.contains(&gap.process)).cloned().collect();
-        Reports { net, history, gaps, skipped: net.skipped_in_crashes(node) }
+        let reports = Reports::of_past_lives(net, history, node, net.remembers(node)..=net.life(node));
+        Reports { skipped: net.skipped_in_crashes(node), ..reports }
     }
 
-    /// Puts missing rumors of an operation into the later gaps of its origin. Returns how many do not fit.
+    pub(super) fn of_past_lives(
+        net: &'a Net,
+        history: &'a History,
+        node: usize,
+        lives: RangeInclusive<u32>,
+    ) -> Reports<'a> {
+        let is_theirs = |gap: &&ReportedGap| gap.process.0 == node && lives.contains(&gap.process.1);
+        let gaps = net.timeline().gaps.iter().filter(is_theirs).cloned().collect();
+        // a node that has departed keeps its count
+        let skipped = if *lives.end() == net.life(node) { net.skipped_in_crashes(node) } else { 0 };
+        Reports { net, history, gaps, skipped }
+    }
+
+    /// Puts missing rumors of an operation into the later gaps of its origin, if the node could not get them then. Returns how many do
+    /// not fit.
     pub(super) fn take_from_gaps(&mut self, entry: &Entry, mut missing: u64) -> u64 {
-        let origin = self.net.addr(entry.process.0).nid();
-        for gap in
-            self.gaps.iter_mut().filter(|gap| gap.group == entry.group && gap.origin == origin && gap.at >= entry.start)
-        {
-            self.history.exempts(Exemption::WithinGap, use_up(&mut gap.missed, &mut missing));
+        for gap in self.gaps.iter_mut().filter(|gap| can_cover(self.net, gap, entry)) {
+            if missing > 0
+                && let Ok(exemption) = excuse_of_gap(self.net, self.history, gap, entry)
+            {
+                self.history.exempts(exemption, use_up(&mut gap.missed, &mut missing));
+            }
         }
         missing
     }
 
-    /// Returns whether a crash can have skipped one more rumor.
-    pub(super) fn take_skipped(&mut self) -> bool {
-        self.history.exempts(Exemption::SkippedInCrash, use_up(&mut self.skipped, &mut 1))
+    /// Sets missing rumors against those that crashes can have skipped. Returns how many do not fit.
+    pub(super) fn take_skipped(&mut self, mut missing: u64) -> u64 {
+        self.history.exempts(Exemption::SkippedInCrash, use_up(&mut self.skipped, &mut missing));
+        missing
     }
+
+    /// Says why no gap covers the rumors of an operation that are left.
+    pub(super) fn describe_gap_of(&self, entry: &Entry) -> String {
+        for gap in self.gaps.iter().filter(|gap| can_cover(self.net, gap, entry)) {
+            if let Err(holder) = excuse_of_gap(self.net, self.history, gap, entry) {
+                return format!("and has reported a gap at {:?}, although node {holder} retained the rumor", gap.at);
+            }
+        }
+        "and has not reported that".to_owned()
+    }
+}
+
+fn can_cover(net: &Net, gap: &ReportedGap, entry: &Entry) -> bool {
+    gap.missed > 0 && gap.group == entry.group && gap.at >= entry.start && gap.origin == net.addr(entry.process.0).nid()
 }
 
 /// Sets reported units against missing messages. Returns whether any were used.

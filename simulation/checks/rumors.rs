@@ -6,25 +6,22 @@ use std::{
     time::Duration,
 };
 
-use chinwag_protocol::{bounds::Bounded, identity::Gid};
+use chinwag_protocol::{assumptions::Record, bounds::Bounded, identity::Gid};
 
-use super::{future::CheckFuture, reports::Reports, stays::Stays};
+use super::{assumptions::has_overflowed, future::CheckFuture, reports::Reports, stays::Stays};
 use crate::{
     Net,
     checks::{
         exemptions::Exemption,
         history::History,
-        timeline::{Fault, MOMENT, REMOVED_WITHIN, SPREAD, Span, Timeline},
+        timeline::{Fault, MOMENT, SPREAD, Timeline},
     },
     edits::periods::Standing,
     workloads::{
         clients::{Entry, Journal, Operation},
-        handlers::{self, Handler},
+        handlers::Handler,
     },
 };
-
-/// The time that `gossip.send` takes at most while no member fails.
-const MAX_SEND_TIME: Duration = Duration::from_secs(1);
 
 pub(super) fn old_rumors<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     let journal = history.journal.borrow();
@@ -35,23 +32,33 @@ pub(super) fn old_rumors<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
                 journal.find(&heard.message).filter(|entry| entry.what.is_rumor() && entry.is_acknowledged())?;
             let first_life = timeline.lives.get(&(node, heard.life))?.remembers;
             let started = timeline.lives.get(&(node, first_life))?.started;
-            let is_old = entry.what != Operation::Replay && entry.end + MOMENT + history.trips() < started;
-            (is_old && !history.exempts(Exemption::PushWasUnderWay, is_undatable(&timeline, entry, node, started)))
-                .then(|| {
-                    format!("node {node}, which has started at {started:?}, has performed {entry} at {:?}", heard.at)
-                })
+            if entry.what == Operation::Replay || entry.end >= started {
+                return None;
+            }
+            let is_exempt = history
+                .exempts(Exemption::SentJustBeforeEntry, started <= entry.end + MOMENT + history.trips())
+                || history.exempts(Exemption::PushWasUnderWay, is_undatable(&timeline, history, entry, node, started))
+                || history.exempts(Exemption::RecordIsFull, has_overflowed(net, node, &[Record::Clocks], heard.at));
+            (!is_exempt).then(|| {
+                format!("node {node}, which has started at {started:?}, has performed {entry} at {:?}", heard.at)
+            })
         })
     })))
 }
 
-/// Whether a rumor was on a lagging link when a node `started`, and no third process from before the rumor was left to say so.
-fn is_undatable(timeline: &Timeline, entry: &Entry, node: usize, started: Duration) -> bool {
-    let lag = Fault::Lag(entry.process.0, node);
-    let is_under_way = timeline
-        .faults(started, started)
-        .any(|span| span.fault == lag && span.from <= entry.start && started <= span.to);
-    let mut others = timeline.lives.iter().filter(|(process, _)| **process != entry.process);
-    is_under_way && !others.any(|(_, life)| life.started <= entry.start && life.ended > started + SPREAD)
+/// Whether a lagging link can have made a rumor look younger than a node that `started` later, and no process from before the rumor was in
+/// reach to say otherwise.
+fn is_undatable(timeline: &Timeline, history: &History, entry: &Entry, node: usize, started: Duration) -> bool {
+    let has_lagged = timeline.faults(entry.start, started).any(|span| matches!(span.fault, Fault::Lag(..)));
+    let mut witnesses =
+        timeline.lives.iter().filter(|(_, life)| life.started <= entry.start && life.ended > started + SPREAD);
+    let is_out_of_reach = |witness: usize| {
+        let ends = [node, witness];
+        timeline.faults_among(&ends, started, started + SPREAD).any(|span| !span.fault.is_absence_of(node))
+    };
+    has_lagged
+        && started <= entry.end + timeline.longest_lag + MOMENT + history.trips()
+        && witnesses.all(|((witness, _), _)| is_out_of_reach(*witness))
 }
 
 /// A node performs no rumor that was sent while it was outside the group, unless that has `replay` and the node has entered since.
@@ -70,7 +77,8 @@ pub(super) fn stray_rumors<'a>(net: &'a Net, history: &'a History) -> CheckFutur
                     "has never been a member"
                 }
             } else if entry.what != Operation::Replay
-                && stays.was_outside(node, &(entry.start..=began))
+                && stays.was_outside(node, &(entry.start..=entry.end))
+                && !history.exempts(Exemption::SentJustBeforeEntry, !stays.was_outside(node, &(entry.start..=began)))
                 && !history.exempts(Exemption::StayBeganAsGuest, stays.may_be_guest(node, entry.start))
             {
                 "has entered later"
@@ -100,50 +108,6 @@ pub(super) fn swapped_rumors<'a>(net: &'a Net, history: &'a History) -> CheckFut
             (entry.end < latest.start).then(|| format!("node {node} has performed {entry} after {latest}"))
         })
     })))
-}
-
-/// `gossip.send` waits for nobody while all members run. If two of them cannot reach each other, an origin finds that out by one request
-/// that times out, and by one wait for the member's progress if few rumors are retained. Only the sends that begin until then are slow.
-pub(super) fn slow_sends<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
-    let journal = history.journal.borrow();
-    let timeline = net.timeline();
-    // origins wait for a member with a backlog
-    let backlog_time = handlers::LATEST_OFFER + handlers::SLOW * journal.of(Operation::Backlog).count() as u32;
-    let meets_backlog = |send: &Entry| {
-        let mut backlog = journal.of(Operation::Backlog).chain(journal.of(Operation::Late));
-        backlog.any(|slow| {
-            slow.start <= send.end && send.start <= timeline.spread(slow.start, slow.start).saturating_add(backlog_time)
-        })
-    };
-    let rumors: usize = journal.entries.iter().map(|entry| entry.what.most_rumors()).sum();
-    let retains_few = net.0.settings.retained_rumors < 2 * rumors;
-    let may_wait = net.0.settings.retained_rumors < rumors;
-    let sends = journal.entries.iter().filter(|entry| entry.what == Operation::Gossip && entry.result.is_some());
-    let slow: Vec<_> = sends.filter(|entry| entry.end - entry.start > MAX_SEND_TIME + history.trips()).collect();
-    Box::pin(ready(slow.iter().find_map(|entry| {
-        let is_due = match timeline.faults(entry.start, entry.end).collect::<Vec<_>>()[..] {
-            [] => !lists_dead_node(net, history, entry),
-            [Span { fault: Fault::Cut(..), from, .. }] => {
-                let since_the_cut = slow.iter().filter(|first| first.process == entry.process && first.end > *from);
-                let stall_time = if retains_few { 2 * net.0.settings.stall_time } else { Duration::ZERO };
-                Stays::of(net, history, &entry.group).view_size(entry.process.0, entry.start) > 2
-                    && since_the_cut.map(|first| first.end).min().is_some_and(|end| end + stall_time < entry.start)
-            }
-            _ => false,
-        };
-        let is_exempt = history.exempts(Exemption::SlowSendDuringFault, !is_due)
-            || history.exempts(Exemption::SlowMember, may_wait && meets_backlog(entry));
-        (!is_exempt).then(|| format!("{entry} took {:?}", entry.end - entry.start))
-    })))
-}
-
-/// Whether the sender's view had a node that did not run. An edit can name one long after its end.
-fn lists_dead_node(net: &Net, history: &History, send: &Entry) -> bool {
-    let stays = Stays::of(net, history, &send.group);
-    let timeline = net.timeline();
-    (0..net.len()).any(|node| {
-        !timeline.runs_at(node, send.start) && stays.has_listed(send.process.0, node, &(send.start..=send.start))
-    })
 }
 
 /// A member performs each rumor that was sent during its stay. A clean stop loses none.
@@ -185,13 +149,15 @@ fn is_retained(net: &Net, history: &History, entry: &Entry) -> bool {
     history.retained.is_none() && net.now() < entry.start + net.0.settings.retained_age
 }
 
-/// Whether no member holds the rumors of an operation any more, and the origins of later rumors fill the tables of positions.
+/// Whether no member holds the rumors of an operation any more, and the origins of later rumors have displaced its position on some node.
 pub(super) fn is_forgotten(net: &Net, history: &History, entry: &Entry) -> bool {
     let journal = history.journal.borrow();
     let later =
         rumors_in(&journal, &entry.group).filter(|other| other.process != entry.process && other.end >= entry.start);
     let origins = BTreeSet::from_iter(later.map(|other| other.process));
-    !is_retained(net, history, entry) && origins.len() >= net.0.settings.bounds.or(Bounded::Positions, usize::MAX)
+    !is_retained(net, history, entry)
+        && origins.len() >= net.0.settings.bounds.or(Bounded::Positions, usize::MAX)
+        && (0..net.len()).any(|node| has_overflowed(net, node, &[Record::Positions], net.now()))
 }
 
 /// The rumors of one group.
@@ -229,9 +195,12 @@ impl RumorAudit<'_> {
                 && entry.is_acknowledged()
                 && !self.is_exempt(node, entry, first)
                 && reports.take_from_gaps(entry, 1) > 0
-                && !reports.take_skipped()
+                && reports.take_skipped(1) > 0
             {
-                return Err(format!("node {node} has not performed {entry}, {why}"));
+                return Err(format!(
+                    "node {node} has not performed {entry}, {why}, {}",
+                    reports.describe_gap_of(entry)
+                ));
             }
         }
         Ok(())
@@ -241,7 +210,11 @@ impl RumorAudit<'_> {
         let origin = entry.process.0;
         let sending = entry.start..=entry.start;
         let entered = self.entered[node];
+        let is_checked = entry.what.is_rumor() && entry.is_acknowledged();
         if entered == Duration::MAX {
+            let now = self.net.now()..=self.net.now();
+            self.history
+                .exempts(Exemption::StayIsOpen, is_checked && !self.stays.holds(node, node, Standing::Out, &now));
             return None;
         }
         if self.stays.holds(origin, node, Standing::In, &sending) && self.stays.reaches(origin, node, entry.start) {
@@ -251,6 +224,7 @@ impl RumorAudit<'_> {
             if previous.is_some_and(|previous| {
                 previous.end < entry.start
                     && self.held[node].contains(&previous.number)
+                    && !self.has_misdated(node, previous)
                     && self.stays.holds(node, node, Standing::In, &(previous.start..=self.net.now()))
             }) {
                 return Some("which follows one that it has performed");
@@ -263,8 +237,16 @@ impl RumorAudit<'_> {
         {
             return Some("which a member retains");
         }
-        self.history.exempts(Exemption::BeforeEntry, true);
+        let exemption = if entered < entry.start { Exemption::StayIsOpen } else { Exemption::BeforeEntry };
+        self.history.exempts(exemption, is_checked);
         None
+    }
+
+    /// Whether a node has taken a rumor from before its start for a later one, because it had forgotten the clock of a peer.
+    fn has_misdated(&self, node: usize, rumor: &Entry) -> bool {
+        let RumorAudit { net, history, .. } = *self;
+        rumor.end < net.remembers_since(node)
+            && history.exempts(Exemption::RecordIsFull, has_overflowed(net, node, &[Record::Clocks], net.now()))
     }
 
     /// Iterates over the members that list a node, and have run in the group since before some time.
@@ -283,7 +265,6 @@ impl RumorAudit<'_> {
         let timeline = net.timeline();
         let sender = entry.process.0;
         let origin = &timeline.lives[&entry.process];
-        let has_left = |span: &Span| [Fault::Left(node), Fault::Left(sender)].contains(&span.fault);
         let is_own_loss = node == sender && origin.was_killed && origin.ended < entry.end + SPREAD;
         let has_run = self.fellows(node, first).any(|other| other == node);
         let was_handed_over = has_run
@@ -294,10 +275,8 @@ impl RumorAudit<'_> {
         let is_held = is_with_origin
             || was_handed_over
             || self.fellows(node, first).any(|other| self.held[other].contains(&entry.number));
-        history.exempts(Exemption::NodeHasLeft, timeline.faults(entry.start, entry.end).any(has_left))
-            || history.exempts(Exemption::OwnRumorInCrash, is_own_loss)
+        history.exempts(Exemption::OwnRumorInCrash, is_own_loss)
             || history.exempts(Exemption::HoldersHaveEnded, !is_held && !self.is_number_known(node, entry))
-            || history.exempts(Exemption::GapIsAwaited, !is_with_origin && self.may_wait_for_silent_node(first))
             || history.exempts(Exemption::OriginWasForgotten, is_forgotten(net, history, entry))
     }
 
@@ -307,19 +286,5 @@ impl RumorAudit<'_> {
             other.process == entry.process && (other.number == entry.number || other.start > entry.end)
         });
         since.any(|other| self.fellows(node, other.start).any(|member| self.held[member].contains(&other.number)))
-    }
-
-    /// Whether a node that has gone for ever may hold a rumor that has not expired.
-    fn may_wait_for_silent_node(&self, sent: Duration) -> bool {
-        let net = self.net;
-        let timeline = net.timeline();
-        let has_gone = |node: usize| {
-            !net.lives(node)
-                && timeline
-                    .lives
-                    .get(&(node, net.life(node)))
-                    .is_some_and(|life| life.was_killed && sent <= life.ended + REMOVED_WITHIN)
-        };
-        net.now() < sent + net.0.settings.retained_age && (0..net.len()).any(has_gone)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{future::ready, time::Duration};
 
-use super::future::CheckFuture;
+use super::{future::CheckFuture, losses::Counters};
 use crate::{
     Net,
     checks::{exemptions::Exemption, history::History, timeline::Fault},
@@ -47,6 +47,7 @@ pub(super) fn refused_goodbyes<'a>(net: &'a Net, history: &'a History) -> CheckF
 pub(super) fn stalled_addresses<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     let journal = history.journal.borrow();
     let timeline = net.timeline();
+    let mut counters = Counters::of(net, history);
     let batches = journal.of(Operation::Broadcast).chain(journal.of(Operation::Provoke));
     Box::pin(ready(batches.filter(|entry| entry.is_acknowledged()).find_map(|entry| {
         let due = entry.end + RUN_WITHIN + history.trips();
@@ -54,7 +55,11 @@ pub(super) fn stalled_addresses<'a>(net: &'a Net, history: &'a History) -> Check
         let late = batch(&entry.message()).filter(is_late).count();
         let ends = [entry.process.0, receiver_of(net, entry.process.0)];
         let has_fault = timeline.faults_among(&ends, entry.start, due).next().is_some();
-        (late > 0 && !history.exempts(Exemption::CallDuringFault, has_fault))
-            .then(|| format!("{late} messages of {entry} had not run at {due:?}"))
+        if late > 0 && !history.exempts(Exemption::CallDuringFault, has_fault) {
+            return Some(format!("{late} messages of {entry} had not run at {due:?}"));
+        }
+        let lost = batch(&entry.message()).filter(|message| net.reach(message).nodes == 0).count();
+        (lost > 0 && !counters.account_for(entry, &ends[1..], lost as u64))
+            .then(|| format!("{lost} messages of {entry} have not run, and nobody has reported that"))
     })))
 }

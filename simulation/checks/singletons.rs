@@ -2,13 +2,15 @@
 
 use std::{future::ready, time::Duration};
 
-use super::{calls::meets_fault, future::CheckFuture};
+use chinwag_protocol::singleton::STEADY;
+
+use super::{calls::meets_fault, future::CheckFuture, losses::Counters};
 use crate::{
     Net,
     checks::{
         exemptions::Exemption,
         history::History,
-        timeline::{Fault, SPREAD},
+        timeline::{Fault, SPREAD, Span},
     },
     workloads::{
         clients::{Entry, Operation},
@@ -26,26 +28,55 @@ fn tenures(net: &Net) -> Vec<Tenure> {
     tenures
 }
 
+/// Two instances run only while their hosts may not hear of each other, and until they have had time to meet again.
 pub(super) fn overlaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     let tenures = tenures(net);
-    Box::pin(ready(tenures.iter().enumerate().find_map(|(index, later)| {
-        let earlier = tenures[..index].iter().find(|earlier| earlier.to > later.from)?;
-        let hosts = [earlier.process.0, later.process.0];
-        let has_fault = net
-            .timeline()
-            .faults_among(&hosts, later.from, later.from)
-            .any(|span| !matches!(span.fault, Fault::Drain(_)));
-        let is_exempt = history.exempts(Exemption::OverlapDuringFault, has_fault)
-            || history.exempts(Exemption::OverlapWhileForming, later.from < net.timeline().formed + SPREAD);
-        (!is_exempt).then(|| format!("{later:?} began beside {earlier:?}"))
-    })))
+    let timeline = net.timeline();
+    for (index, later) in tenures.iter().enumerate() {
+        for earlier in tenures[..index].iter().filter(|earlier| earlier.to > later.from) {
+            let end = earlier.to.min(later.to).min(net.now());
+            let met = timeline.formed + SPREAD + history.trips();
+            let is_exempt = history.exempts(Exemption::OverlapWhileForming, end <= met)
+                || history.exempts(Exemption::OverlapDuringFault, end <= apart_until(net, history, earlier, later));
+            if !is_exempt {
+                return Box::pin(ready(Some(format!("{later:?} began beside {earlier:?}"))));
+            }
+        }
+    }
+    Box::pin(ready(None))
+}
+
+/// Returns until when faults can have kept the hosts of two instances from hearing of each other, without a break since the later began.
+fn apart_until(net: &Net, history: &History, earlier: &Tenure, later: &Tenure) -> Duration {
+    let hosts = [earlier.process.0, later.process.0];
+    let timeline = net.timeline();
+    let separates = |span: &&Span| match span.fault {
+        Fault::Drain(_) | Fault::Down(_) | Fault::Reset(_) => false,
+        // a short delay costs no verdict, and a candidate waits for the answers to its claim
+        Fault::Lag(..) | Fault::Pause(_) => span.to - span.from >= STEADY,
+        Fault::Partition | Fault::Loss(_) | Fault::Cut(..) | Fault::Left(_) | Fault::Clock(_) | Fault::NoSeed => true,
+    };
+    let meeting = SPREAD + history.trips();
+    let mut until = Duration::ZERO;
+    let mut at = later.from;
+    while at < Duration::MAX
+        && let Some(over) =
+            timeline.faults_among(&hosts, at.saturating_sub(meeting), at).filter(separates).map(Span::over).max()
+        && over.saturating_add(meeting) > until
+    {
+        until = over.saturating_add(meeting);
+        at = until;
+    }
+    until
 }
 
 /// One instance remains. Its term is above those of the processes that run or have handed over.
 pub(super) fn wrong_survivors<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     let timeline = net.timeline();
     Box::pin(ready(find_higher_term(net, history, |tenure| {
-        timeline.lives[&tenure.process].ended == Duration::MAX || timeline.has_only_drains(tenure.from, net.now())
+        let is_known =
+            timeline.lives[&tenure.process].ended == Duration::MAX || timeline.has_only_drains(tenure.from, net.now());
+        !history.exempts(Exemption::TermEndedWithItsNode, !is_known)
     })))
 }
 
@@ -89,6 +120,8 @@ pub(super) fn failed_calls<'a>(net: &'a Net, history: &'a History) -> CheckFutur
 }
 
 pub(super) fn lost_posts<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
+    let mut counters = Counters::of(net, history);
+    let tenures = tenures(net);
     Box::pin(ready(history.journal.borrow().of(Operation::Post).find_map(|entry| {
         let runs = Vec::from_iter(batch(&entry.message()).map(|message| net.reach(&message).nodes));
         if runs.iter().any(|runs| *runs > 1) {
@@ -96,13 +129,19 @@ pub(super) fn lost_posts<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
         }
         let lost = runs.iter().filter(|runs| **runs == 0).count();
         let done = entry.end.saturating_add(SPREAD + history.trips());
-        if lost == 0 || is_early(net, history, entry) || meets_fault(net, history, entry, 0..net.len(), done) {
+        if lost == 0 {
             return None;
         }
-        Some(match entry.error() {
-            Some(why) => format!("{entry} was refused: {why}"),
-            None => format!("{lost} accepted messages of {entry} have not run"),
-        })
+        if !is_early(net, history, entry) && !meets_fault(net, history, entry, 0..net.len(), done) {
+            return Some(match entry.error() {
+                Some(why) => format!("{entry} was refused: {why}"),
+                None => format!("{lost} accepted messages of {entry} have not run"),
+            });
+        }
+        // a sender can take a former host for the present one
+        let hosts = Vec::from_iter(tenures.iter().map(|tenure| tenure.process.0));
+        (entry.is_acknowledged() && !counters.account_for(entry, &hosts, lost as u64))
+            .then(|| format!("{lost} accepted messages of {entry} have not run, and nobody has reported that"))
     })))
 }
 
@@ -115,7 +154,8 @@ pub(super) fn failed_visits<'a>(net: &'a Net, history: &'a History) -> CheckFutu
         let since = entry.start.saturating_sub(SPREAD + history.trips());
         let running = Vec::from_iter(tenures.iter().filter(|tenure| tenure.from <= entry.end && since <= tenure.to));
         let is_steady = matches!(running[..], [only] if only.from < since && entry.end < only.to);
-        let has_fault = !is_steady || timeline.faults(since, entry.end).next().is_some();
-        (!history.exempts(Exemption::CallDuringFault, has_fault)).then(|| format!("{entry} has failed: {why}"))
+        let is_exempt = history.exempts(Exemption::InstanceWasMoving, !is_steady)
+            || history.exempts(Exemption::CallDuringFault, timeline.faults(since, entry.end).next().is_some());
+        (!is_exempt).then(|| format!("{entry} has failed: {why}"))
     })))
 }

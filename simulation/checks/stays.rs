@@ -105,6 +105,12 @@ impl<'a> Stays<'a> {
             .all(|period| period.standings[viewer][member] == standing)
     }
 
+    /// Whether a node was certainly in the group during all of a time, and has listed itself.
+    pub(super) fn is_member(&self, node: usize, time: &RangeInclusive<Duration>) -> bool {
+        let mut views = during(self.views(node), time, |view| view.at).iter();
+        self.holds(node, node, Standing::In, time) && views.all(|view| view.members.contains(&node))
+    }
+
     /// Returns the standing of a member during a time, if the viewer has had time to hear of it.
     pub(super) fn settled(&self, viewer: usize, member: usize, time: &RangeInclusive<Duration>) -> Standing {
         let mut earlier = self.periods().iter().rev().skip_while(|period| period.from > *time.end());

@@ -65,7 +65,7 @@ pub(crate) struct Span {
 
 impl Span {
     /// When the cluster has recovered.
-    fn over(&self) -> Duration {
+    pub(crate) fn over(&self) -> Duration {
         self.to.saturating_add(match self.fault {
             Fault::Drain(_) | Fault::Down(_) => Duration::from_secs(1),
             Fault::NoSeed => RECOVERY,
@@ -104,6 +104,7 @@ pub(crate) struct ReportedGap {
 pub(crate) struct Losses {
     /// When they were read.
     pub at: Duration,
+    pub was_killed: bool,
     pub rumors: u64,
     pub messages: u64,
     /// Whether its drain has said that it could not hand over its messages.
@@ -120,6 +121,7 @@ impl Losses {
         let unfinished = node.not_handed_over();
         Losses {
             at,
+            was_killed: false,
             rumors: count("rumor"),
             messages: count("message"),
             has_kept_some: unfinished.contains_key("gossip"),
@@ -140,6 +142,8 @@ pub(crate) struct Timeline {
     pub losses: BTreeMap<Process, Losses>,
     /// When the sides of the network have changed, and the side of each node since. Without a partition, there are none.
     pub sides: Vec<(Duration, Vec<u32>)>,
+    /// The longest delay that a lagging link has added.
+    pub longest_lag: Duration,
     /// The offsets that the clock of each node has had, in milliseconds, and since when.
     offsets: BTreeMap<usize, Vec<(Duration, i64)>>,
     spans: Vec<Span>,

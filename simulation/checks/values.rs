@@ -167,7 +167,8 @@ pub(super) fn wrong_marks<'a>(net: &'a Net, history: &'a History) -> CheckFuture
             } else {
                 let are_together =
                     stays.holds(writer, node, Standing::In, &now) && stays.holds(node, writer, Standing::In, &now);
-                (is_kept && are_together).then(|| format!("node {node} lacks {write}"))
+                (are_together && !history.exempts(Exemption::WriterHasLeftGroup, !is_kept))
+                    .then(|| format!("node {node} lacks {write}"))
             }
         })
     })))

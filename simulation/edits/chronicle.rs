@@ -123,9 +123,9 @@ impl Chronicle {
         self.0.borrow().iter().any(|(at, what)| time.contains(at) && is_meant(what))
     }
 
-    /// Whether a life of any other node has ended since some time.
-    pub(crate) fn has_another_ended(&self, except: usize, since: Duration) -> bool {
-        self.has(since.., |what| matches!(what, Occurrence::End { node, .. } if *node != except))
+    /// Whether a life of a node has ended since some time.
+    pub(crate) fn has_ended(&self, node: usize, since: Duration) -> bool {
+        self.has(since.., |what| matches!(what, Occurrence::End { node: ended, .. } if *ended == node))
     }
 
     /// Whether a node has said farewell since some time. It does so at once if it is stopped while it runs, and at the end of a drain.

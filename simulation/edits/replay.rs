@@ -361,12 +361,14 @@ impl<'a> Replay<'a> {
             Audience::Group | Audience::All | Audience::Command => Extent::Shared,
         };
         let mut order = self.order(during.clone(), call.change.clone(), extent, confirmed);
+        // a shared put can widen the caller's view before the call reads it
+        let is_overlapped = self.overlaps_whole_edit(&during, later);
         for member in self.members().into_iter().filter(|member| !self.intent.is_local(*member, *member)) {
             if extent == Extent::Shared && call.change.concerns(member) && !call.change.admitted().contains(&member) {
                 order.removed.insert(member);
             }
             if extent == Extent::Narrowed && self.is_left_out(during.start, call, member) {
-                order.binds[member] = Binds::No;
+                order.binds[member] = if is_overlapped { Binds::Maybe(Allowance::Overlap) } else { Binds::No };
             }
         }
         if extent == Extent::Local && Some(during.start) <= self.added[call.node] {
@@ -423,6 +425,16 @@ impl<'a> Replay<'a> {
         self.intent.orders.push(order);
     }
 
+    /// Whether a put or a deletion of the group is under way during a call.
+    fn overlaps_whole_edit(&self, during: &Range<Duration>, later: &[(Duration, Occurrence)]) -> bool {
+        let mut meanwhile = later.iter().take_while(|(at, _)| *at <= during.end);
+        self.intent.orders.iter().any(|order| order.change.is_whole() && order.ended >= during.start)
+            || meanwhile.any(|(_, occurrence)| match occurrence {
+                Occurrence::Edit(call) => call.group == self.group && call.change.is_whole(),
+                _ => false,
+            })
+    }
+
     fn has_shared_put(&self) -> bool {
         self.intent.orders.iter().any(|order| order.extent == Extent::Shared && order.change.is_put())
     }
@@ -459,6 +471,11 @@ impl<'a> Replay<'a> {
         {
             self.doubt_local_edits(member);
             self.added[member] = Some(order.ended);
+        }
+        // the add can come after such an edit, and give the node the whole group
+        let overlapping = self.intent.orders.iter_mut().filter(|local| local.ended >= order.began);
+        for local in overlapping.filter(|local| local.extent == Extent::Local) {
+            local.doubt_on(member, Allowance::Overlap);
         }
         self.enter(order.began, member);
         if order.extent == Extent::Narrowed {

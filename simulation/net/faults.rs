@@ -6,6 +6,7 @@ use chinwag_protocol::identity::Gid;
 
 use super::Net;
 use crate::{
+    checks::assumptions::Assumptions,
     checks::timeline::Fault,
     edits::chronicle::Occurrence,
     error::{SimulationError, check_share},
@@ -182,6 +183,7 @@ impl Net {
         let skew = skew.checked(self.len())?;
         self.0.network.event(format_args!("clock {} {} {}", skew.node, skew.rate, skew.offset));
         self.0.clocks.borrow_mut().insert(skew.node, skew);
+        Assumptions::note_clock_move(self, skew.node);
         Ok(())
     }
 
@@ -315,6 +317,8 @@ impl Net {
         self.0.network.event(format_args!("lag {from}>{to} {}", by.as_millis()));
         self.0.network.links.borrow_mut().entry((from, to)).or_default().lag = by;
         self.note(Fault::Lag(from, to), !by.is_zero());
+        let mut timeline = self.0.timeline.borrow_mut();
+        timeline.longest_lag = timeline.longest_lag.max(by);
     }
 
     /// Breaks the links of a node, in the middle of whatever they carry. There are none without a

@@ -5,7 +5,9 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::Net;
-use crate::{checks::timeline::Fault, edits::chronicle::Occurrence, error::SimulationError};
+use crate::{
+    checks::assumptions::Assumptions, checks::timeline::Fault, edits::chronicle::Occurrence, error::SimulationError,
+};
 
 /// How long an operator waits for a node to end before killing it, and for a node to be ready before going on with the next.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
@@ -98,6 +100,7 @@ impl Net {
         self.0.clocks.borrow_mut().insert(index, skew);
         self.slot(index, |slot| slot.clock.jump(offset));
         self.note_clock(index);
+        Assumptions::note_clock_move(self, index);
         Ok(())
     }
 }

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use chinwag_protocol::call::CallError;
+use chinwag_protocol::{bounds::Bounded, call::CallError};
 use serde_json::{Value, json};
 
 use super::*;
 use crate::{
+    Disk, Latency,
     checks::timeline::ReportedGap,
     records::sightings::{Fate, Sighting, Sightings},
     scenario::Demand,
@@ -37,7 +38,7 @@ fn scenario(events: Value) -> Scenario {
 }
 
 fn assert_can_fail(name: &str, scenario: Scenario, spoil: impl AsyncFnOnce(&Net, &mut History) + 'static) {
-    let check = checks::all().find(|check| check.name == name).unwrap();
+    let check = checks::all().chain(&checks::DELAYS).find(|check| check.name == name).unwrap();
     assert!((check.applies)(&scenario));
     let application = Application::default();
     let trial = scenario.simulation_with(&application).trial(Verbosity::default(), |net, witness| {
@@ -121,6 +122,10 @@ fn crew(what: &str) -> Scenario {
     Scenario { seeds: vec![0], ..scenario }
 }
 
+fn with_disks(scenario: Scenario) -> Scenario {
+    Scenario { disks: (0..scenario.nodes).map(|node| Disk::new(node, Latency::Constant(1))).collect(), ..scenario }
+}
+
 fn death() -> Scenario {
     demanding(Demand::Forgetting, scenario(json!(["gossip", {"do": "depart", "node": 2}])))
 }
@@ -146,7 +151,7 @@ macro_rules! spoiled {
         fn each_check_has_a_test_in_which_it_fails() {
             // no node exceeds a limit, so `checks/tests.rs` makes up its load
             let tested = BTreeSet::from(["no limit is exceeded", $($name),*]);
-            assert_eq!(BTreeSet::from_iter(checks::all().map(|check| check.name)), tested);
+            assert_eq!(BTreeSet::from_iter(checks::all().chain(&checks::DELAYS).map(|check| check.name)), tested);
         }
     };
 }
@@ -233,7 +238,7 @@ spoiled! {
         };
     a_pending_stream_is_found: "no call of a handle is left pending", clients(&["tell"]),
         async |net, _| Streams::of(net).running.borrow_mut().extend([0]);
-    a_lagging_member_is_found: "members that reach each other through a third keep up", clients(&["flood"]),
+    a_lagging_member_is_found: "members that reach each other through a third fall behind", clients(&["flood"]),
         async |net, _| *Streams::of(net).accepted.borrow_mut().get_mut(&0).unwrap() += 1;
     an_old_rumor_is_found: "no member performs a rumor from before its start", clients(&["gossip"]), async |net, _| {
         net.restart(1);
@@ -245,7 +250,7 @@ spoiled! {
         hear(net, 1, &format!("operation {number}"));
         hear(net, 1, "operation 0");
     };
-    a_slow_send_is_found: "gossip waits for nobody while all members run", clients(&["gossip"]),
+    a_slow_send_is_found: "gossip waits although all members run", clients(&["gossip"]),
         async |net, history| invent(net, history, |entry| entry.end += 2 * SECOND);
     a_failed_call_is_found: "no call fails because a node drains", clients(&["any"]), async |net, history| {
         net.drain(1);
@@ -263,7 +268,7 @@ spoiled! {
             net.partition([[2]]);
             net.advance(MINUTE / 2).await;
         };
-    an_endless_drain_is_found: "nodes start and drain in time", clients(&["gossip"]), async |net, _| {
+    an_endless_drain_is_found: "nodes drain in time", clients(&["gossip"]), async |net, _| {
         net.0.timeline.borrow_mut().drain(net.now(), (1, 0));
         net.advance(11 * SECOND).await;
     };
@@ -332,6 +337,69 @@ spoiled! {
         net.stop(0);
         net.advance(5 * SECOND).await;
     };
+    a_slow_start_is_found: "a node starts slowly beside a seed that is ready", clients(&["gossip"]), async |net, _| {
+        net.0.timeline.borrow_mut().start(net.now(), (1, 1), 1);
+        net.advance(11 * SECOND).await;
+    };
+    a_restart_from_a_disk_excuses_no_message_of_a_stream: "each message of a stream has run, or was reported",
+        with_disks(clients(&["spread"])), async |net, _| {
+            for node in 1..net.len() {
+                net.roll([node], SECOND, SECOND).await;
+            }
+            // only the origin has this one
+            streams::invent(net, 0, (0, 0));
+        };
+    a_restart_excuses_no_one_way_message: "each message of a stream has run, or was reported", clients(&["tell"]), async |net, _| {
+        net.roll([1], SECOND, SECOND).await;
+        *Streams::of(net).accepted.borrow_mut().get_mut(&0).unwrap() += 1;
+    };
+    a_gap_excuses_no_rumor_that_its_origin_retains: "every member performs each rumor that is due to it", clients(&["gossip"]),
+        async |net, history| {
+            let message = format!("operation {}", history.journal.borrow().entries.len());
+            invent(net, history, |_| {});
+            hear(net, 0, &message);
+            hear(net, 1, &message);
+            report_gap(net, 2, 0);
+        };
+    an_absence_excuses_no_later_rumor: "every member performs each rumor that is due to it", clients(&["gossip"]),
+        async |net, history| {
+            net.leave(2);
+            net.advance(5 * SECOND).await;
+            net.rejoin(2);
+            net.advance(5 * SECOND).await;
+            hear(net, 0, &format!("operation {}", history.journal.borrow().entries.len()));
+            hear(net, 1, &format!("operation {}", history.journal.borrow().entries.len()));
+            invent(net, history, |_| {});
+        };
+    a_restart_excuses_no_overlap: "instances of a singleton overlap only during faults", clients(&["lead", "lead"]), async |net, _| {
+        let host = net.state::<Tenures>().lock().last().unwrap().process.0;
+        net.0.timeline.borrow_mut().set(net.now(), Fault::Down(host), true);
+        add_instance(net);
+        net.advance(SECOND).await;
+    };
+    a_short_fault_excuses_no_long_overlap: "instances of a singleton overlap only during faults", clients(&["lead", "lead"]),
+        async |net, _| {
+            net.set_loss(0.01).unwrap();
+            add_instance(net);
+            net.advance(SECOND).await;
+            net.set_loss(0.0).unwrap();
+            net.advance(MINUTE).await;
+        };
+    a_fault_excuses_no_uncounted_post: "a singleton loses no message when nodes drain or join", clients(&["lead", "post"]),
+        async |net, history| {
+            net.partition([[2]]);
+            invent(net, history, |_| {});
+        };
+    a_fault_excuses_no_call_on_an_outsider: "a call on a group runs on exactly its members", crew("census"), async |net, history| {
+        let call = history.journal.borrow().entries[0].start;
+        net.0.timeline.borrow_mut().set(call, Fault::Reset(2), true);
+        hear(net, 2, "operation 0");
+    };
+    a_tiny_bound_alone_excuses_no_old_rumor: "no member performs a rumor from before its start",
+        Scenario { bounds: [(Bounded::Clocks, 2)].into(), ..clients(&["gossip"]) }, async |net, _| {
+            net.restart(1);
+            hear(net, 1, "operation 0");
+        };
     a_lost_write_is_found: "no acknowledged write is lost", clients(&["set"]),
         async |net, history| invent(net, history, |_| {});
     an_earlier_winner_is_found: "the later write wins", clients(&["replace"]), async |net, history| {

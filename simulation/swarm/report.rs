@@ -33,6 +33,10 @@ pub struct Report {
     pub told: u64,
     /// For each exemption of the checks, the number of seeds in which it has applied.
     pub exemptions: BTreeMap<String, u64>,
+    /// For each kind of delay that the manual does not rule out, the seeds in which it has occurred.
+    pub delays: BTreeMap<String, Vec<u64>>,
+    /// For each check that has failed, the seeds in which it has.
+    pub failed_checks: BTreeMap<String, Vec<u64>>,
     /// The number of seeds that failed.
     pub failed: usize,
     /// The seeds that failed.
@@ -76,6 +80,8 @@ impl Report {
         for name in tried.iter().flat_map(|(_, outcome)| &outcome.exemptions) {
             *exemptions.entry(name.clone()).or_default() += 1;
         }
+        let delays = seeds_by_check(&tried, |outcome| &outcome.delays);
+        let failed_checks = seeds_by_check(&tried, |outcome| &outcome.violations);
         let failed: Vec<_> = tried.into_iter().filter(|(_, outcome)| !outcome.violations.is_empty()).collect();
         let failures: Vec<u64> = failed.iter().map(|(scenario, _)| scenario.seed).collect();
         let shown = failed.into_iter().take(MAX_SHOWN).map(|(scenario, outcome)| shrink(scenario, outcome.violations));
@@ -85,12 +91,27 @@ impl Report {
             checked,
             told,
             exemptions,
+            delays,
+            failed_checks,
             failed: failures.len(),
             failures,
             shown: shown.collect::<Result<_, _>>()?,
             wall_seconds: wall.as_secs_f64(),
         })
     }
+}
+
+fn seeds_by_check(
+    tried: &[(Scenario, Outcome)],
+    findings: fn(&Outcome) -> &Vec<Violation>,
+) -> BTreeMap<String, Vec<u64>> {
+    let mut seeds = BTreeMap::<String, Vec<u64>>::new();
+    for (scenario, outcome) in tried {
+        for check in BTreeSet::from_iter(findings(outcome).iter().map(|found| found.check)) {
+            seeds.entry(check.to_owned()).or_default().push(scenario.seed);
+        }
+    }
+    seeds
 }
 
 /// A scenario that failed.

@@ -5,6 +5,7 @@
 use std::{
     cell::{Cell, RefCell},
     collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
     time::Duration,
 };
 
@@ -44,13 +45,16 @@ const HOUR: u64 = 3_600_000;
 /// How long the liar waits for an answer.
 const TIMEOUT: Duration = Duration::from_millis(500);
 
+/// The time within which a node has refuted a lie about it, or its members have asked it about a forged rumor. A guess.
+const EXPOSED_WITHIN: Duration = Duration::from_secs(20);
+
 /// The nodes that were said to have left while they were down, each with the life that could not deny it.
 #[derive(Default)]
 struct FalseFarewells(RefCell<BTreeSet<(usize, u32)>>);
 
-/// When the first lie about each node was told.
+/// When the first and the last lie about each node were told.
 #[derive(Default)]
-struct Victims(RefCell<BTreeMap<usize, Duration>>);
+struct Victims(RefCell<BTreeMap<usize, RangeInclusive<Duration>>>);
 
 /// How many rumors were made up in the group of the nodes.
 #[derive(Default)]
@@ -61,9 +65,11 @@ pub(crate) fn forged_rumors(net: &Net) -> usize {
     net.state::<Forgeries>().0.get()
 }
 
-/// Returns whether a member had lied about a node by some time.
-pub(crate) fn was_lied_about(net: &Net, node: usize, by: Duration) -> bool {
-    net.state::<Victims>().0.borrow().get(&node).is_some_and(|first| *first <= by)
+/// Returns whether a lie about a node can have spoiled a rumor that the node has started at the beginning of a time, by its end.
+pub(crate) fn was_lied_about(net: &Net, node: usize, time: RangeInclusive<Duration>) -> bool {
+    let victims = net.state::<Victims>();
+    let victims = victims.0.borrow();
+    victims.get(&node).is_some_and(|lies| lies.start() <= time.end() && *time.start() <= *lies.end() + EXPOSED_WITHIN)
 }
 
 /// Returns whether a node was said to have left while it was down, and has started again without its state. To those who heard that, it
@@ -84,9 +90,15 @@ pub(crate) fn lie(net: &Net, liar: usize, seed: u64) {
                 return;
             }
             let about = (liar + rng.random_range(1..net.len())) % net.len();
-            net.state::<Victims>().0.borrow_mut().entry(about).or_insert(net.now());
             let body = body(&net, liar, about, &mut rng);
             let (from, stated) = sender(&net, liar, about, &mut rng);
+            // members that the liar makes up in its own name concern no other node
+            if !matches!(body, Body::Sync(_)) || from != net.addr(liar) {
+                let victims = net.state::<Victims>();
+                let mut victims = victims.0.borrow_mut();
+                let first = victims.get(&about).map_or(net.now(), |lies| *lies.start());
+                victims.insert(about, first..=net.now());
+            }
             let request: Outgoing = peer::Request { from: Some(Member::from(from)), stated, body }.into();
             let listeners = rng.random_range(1..=net.len());
             for to in index::sample(&mut rng, net.len(), listeners).into_iter().filter(|to| *to != liar) {

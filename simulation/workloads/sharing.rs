@@ -83,8 +83,10 @@ pub(crate) struct Ledger {
     pub added: Vec<Process>,
     /// The number of writes that were begun, which is also the value of the last one.
     pub writes: u32,
-    /// When writes have returned.
-    pub written: Vec<Instant>,
+    /// The node of each.
+    pub writers: Vec<usize>,
+    /// When writes have returned, and on which node.
+    pub written: Vec<(Instant, usize)>,
     /// The tasks that have yet to end, except those of subscribers.
     tasks: Vec<JoinHandle<()>>,
 }
@@ -181,19 +183,21 @@ pub(crate) async fn act(
             let map = group.map::<String, u32>("map");
             let value = ledger.borrow().writes + 1;
             ledger.borrow_mut().writes = value;
+            ledger.borrow_mut().writers.push(process.0);
             let read = map.get(name.as_str())?;
             match what {
                 Share::Set => map.set(name, value).await?,
                 _ => map.remove(name).await?,
             }
-            ledger.borrow_mut().written.push(Instant::now());
+            ledger.borrow_mut().written.push((Instant::now(), process.0));
             ledger.borrow_mut().replaced.extend(read.map(|read| (process, read)));
         }
         Share::Add => {
             ledger.borrow_mut().writes += 1;
+            ledger.borrow_mut().writers.push(process.0);
             ledger.borrow_mut().additions += 1;
             group.counter("counter").add(1).await?;
-            ledger.borrow_mut().written.push(Instant::now());
+            ledger.borrow_mut().written.push((Instant::now(), process.0));
             ledger.borrow_mut().added.push(process);
         }
         Share::Unsubscribe | Share::Untrack => {}

@@ -3,6 +3,7 @@
 use std::{
     cell::RefCell,
     collections::{BTreeMap, BTreeSet},
+    ops::{Range, RangeInclusive},
     rc::Rc,
     time::Duration,
 };
@@ -36,6 +37,8 @@ struct Piece {
 #[derive(Default)]
 pub(crate) struct Streams {
     pub accepted: RefCell<BTreeMap<usize, u32>>,
+    /// When each message of a stream was accepted.
+    accepted_at: RefCell<BTreeMap<usize, Vec<Duration>>>,
     /// Those whose loops have not ended.
     pub running: RefCell<BTreeSet<usize>>,
     performed: RefCell<BTreeMap<(usize, Process), Tally>>,
@@ -45,15 +48,13 @@ pub(crate) struct Streams {
     pub throttled: RefCell<BTreeMap<Process, (Duration, Duration)>>,
     /// The processes whose actors stop at their next message, or have stopped.
     pub quitting: RefCell<BTreeSet<Process>>,
-    /// The first message that ran twice or after a later one.
-    pub disorder: RefCell<Option<String>>,
 }
 
 /// What a process has performed of a stream.
-#[derive(Clone, Copy, Default)]
+#[derive(Default)]
 struct Tally {
-    count: u32,
-    last: u32,
+    /// The messages, in the order in which they have run.
+    stretches: Vec<Range<u32>>,
     last_at: Duration,
 }
 
@@ -62,16 +63,21 @@ impl Streams {
         net.state()
     }
 
-    /// Returns how many of the accepted messages of a stream a process has not performed.
-    pub(crate) fn lacking(&self, stream: usize, process: Process) -> u32 {
-        let performed = self.performed.borrow().get(&(stream, process)).map_or(0, |tally| tally.count);
-        self.accepted.borrow().get(&stream).map_or(0, |accepted| accepted.saturating_sub(performed))
+    /// Returns how many messages of a stream were accepted.
+    pub(crate) fn length(&self, stream: usize) -> u32 {
+        self.accepted.borrow().get(&stream).copied().unwrap_or(0)
     }
 
-    /// Returns how many accepted messages of a stream follow the last one that a process has performed.
-    pub(crate) fn after_last(&self, stream: usize, process: Process) -> u32 {
-        let reached = self.performed.borrow().get(&(stream, process)).map_or(0, |tally| tally.last + 1);
-        self.accepted.borrow().get(&stream).map_or(0, |accepted| accepted.saturating_sub(reached))
+    /// Returns how many messages of a stream were accepted by some time.
+    pub(crate) fn accepted_by(&self, stream: usize, time: Duration) -> u32 {
+        self.accepted_at.borrow().get(&stream).map_or(0, |times| times.partition_point(|at| *at <= time) as u32)
+    }
+
+    /// Returns the messages of a stream that a node has performed in some of its lives, in the order in which they have run.
+    pub(crate) fn performed(&self, stream: usize, node: usize, lives: RangeInclusive<u32>) -> Vec<Range<u32>> {
+        let performed = self.performed.borrow();
+        let tallies = performed.range((stream, (node, *lives.start()))..=(stream, (node, *lives.end())));
+        tallies.flat_map(|(_, tally)| tally.stretches.iter().cloned()).collect()
     }
 
     /// Returns until when some actor is slow.
@@ -103,16 +109,12 @@ impl Handler<Piece> for Sink {
         let Sink(streams, process) = &*self;
         let now = Moment::elapsed();
         let mut performed = streams.performed.borrow_mut();
-        let Tally { count, last, last_at } = performed.entry((stream, *process)).or_default();
-        if *count > 0 && index <= *last {
-            let what = || {
-                format!("node {} has performed message {index} of operation {stream} after message {last}", process.0)
-            };
-            streams.disorder.borrow_mut().get_or_insert_with(what);
+        let tally = performed.entry((stream, *process)).or_default();
+        match tally.stretches.last_mut() {
+            Some(last) if last.end == index => last.end += 1,
+            _ => tally.stretches.push(index..index + 1),
         }
-        *count += 1;
-        *last = index;
-        *last_at = now;
+        tally.last_at = now;
         let mut first_performed = streams.first_performed.borrow_mut();
         let times = first_performed.entry(stream).or_default();
         if times.len() <= index as usize {
@@ -159,10 +161,20 @@ pub(crate) async fn send(
                 None => all.spread(piece).await?,
             }
             streams.accepted.borrow_mut().insert(stream, index + 1);
+            streams.accepted_at.borrow_mut().entry(stream).or_default().push(net.now());
         }
         Ok(())
     };
     let result = sending.await;
     streams.running.borrow_mut().remove(&stream);
     result
+}
+
+/// Records that a stream had one more message, which only one process has performed.
+#[cfg(test)]
+pub(crate) fn invent(net: &Net, stream: usize, process: Process) {
+    let streams = Streams::of(net);
+    let index = streams.length(stream);
+    streams.accepted.borrow_mut().insert(stream, index + 1);
+    streams.performed.borrow_mut().entry((stream, process)).or_default().stretches.push(index..index + 1);
 }

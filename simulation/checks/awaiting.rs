@@ -1,0 +1,54 @@
+//! When the manual lets a gap take as long as rumors are retained. The run then goes on until it has come.
+
+use std::time::Duration;
+
+use super::history::{History, Told};
+use crate::{Net, Overlay, edits::chronicle::Chronicle, machine::slot::NodeState};
+
+/// Nodes survey the positions of origins once per retention age, and not more often than this.
+const MIN_SURVEY_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Returns for how long beyond the usual time a member may wait for a rumor, until it reports a gap.
+pub(crate) fn time_for_gaps(net: &Net, history: &History, overlay: Overlay) -> Duration {
+    let is_awaited =
+        may_need_survey(history) || waits_for_told(net, history, overlay) || waits_for_client(net, history);
+    if is_awaited { net.0.settings.retained_age.max(MIN_SURVEY_INTERVAL) } else { Duration::ZERO }
+}
+
+/// Whether a member can lack the last rumors of an origin without having been away. Only its next survey shows them.
+fn may_need_survey(history: &History) -> bool {
+    history.retained.is_some() && !history.told.is_empty()
+}
+
+/// Whether rumors may wait for one that was lost with its origin. On an overlay, most nodes lack the address of the origin, and cannot
+/// tell that it has ended. All nodes wait for a member that is gone and may hold the rumor, and for an origin that has vanished without a
+/// verdict.
+fn waits_for_told(net: &Net, history: &History, overlay: Overlay) -> bool {
+    // a disk keeps only the ids of the rumors that were performed
+    let is_held = |told: &Told| {
+        (0..net.len()).filter(|node| net.lives(*node)).any(|node| {
+            net.heard(node).iter().any(|heard| heard.life == net.life(node) && *heard.message == *told.message)
+        })
+    };
+    let has_ended = |told: &&Told| !net.lives(told.node) || net.life(told.node) != told.life;
+    // a write to a shared value is a rumor, too, and nobody records who has it
+    let has_writes = history.ledger.borrow().writes > 0;
+    history.told.iter().filter(has_ended).any(|told| {
+        let has_vanished = !history.watched && net.0.network.state(told.node) == NodeState::Vanished;
+        let another_is_dead = (0..net.len()).any(|node| node != told.node && !net.lives(node));
+        (has_writes || !is_held(told)) && (has_vanished || overlay != Overlay::Clique || another_is_dead)
+    })
+}
+
+/// Whether the origin of a client's rumor has ended, and a node that was killed and stays away may hold that rumor.
+fn waits_for_client(net: &Net, history: &History) -> bool {
+    let timeline = net.timeline();
+    let journal = history.journal.borrow();
+    let mut rumors = journal.entries.iter().filter(|entry| entry.what.is_rumor() || entry.what.is_spread());
+    let has_lost_origin = rumors.any(|entry| {
+        timeline.lives[&entry.process].ended < Duration::MAX || history.edited.contains(entry.group.as_str())
+    });
+    let chronicle = net.state::<Chronicle>();
+    has_lost_origin
+        && (0..net.len()).any(|node| !net.lives(node) && chronicle.has_crashed(node, Duration::ZERO..net.now()))
+}

@@ -1,0 +1,191 @@
+//! The check that a gap counts exactly the rumors that its node has missed, except where the manual calls the count an upper bound.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    future::ready,
+    time::Duration,
+};
+
+use chinwag_protocol::{assumptions::Record, bounds::Bounded, call::DEFAULT_DEADLINE};
+
+use super::{assumptions::has_overflowed, future::CheckFuture, reports::use_up, stays::Stays, streams::lacking};
+use crate::{
+    Net,
+    checks::{
+        exemptions::Exemption,
+        history::History,
+        timeline::{Fault, MOMENT, ReportedGap},
+    },
+    edits::chronicle::Chronicle,
+    workloads::{clients::Operation, handlers::Sending, lies::was_lied_about, streams::Streams},
+};
+
+/// Of how many of its rumors an origin remembers the exact time, unless that is bounded further.
+const DATED_RUMORS: usize = 1_024;
+
+/// The messages of one origin, as they concern one node.
+#[derive(Clone, Copy, Default)]
+struct Counts {
+    /// Those that the node may have missed during its stay.
+    missed: u64,
+    /// Those that it has not performed, and is not owed.
+    earlier: u64,
+    performed: u64,
+}
+
+impl Counts {
+    fn add(&mut self, is_performed: bool, is_due: bool) {
+        match (is_performed, is_due) {
+            (true, _) => self.performed += 1,
+            (false, true) => self.missed += 1,
+            (false, false) => self.earlier += 1,
+        }
+    }
+
+    const fn total(self) -> u64 {
+        self.missed + self.earlier + self.performed
+    }
+}
+
+/// How many messages a node has reported as gaps in its present life.
+pub(super) fn reported_gaps(net: &Net, node: usize) -> u64 {
+    net.node(node).message_failures().iter().filter(|of| of.reason == "gap").map(|of| of.count).sum()
+}
+
+/// Finds a node that has reported more missed rumors than it has missed of those that were due to it. None is due that had started before
+/// the first life that the node remembers. A node that performs a rumor after its gap fails this check, too.
+pub(super) fn false_gaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
+    let mut reporting = (0..net.len()).filter(|node| net.is_up(*node) && reported_gaps(net, *node) > 0);
+    Box::pin(ready(
+        reporting.find_map(|node| GapAudit { net, history, node, began: net.remembers_since(node) }.check().err()),
+    ))
+}
+
+/// The gaps of the present life of a node.
+struct GapAudit<'a> {
+    net: &'a Net,
+    history: &'a History,
+    node: usize,
+    /// When the first life began that the node remembers.
+    began: Duration,
+}
+
+impl GapAudit<'_> {
+    fn check(&self) -> Result<(), String> {
+        let GapAudit { net, node, .. } = *self;
+        let counts = self.count_by_origin();
+        let process = (node, net.life(node));
+        let gaps = Vec::from_iter(net.timeline().gaps.iter().filter(|gap| gap.process == process).cloned());
+        for (origin, counts) in &counts {
+            let own = Vec::from_iter(gaps.iter().filter(|gap| gap.origin == net.addr(*origin).nid()));
+            let reported = own.iter().map(|gap| gap.missed).sum();
+            self.check_count(reported, &[(*origin, *counts)], &own)
+                .map_err(|what| format!("{what} of node {origin}"))?;
+        }
+        // the timeline does not follow every node, so only this count is complete
+        self.check_count(reported_gaps(net, node), &Vec::from_iter(counts), &Vec::from_iter(&gaps))
+    }
+
+    /// Checks what the node has reported of some origins.
+    fn check_count(&self, reported: u64, origins: &[(usize, Counts)], gaps: &[&ReportedGap]) -> Result<(), String> {
+        let GapAudit { net, history, node, began } = *self;
+        let missed: u64 = origins.iter().map(|(_, counts)| counts.missed).sum();
+        let mut excess = reported.saturating_sub(missed);
+        let last = gaps.last().map_or(net.now(), |gap| gap.at);
+        for &(origin, counts) in origins {
+            if excess == 0 {
+                break;
+            }
+            let mut earlier = counts.earlier;
+            let is_undated = self.is_undated(origin, counts, gaps);
+            history.exempts(Exemption::UndatedRumor, is_undated && use_up(&mut earlier, &mut excess));
+            let has_jumped = net.timeline().was_set_forward(node, began);
+            history.exempts(Exemption::ClockWasSetForward, has_jumped && use_up(&mut earlier, &mut excess));
+            let mut others = earlier + counts.performed;
+            let is_victim = origin != node && was_lied_about(net, origin, began..=last);
+            history.exempts(Exemption::MemberLies, is_victim && use_up(&mut others, &mut excess));
+            let is_full = has_overflowed(net, node, &[Record::Origins, Record::DeletedGroups], last);
+            history.exempts(Exemption::RecordIsFull, is_full && use_up(&mut others, &mut excess));
+        }
+        if excess > 0 {
+            return Err(format!("node {node} has reported a gap of {reported} rumors, and has missed {missed}"));
+        }
+        Ok(())
+    }
+
+    /// Whether an origin may not have told this node which of its rumors precede the stay.
+    fn is_undated(&self, origin: usize, counts: Counts, gaps: &[&ReportedGap]) -> bool {
+        let GapAudit { net, history, node, began } = *self;
+        let timeline = net.timeline();
+        if !timeline.lives.contains_key(&(node, net.life(node))) {
+            return net.state::<Chronicle>().has_ended(origin, began);
+        }
+        let has_sent_many = counts.total() > net.0.settings.bounds.or(Bounded::Milestones, DATED_RUMORS) as u64;
+        gaps.iter().filter(|gap| gap.origin == net.addr(origin).nid()).any(|gap| {
+            let stay = began..=gap.at;
+            let mut lives = timeline.lives.range((origin, 0)..=(origin, u32::MAX));
+            let has_ended = lives.any(|(_, life)| life.stopping.min(life.ended) <= gap.at && life.ended >= began);
+            let ends = [node, origin];
+            let is_out_of_reach = timeline
+                .faults_among(&ends, gap.at.saturating_sub(DEFAULT_DEADLINE), gap.at)
+                .any(|span| !span.fault.is_absence_of(node) && !matches!(span.fault, Fault::Clock(_) | Fault::NoSeed));
+            // an origin that drops its view of a group keeps only the date of its last rumor
+            let has_lost_group = !Stays::of(net, history, &gap.group).is_member(origin, &stay);
+            has_sent_many || has_ended || is_out_of_reach || has_lost_group
+        })
+    }
+
+    fn count_by_origin(&self) -> BTreeMap<usize, Counts> {
+        let GapAudit { net, history, node, began } = *self;
+        let heard = net.heard(node).into_iter().filter(|heard| heard.life >= net.remembers(node));
+        let heard = BTreeSet::from_iter(heard.map(|heard| heard.message));
+        let has_started_since =
+            |message: &str| net.reach(message).curve.first().is_none_or(|(first, _)| *first >= began);
+        let mut all = BTreeMap::<usize, Counts>::new();
+        let told = history.told.iter().map(|told| (told.node, told.message.clone()));
+        for (origin, message) in told.chain(history.canaries.borrow().iter().cloned()) {
+            all.entry(origin).or_default().add(heard.contains(message.as_str()), has_started_since(&message));
+        }
+        // nobody records who has these
+        let is_performed = false;
+        for sent in history.sent.iter().filter(|sent| sent.how == Sending::Gossip) {
+            all.entry(sent.told.node).or_default().add(is_performed, sent.told.at + DEFAULT_DEADLINE >= began);
+        }
+        // a write to a shared value is a rumor, too
+        let ledger = history.ledger.borrow();
+        for writer in &ledger.writers {
+            all.entry(*writer).or_default().missed += 1;
+        }
+        for (_, writer) in ledger.written.iter().filter(|(at, _)| *at - net.0.network.started < began) {
+            let counts = all.entry(*writer).or_default();
+            counts.missed -= 1;
+            counts.earlier += 1;
+        }
+        let stays = Stays::of_clients(net, history);
+        for entry in &history.journal.borrow().entries {
+            let counts = all.entry(entry.process.0).or_default();
+            if entry.what.is_spread() {
+                let streams = Streams::of(net);
+                // `spread` only queues a message, so the last ones can start long after their loop has ended
+                let first_due = streams.started_before(entry.number, began);
+                let mut unperformed = 0;
+                for stretch in lacking(net, entry, node, net.remembers(node)..=net.life(node)) {
+                    let earlier = first_due.clamp(stretch.start, stretch.end) - stretch.start;
+                    counts.earlier += u64::from(earlier);
+                    counts.missed += u64::from(stretch.end - stretch.start - earlier);
+                    unperformed += stretch.end - stretch.start;
+                }
+                counts.performed += u64::from(streams.length(entry.number) - unperformed);
+            } else if entry.what.is_rumor() || entry.what.is_write() {
+                let message = entry.message();
+                let sending = entry.start..=entry.end.saturating_add(MOMENT + history.trips());
+                let is_due = entry.what == Operation::Replay
+                    || entry.end >= began
+                        && (entry.what.is_write() || has_started_since(&message))
+                        && !stays[&entry.group].was_outside(node, &sending);
+                counts.add(heard.contains(message.as_str()), is_due);
+            }
+        }
+        all
+    }
+}
