@@ -114,10 +114,6 @@ pub(crate) enum Exemption {
     ///
     /// `docs/semantics.md`: "the wait also ends when the origin restarts and sends a rumor"
     HolderWasOutOfReach,
-    /// The same, because the receiver has left the group while the rumor waited.
-    ///
-    /// `docs/semantics.md`: "reports a gap for those that follow a missing rumor with `replay`"
-    StayHasEnded,
     /// The run has gone on for up to the retention age, until the gap had come.
     ///
     /// `docs/semantics.md`: "It takes longer if the rumors are younger than the retention age"
@@ -230,10 +226,6 @@ pub(crate) enum Exemption {
     ///
     /// `docs/values.md`: "can win over later writes for up to two hours"
     WrongClock,
-    /// A wrong clock has begun the survivor's term, or a higher one.
-    ///
-    /// `docs/semantics.md`: "a singleton's term can decrease"
-    TermOfWrongClock,
     /// The subscriber has had no message of a publisher that is cut off from it.
     ///
     /// `docs/topics.md`: "One loss has no gap"

@@ -33,9 +33,6 @@ pub(super) fn excuse_of_gap(
     if may_be_dropped(net, history, entry, gap.at) {
         return Ok(Exemption::WithinGap);
     }
-    if !stays.is_member(node, &time) {
-        return Ok(Exemption::StayHasEnded);
-    }
     let mut holders = holders(net, entry, gap);
     holders.retain(|holder| stays.is_member(holder.0, &time));
     if holders.is_empty() {

@@ -73,7 +73,7 @@ fn apart_until(net: &Net, history: &History, earlier: &Tenure, later: &Tenure) -
 /// One instance remains. Its term is above those of the processes that run or have handed over.
 pub(super) fn wrong_survivors<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     let timeline = net.timeline();
-    Box::pin(ready(find_higher_term(net, history, |tenure| {
+    Box::pin(ready(find_higher_term(net, |tenure| {
         let is_known =
             timeline.lives[&tenure.process].ended == Duration::MAX || timeline.has_only_drains(tenure.from, net.now());
         !history.exempts(Exemption::TermEndedWithItsNode, !is_known)
@@ -81,27 +81,15 @@ pub(super) fn wrong_survivors<'a>(net: &'a Net, history: &'a History) -> CheckFu
 }
 
 /// The instance that remains has the highest term that any has had, so a database that refuses lower terms accepts it.
-pub(super) fn fallen_terms<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
-    Box::pin(ready(find_higher_term(net, history, |_| true)))
+pub(super) fn fallen_terms<'a>(net: &'a Net, _: &'a History) -> CheckFuture<'a> {
+    Box::pin(ready(find_higher_term(net, |_| true)))
 }
 
-fn find_higher_term(net: &Net, history: &History, counts: impl Fn(&Tenure) -> bool) -> Option<String> {
+fn find_higher_term(net: &Net, counts: impl Fn(&Tenure) -> bool) -> Option<String> {
     let tenures = tenures(net);
     let running = Vec::from_iter(tenures.iter().filter(|tenure| tenure.to == Duration::MAX));
     let [survivor] = running[..] else { return Some(format!("the running instances are {running:?}")) };
-    let timeline = net.timeline();
-    let had_wrong_clock = |tenure: &Tenure| {
-        let started = timeline.lives[&tenure.process].started;
-        timeline.faults(started, tenure.from).any(|span| span.fault == Fault::Clock(tenure.process.0))
-    };
-    let higher = tenures.iter().filter(|tenure| tenure.term > survivor.term && counts(tenure)).find(|higher| {
-        // a term passes its error on to its successors
-        let is_misdated = had_wrong_clock(survivor)
-            || tenures
-                .iter()
-                .any(|other| other.term > survivor.term && other.from <= higher.from && had_wrong_clock(other));
-        !history.exempts(Exemption::TermOfWrongClock, is_misdated)
-    })?;
+    let higher = tenures.iter().find(|tenure| tenure.term > survivor.term && counts(tenure))?;
     Some(format!("{survivor:?} remains, with a lower term than {higher:?}"))
 }
 
