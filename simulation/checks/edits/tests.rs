@@ -79,7 +79,8 @@ fn a_rumor_that_misses_a_member_or_reaches_a_removed_node_is_found() {
         net.advance(OBSERVING).await;
         let founders = Founders { total: 3, formed: 3, seeds: vec![0] };
         let replay = Replay::of(GROUP, &founders, &[(net.now(), confirmed(net.now(), REMOVAL, &[0, 1, 2]))]);
-        let mut survey = Survey { net: &net, group: GROUP, replay, views: BTreeMap::new() };
+        let history = History::new(3, &[], true, BTreeSet::new());
+        let mut survey = Survey { net: &net, history: &history, group: GROUP, replay, views: BTreeMap::new() };
         survey.check_views().await.unwrap_err();
         for (message, expected) in
             [("sent", "node 2 was removed, and has performed"), ("unsent", "node 0 has not performed")]
