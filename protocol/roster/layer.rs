@@ -216,7 +216,8 @@ impl Layer {
     /// Takes the maximum of each part. This costs as much as `other` is long, unless the base or the horizon moves.
     pub(super) fn merge(&mut self, other: Layer) {
         self.is_public |= other.is_public;
-        self.on_all = self.on_all.max(other.on_all);
+        // The hash, which earlier releases share, has only the time. Nodes would never find out that they hold different authors.
+        self.on_all = Stamp::relayed(self.on_all.time.max(other.on_all.time));
         self.local_sets.extend(other.local_sets);
         while self.local_sets.len() > MAX_LOCAL_SETS {
             self.local_sets.pop_last();

@@ -100,6 +100,13 @@ proptest! {
 }
 
 #[test]
+fn edits_on_all_of_the_same_moment_leave_no_difference_that_the_hash_hides() {
+    let on_all = |author| merged([&Layer { on_all: Stamp { time: 3, author }, ..add(Stamp::relayed(2), 0) }]);
+    assert_eq!(on_all(1).hash(), on_all(3).hash());
+    assert_eq!(on_all(1), on_all(3));
+}
+
+#[test]
 fn old_removals_are_forgotten_without_bringing_a_node_back_or_losing_one() {
     let early = merged(&[put(Stamp::relayed(1), [0, 1]), add(Stamp::relayed(2), 2), add(Stamp::relayed(2), 3)]);
     let mut layer = merged([&early, &rem(Stamp::relayed(3), 1)]);
