@@ -6,12 +6,14 @@
 //! expired or there are too many lives. An origin that has long been silent is dropped for others, and leaves a *horizon*:
 //! from then on, rumors of that age are rejected if their origin is not known.
 
+mod opaque;
 mod storing;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
+use self::opaque::OpaqueIds;
 use crate::rumor::{config::GossipConfig, message::Id, micros};
 
 /// The birth of a rumor in microseconds since this node's start. It is negative for rumors that are older than the
@@ -43,8 +45,7 @@ pub(crate) struct Seen<P> {
     /// The values are boxed, because a map of one entry has room for eleven.
     lives: BTreeMap<(P, u64), Box<Life>>,
     horizon: Birth,
-    opaque: BTreeMap<Arc<str>, Birth>,
-    opaque_by_birth: BTreeSet<(Birth, Arc<str>)>,
+    opaque: OpaqueIds,
     opaque_horizon: Birth,
     /// What has changed since it was last stored, on a node that stores what it has seen.
     changed: Option<Box<Changed<P>>>,
@@ -106,8 +107,7 @@ impl<P> Default for Seen<P> {
         Seen {
             lives: BTreeMap::new(),
             horizon: Birth::MIN,
-            opaque: BTreeMap::new(),
-            opaque_by_birth: BTreeSet::new(),
+            opaque: OpaqueIds::default(),
             opaque_horizon: Birth::MIN,
             changed: None,
             overflows: 0,
@@ -123,7 +123,7 @@ impl<P: Copy + Ord> Seen<P> {
                 Some(life) => life.contains(*sequence),
                 None => *sequence == 0 || self.superseded(*origin, *incarnation, config),
             },
-            Id::Opaque(text) => self.opaque.contains_key(text),
+            Id::Opaque(text) => self.opaque.contains(text),
         }
     }
 
@@ -142,14 +142,13 @@ impl<P: Copy + Ord> Seen<P> {
             Id::Opaque(text) => self.mark_opaque(text, born, now, config),
         };
         debug_assert!(!(was_marked && matches!(mark, Mark::New)), "a rumor is new only once");
-        debug_assert_eq!(self.opaque.len(), self.opaque_by_birth.len());
         mark
     }
 
     /// Forgets opaque ids whose rumors are so old that they are rejected.
     pub(crate) fn expire(&mut self, now: Birth, config: &GossipConfig) {
         let limit = expiry_limit(now, config);
-        while self.opaque_by_birth.first().is_some_and(|(born, _)| *born < limit) {
+        while self.opaque.earliest_birth().is_some_and(|born| born < limit) {
             self.forget_oldest_opaque();
         }
     }
@@ -170,7 +169,7 @@ impl<P: Copy + Ord> Seen<P> {
             Id::Numbered { origin, incarnation, sequence } => {
                 self.lives.get(&(*origin, *incarnation)).is_some_and(|life| life.contains(*sequence))
             }
-            Id::Opaque(text) => self.opaque.contains_key(text),
+            Id::Opaque(text) => self.opaque.contains(text),
         }
     }
 
@@ -248,7 +247,7 @@ impl<P: Copy + Ord> Seen<P> {
 
     /// Iterates over the opaque ids after one of them.
     pub(crate) fn opaque_after(&self, after: Bound<&Arc<str>>) -> impl Iterator<Item = &Arc<str>> {
-        self.opaque.range::<Arc<str>, _>((after, Bound::Unbounded)).map(|(text, _)| text)
+        self.opaque.after(after)
     }
 
     /// Marks all rumors that this node started in a former life. This ignores the bounds, because the node would
@@ -284,7 +283,7 @@ impl<P: Copy + Ord> Seen<P> {
     /// Returns about how much memory the set takes in bytes.
     pub(crate) fn bytes(&self) -> usize {
         let (lives, stretches, _) = self.size();
-        let texts: usize = self.opaque.keys().map(|text| text.len() + OPAQUE_BYTES).sum();
+        let texts: usize = self.opaque.after(Bound::Unbounded).map(|text| text.len() + OPAQUE_BYTES).sum();
         lives * LIFE_BYTES + stretches * size_of::<Stretch>() + texts
     }
 
@@ -390,14 +389,14 @@ impl<P: Copy + Ord> Seen<P> {
     }
 
     fn mark_opaque(&mut self, text: &Arc<str>, born: Birth, now: Birth, config: &GossipConfig) -> Mark {
-        if self.opaque.contains_key(text) {
+        if self.opaque.contains(text) {
             return Mark::Seen;
         }
         if self.opaque.len() >= config.opaque_ids.max(1) {
             let limit = now - 2 * micros(config.transit);
-            match self.opaque_by_birth.first() {
-                Some((oldest, _)) if *oldest < limit => {
-                    self.opaque_horizon = self.opaque_horizon.max(*oldest);
+            match self.opaque.earliest_birth() {
+                Some(oldest) if oldest < limit => {
+                    self.opaque_horizon = self.opaque_horizon.max(oldest);
                     self.overflows += 1;
                     self.note_horizons();
                     self.forget_oldest_opaque();
@@ -406,7 +405,6 @@ impl<P: Copy + Ord> Seen<P> {
             }
         }
         self.opaque.insert(text.clone(), born);
-        self.opaque_by_birth.insert((born, text.clone()));
         if let Some(changed) = &mut self.changed {
             changed.opaque.insert(text.clone(), Some(born));
         }
@@ -414,11 +412,10 @@ impl<P: Copy + Ord> Seen<P> {
     }
 
     fn forget_oldest_opaque(&mut self) {
-        if let Some((_, text)) = self.opaque_by_birth.pop_first() {
-            self.opaque.remove(&text);
-            if let Some(changed) = &mut self.changed {
-                changed.opaque.insert(text, None);
-            }
+        if let Some(text) = self.opaque.pop_oldest()
+            && let Some(changed) = &mut self.changed
+        {
+            changed.opaque.insert(text, None);
         }
     }
 }

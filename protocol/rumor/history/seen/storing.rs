@@ -50,7 +50,7 @@ impl<P: Copy + Ord> Seen<P> {
         let Some(former) = changed.postponed.remove(id) else { return };
         match id {
             Id::Numbered { origin, incarnation, .. } => self.note_life((*origin, *incarnation)),
-            Id::Opaque(text) => drop(changed.opaque.insert(text.clone(), self.opaque.get(text).copied())),
+            Id::Opaque(text) => drop(changed.opaque.insert(text.clone(), self.opaque.birth(text))),
         }
         if let Some(former) = &former {
             self.reserve(former);
@@ -115,15 +115,8 @@ impl<P: Copy + Ord> Seen<P> {
                 self.lives.insert((origin, incarnation), Box::new(Life::restored(seen, since)));
             }
             SeenChange::Life { origin, incarnation, seen: None } => drop(self.lives.remove(&(origin, incarnation))),
-            SeenChange::Opaque { id, born } => {
-                if let Some(before) = self.opaque.remove(&id) {
-                    self.opaque_by_birth.remove(&(before, id.clone()));
-                }
-                if born.is_some() {
-                    self.opaque.insert(id.clone(), 0);
-                    self.opaque_by_birth.insert((0, id));
-                }
-            }
+            SeenChange::Opaque { id, born: Some(_) } => self.opaque.insert(id, 0),
+            SeenChange::Opaque { id, born: None } => self.opaque.remove(&id),
             SeenChange::Horizons { numbered, opaque } => {
                 self.horizon = self.horizon.max(restored(numbered, since));
                 self.opaque_horizon = self.opaque_horizon.max(restored(opaque, since));
