@@ -26,6 +26,7 @@ use chinwag_actors::{
     transport::Transport,
 };
 use chinwag_protocol::{
+    assumptions::Record,
     bounds::{Bounded, Bounds},
     call::{CallError, ErrorKind, GroupReply, IntoArguments, Remote},
     group::{Group, GroupConfig, Sharing},
@@ -38,7 +39,6 @@ use futures_util::{FutureExt as _, future::LocalBoxFuture};
 use tokio::time::{sleep, timeout};
 
 use super::{
-    checks::assumptions::Assumptions,
     checks::timeline::{Fault, Losses, Timeline},
     disk::{Contents, DiskWrites},
     edits::chronicle::{Chronicle, Occurrence},
@@ -50,6 +50,7 @@ use super::{
     },
     network::{Network, NodeTransport, Watched, address::address, transport::RealisticTransport},
     records::{
+        assumptions::Assumptions,
         recorder::{Counts, Delivery, Reach, Recorder},
         recording::Recording,
     },
@@ -130,7 +131,9 @@ impl Overrides {
             settings.most_direct = width;
             settings.tree_width = width;
         }
-        settings.bounds = self.bounds;
+        if self.bounds != Bounds::default() {
+            settings.bounds = self.bounds;
+        }
         if let Some(gone) = self.bounds.get(Bounded::GoneMembers) {
             settings.membership.detection.remembered = gone.into();
         }
@@ -241,9 +244,30 @@ impl Net {
         net
     }
 
+    /// Reads which records of a node have overflowed, if it runs.
+    pub(crate) fn read_overflows(&self, node: usize) {
+        if !self.lives(node) {
+            return;
+        }
+        let mut records = Vec::new();
+        self.node(node).visit_load(&mut |name, _| {
+            records.extend(Record::ALL.into_iter().find(|record| record.load_entry() == name));
+        });
+        self.state::<Assumptions>().note_look(self.now(), (node, self.life(node)), records);
+    }
+
+    /// Does that for all nodes, unless it was just done.
+    pub(crate) fn read_overflows_at_times(&self) {
+        if self.state::<Assumptions>().begins_look(self.now()) {
+            for node in 0..self.len() {
+                self.read_overflows(node);
+            }
+        }
+    }
+
     fn end(&self, index: usize, state: NodeState) {
         let (life, has_stopped) = self.slot(index, |slot| (slot.life, slot.has_stopped));
-        Assumptions::look_at(self, index);
+        self.read_overflows(index);
         self.0.timeline.borrow_mut().end(self.now(), (index, life), !has_stopped);
         if index >= self.0.seeded || self.is_missing(index) {
             self.0.timeline.borrow_mut().retire(self.now(), index, !has_stopped);

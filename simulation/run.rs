@@ -18,7 +18,6 @@ use super::{
     Net, Simulation, SimulationError, Tracing,
     checks::{
         self, CLIENTS, CheckResults, PADDING, Property, READY, SEEDED, SEEDED_WITHIN, TRUE_GAPS, Violation,
-        assumptions::Assumptions,
         awaiting::time_for_gaps,
         exemptions::Exemption,
         history::{History, Sent, Told},
@@ -299,7 +298,7 @@ impl Scenario {
             if let Action::Join { node, .. } = event.what {
                 history.will_join(net, node).await;
             }
-            Assumptions::look_at_times(net);
+            net.read_overflows_at_times();
             tasks.extend(perform(&event.what, net, history, application));
             // a test has hundreds of actions
             if !application.is_tested || !matches!(event.what, Action::Act { .. }) {

@@ -81,6 +81,12 @@ pub(super) fn holds(outcome: &Outcome) -> String {
     if let Some(after) = outcome.healed_after {
         text += &format!(", {:.1} s after the network healed", after.as_secs_f64());
     }
+    if !outcome.exemptions.is_empty() {
+        text += &format!("\nexemptions that the checks have applied: {}", outcome.exemptions.join(", "));
+    }
+    if !outcome.delays.is_empty() {
+        text += &format!("\ndelays, which are no failures:\n{}", violations(&outcome.delays));
+    }
     text
 }
 

@@ -164,11 +164,11 @@ pub(crate) enum Exemption {
     PushWasUnderWay,
     /// The newcomer's clocks disagree on the length of its stay, because its time of day has jumped.
     ///
-    /// `docs/semantics.md`: "its clock was set forward"
+    /// `docs/semantics.md`: "clock was set forward"
     ClockWasSetForward,
     /// The node has read its disk after the scenario had moved its clock.
     ///
-    /// `docs/semantics.md`: "Its clock was set back while it was down"
+    /// `docs/semantics.md`: "clock was set back while the node was down"
     ClockWasSetBack,
     /// The node has counted an overflow of the record concerned.
     ///

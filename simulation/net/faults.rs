@@ -6,13 +6,13 @@ use chinwag_protocol::identity::Gid;
 
 use super::Net;
 use crate::{
-    checks::assumptions::Assumptions,
     checks::timeline::Fault,
     edits::chronicle::Occurrence,
     error::{SimulationError, check_share},
     latency::Latency,
     machine::slot::NodeState,
     network::Conditions,
+    records::assumptions::Assumptions,
     skew::Skew,
 };
 
@@ -183,7 +183,7 @@ impl Net {
         let skew = skew.checked(self.len())?;
         self.0.network.event(format_args!("clock {} {} {}", skew.node, skew.rate, skew.offset));
         self.0.clocks.borrow_mut().insert(skew.node, skew);
-        Assumptions::note_clock_move(self, skew.node);
+        self.state::<Assumptions>().note_clock_move(self.now(), skew.node);
         Ok(())
     }
 

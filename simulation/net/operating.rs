@@ -6,7 +6,7 @@ use tokio::time::timeout;
 
 use super::Net;
 use crate::{
-    checks::assumptions::Assumptions, checks::timeline::Fault, edits::chronicle::Occurrence, error::SimulationError,
+    checks::timeline::Fault, edits::chronicle::Occurrence, error::SimulationError, records::assumptions::Assumptions,
 };
 
 /// How long an operator waits for a node to end before killing it, and for a node to be ready before going on with the next.
@@ -100,7 +100,7 @@ impl Net {
         self.0.clocks.borrow_mut().insert(index, skew);
         self.slot(index, |slot| slot.clock.jump(offset));
         self.note_clock(index);
-        Assumptions::note_clock_move(self, index);
+        self.state::<Assumptions>().note_clock_move(self.now(), index);
         Ok(())
     }
 }

@@ -18,11 +18,7 @@ use super::{
     sharing::{self, Ledger, Share},
     singletons, streams,
 };
-use crate::{
-    checks::{assumptions::Assumptions, timeline::Process},
-    machine::runtime,
-    net::Net,
-};
+use crate::{checks::timeline::Process, machine::runtime, net::Net};
 
 /// The topic of clients.
 pub(crate) const TOPIC: &str = "news";
@@ -272,7 +268,7 @@ impl Client {
 
     async fn attempt(&self, process: Process) {
         let net = &self.net;
-        Assumptions::look_at_times(net);
+        net.read_overflows_at_times();
         let number = self.journal.borrow().entries.len();
         let entry = Entry {
             number,
