@@ -92,7 +92,7 @@ fn memory(folder: &Path) -> Memory {
     Memory::read(&durable::read(&fs::read(folder.join("state")).unwrap()).unwrap().entries).unwrap()
 }
 
-/// Reads a file of this release, and puts the members that are away where earlier releases have them.
+/// Reads a file of ef916847 or later, and puts the members that are away where earlier releases have them.
 fn memory_with_absent_members(folder: &Path) -> Memory {
     let entries = durable::read(&fs::read(folder.join("state")).unwrap()).unwrap().entries;
     let mut memory = Memory::read(&entries).unwrap();
@@ -326,7 +326,9 @@ fn a_node_continues_with_the_data_directory_of_8bf17145_and_has_its_values() {
 
 #[test]
 fn a_node_continues_with_the_data_directory_of_ef916847_and_has_its_values() {
-    continue_with_values(released("../ef916847/data"), OF_EF916847);
+    let stored = released("../ef916847/data");
+    assert_lasting_state(&memory_with_absent_members(&stored), OF_EF916847);
+    run_with_values(&stored, OF_EF916847);
 }
 
 #[test]
@@ -350,7 +352,11 @@ fn import_and_export(export: PathBuf, command: &[&str]) {
 
 fn continue_with_values(stored: PathBuf, ids: (u64, u64)) {
     assert_lasting_state(&memory(&stored), ids);
-    let mut node = Successor::start("--data-dir", &stored);
+    run_with_values(&stored, ids);
+}
+
+fn run_with_values(stored: &Path, ids: (u64, u64)) {
+    let mut node = Successor::start("--data-dir", stored);
     let flags = json!({"dark-mode": true, "größe 🦀": {"sizes": [1, 2.5, null]}});
     assert_eq!(node.call(&["town", "maps", "entries", "flags"]), flags);
     assert_eq!(node.call(&["town", "counters", "get", "visits"]), 6);
@@ -360,5 +366,5 @@ fn continue_with_values(stored: PathBuf, ids: (u64, u64)) {
     assert_lasting_state(&memory_with_absent_members(&node.folder.0), ids);
     let values =
         |folder: &Path| durable::read_values(&durable::read(&fs::read(folder.join("state")).unwrap()).unwrap().entries);
-    assert_eq!(values(&node.folder.0).unwrap(), values(&stored).unwrap());
+    assert_eq!(values(&node.folder.0).unwrap(), values(stored).unwrap());
 }
