@@ -30,8 +30,13 @@ pub const MAX_CREDIT: usize = 4 << 20;
 /// The credit of a stream that has been idle. A guess: several times the first window of TCP.
 const FIRST_CREDIT: usize = 64 << 10;
 
-/// The most batches under way. A guess: a steady trickle of single messages reaches it only beyond a thousand a second at 100 ms.
+/// The most batches under way, unless the next one is full. A guess: a steady trickle of single messages reaches it only beyond a
+/// thousand a second at 100 ms.
 const MAX_BATCHES: usize = 128;
+
+/// The most batches under way, with full ones. A sender that is woken for every few messages reaches [`MAX_BATCHES`] within milliseconds,
+/// and would then wait for a round trip with most of its credit unused. As in Nagle's algorithm (RFC 896), only small batches wait.
+const MAX_BATCHES_WITH_FULL: usize = 2 * MAX_BATCHES;
 
 /// Credit counts the bytes of this period and the last one. It has to be longer than a round trip, or the credit could not grow.
 const PERIOD: Duration = Duration::from_secs(2);
@@ -70,6 +75,16 @@ impl Ticket {
     pub const fn is_empty(self) -> bool {
         self.first == self.end
     }
+}
+
+/// What a sender knows of the size of its next batch.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BatchSize {
+    /// It may be small.
+    Any,
+    /// Waiting would not make it larger.
+    Full,
 }
 
 /// What a sender knows of a batch that has no acknowledgement.
@@ -175,15 +190,36 @@ impl<B> SendWindow<B> {
 
     /// Returns whether a batch may leave now.
     pub fn has_room(&self, now: Duration) -> bool {
+        self.has_room_for(now, BatchSize::Any)
+    }
+
+    /// Returns whether a batch of this size may leave now.
+    #[doc(hidden)]
+    pub fn has_room_for(&self, now: Duration, size: BatchSize) -> bool {
+        let most = match size {
+            BatchSize::Any => MAX_BATCHES,
+            BatchSize::Full => MAX_BATCHES_WITH_FULL,
+        };
         let has_lapsed = now.saturating_sub(self.granted_at) > 2 * PERIOD;
         let credit = if has_lapsed { self.credit.min(FIRST_CREDIT) } else { self.credit };
-        !self.is_halted && (self.sent == 0 || self.sent_bytes < credit && self.sent < MAX_BATCHES)
+        !self.is_halted && (self.sent == 0 || self.sent_bytes < credit && self.sent < most)
     }
 
     /// Returns the next batch to send, if one may leave. `fill` makes a new one, and returns it with its count of numbers and its bytes.
     /// Report the outcome to [`answered`](Self::answered) or [`failed`](Self::failed), once.
     pub fn send(&mut self, now: Duration, fill: impl FnOnce() -> Option<(B, u64, usize)>) -> Option<(Ticket, &B)> {
-        if !self.has_room(now) {
+        self.send_sized(now, BatchSize::Any, fill)
+    }
+
+    /// Does what [`send`](Self::send) does, for a sender that knows the size of its next batch.
+    #[doc(hidden)]
+    pub fn send_sized(
+        &mut self,
+        now: Duration,
+        size: BatchSize,
+        fill: impl FnOnce() -> Option<(B, u64, usize)>,
+    ) -> Option<(Ticket, &B)> {
+        if !self.has_room_for(now, size) {
             return None;
         }
         if !self.has_unsent() {

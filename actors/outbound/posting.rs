@@ -11,9 +11,9 @@ use std::time::Duration;
 use chinwag_protocol::{
     call::{Call, CallContext, CallError, Client, DEFAULT_DEADLINE, ErrorKind, Performed},
     identity::{Gid, NodeAddr},
-    link::posts::{Causes, Letter, MOST_BYTES, Post, WINDOWED, read_post_answer},
+    link::posts::{Causes, Letter, MOST_BYTES, MOST_LETTERS, Post, WINDOWED, read_post_answer},
     packed::{Packed, read_result},
-    window::{Fate, SendWindow, Ticket, WindowUpdate},
+    window::{BatchSize, Fate, SendWindow, Ticket, WindowUpdate},
 };
 use futures_util::{FutureExt as _, StreamExt as _, future::OptionFuture, stream::FuturesOrdered};
 use tokio::{sync::oneshot, time::Instant};
@@ -233,6 +233,7 @@ where
         let shares = |first: &Outgoing, next: &Outgoing| {
             if has_causes { first.context.rights == next.context.rights } else { first.is_like(next) }
         };
+        let size = queue.batch_size();
         let fill = || {
             let letters = Some(queue.take_letters(shares)).filter(|letters| !letters.is_empty())?;
             let count: usize = letters.iter().map(|outgoing| outgoing.letters.count()).sum();
@@ -256,7 +257,7 @@ where
             Next::Send(ticket, call, post.pack_before(&runs, Some(&Causes::of(contexts))))
         };
         let now = self.time.now();
-        let next = if let Some((ticket, batch)) = window.send(now, fill) {
+        let next = if let Some((ticket, batch)) = window.send_sized(now, size, fill) {
             write(ticket, &batch.letters, &batch.letters[0].context)
         } else if let Some(follow) =
             (has_causes && window.has_room(now)).then(|| self.follow(queue, id, window)).flatten()
@@ -265,9 +266,7 @@ where
         } else if let Some((ticket, waiting)) = window.ask().zip(window.batches().next()) {
             write(ticket, &[], &waiting.letters[0].context)
         } else {
-            Next::Wait(
-                (queue.items.is_empty() && !window.is_empty() && window.has_room(now)).then(|| queue.arrival_of(1)),
-            )
+            Next::Wait(next_letters(queue, window, now))
         };
         queue.stream = Some(stream);
         next
@@ -389,6 +388,18 @@ where
                 }
             }
         }
+    }
+}
+
+/// Returns what ends once a queue has the letters for a batch that its window lets leave. Returns `None` if only an answer helps.
+fn next_letters(queue: &mut Queue, window: &SendWindow<Batch>, now: Duration) -> Option<oneshot::Receiver<()>> {
+    let is_behind_other_item = !queue.items.is_empty() && queue.first_letter().is_none();
+    if window.is_empty() || is_behind_other_item {
+        None
+    } else if window.has_room(now) {
+        queue.items.is_empty().then(|| queue.arrival_of(1))
+    } else {
+        window.has_room_for(now, BatchSize::Full).then(|| queue.arrival_of(MOST_LETTERS))
     }
 }
 

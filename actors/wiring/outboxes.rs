@@ -27,7 +27,7 @@ use chinwag_protocol::{
     },
     packed::Packed,
     value::{Text, Value},
-    window::SendWindow,
+    window::{BatchSize, SendWindow},
 };
 use tokio::{sync::oneshot, time::Instant};
 
@@ -354,6 +354,11 @@ impl Queue {
         if let Item::Letter(first) = self.items.front()? { Some(first) } else { None }
     }
 
+    /// Returns whether a whole batch of letters waits.
+    pub(crate) fn batch_size(&self) -> BatchSize {
+        if self.letters < MOST_LETTERS && self.bytes < MOST_BYTES { BatchSize::Any } else { BatchSize::Full }
+    }
+
     /// Takes the letters at the front that leave together. `shares` says whether a letter may go with the first one.
     pub(crate) fn take_letters(&mut self, shares: impl Fn(&Outgoing, &Outgoing) -> bool) -> Vec<Outgoing> {
         let mut batch = Vec::<Outgoing>::new();
@@ -448,7 +453,7 @@ impl Queue {
     /// Returns a receiver that resolves once `more` further letters wait, or a whole batch does.
     pub(crate) fn arrival_of(&mut self, more: usize) -> oneshot::Receiver<()> {
         let (arrived, arriving) = oneshot::channel();
-        if self.letters < MOST_LETTERS && self.bytes < MOST_BYTES {
+        if self.batch_size() == BatchSize::Any {
             self.awaited = Some((MOST_LETTERS.min(self.letters + more), arrived));
         }
         arriving

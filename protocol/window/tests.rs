@@ -36,6 +36,15 @@ fn a_receiver_without_room_and_one_of_an_earlier_release_get_one_batch_at_a_time
     }
 }
 
+#[test]
+fn full_batches_use_the_credit_that_small_ones_leave() {
+    let mut sender = SendWindow::with_credit(TRIP, MAX_CREDIT);
+    let mut count_sent =
+        |size, bytes| std::iter::from_fn(|| sender.send_sized(TRIP, size, || Some(((), 1, bytes))).map(drop)).count();
+    assert_eq!(count_sent(BatchSize::Any, 0), MAX_BATCHES);
+    assert_eq!(count_sent(BatchSize::Full, 2 * BATCH), MAX_CREDIT / (2 * BATCH));
+}
+
 #[derive(Clone, Debug)]
 enum Event {
     Send(u64),
