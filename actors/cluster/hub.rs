@@ -101,6 +101,9 @@ impl<M: Machine> Hub<M> {
         let mut shared = locked(&self.shared);
         let result = work(&mut shared);
         let HubState { machine, readers, .. } = &mut *shared;
+        if machine.woken().is_empty() {
+            return result;
+        }
         let has_progress = machine.woken().contains(&0);
         let woken: Vec<Waker> = machine.woken().drain(..).filter_map(|id| readers.remove(&id)).collect();
         // a reader on another thread would otherwise find the lock taken

@@ -16,7 +16,7 @@ use super::{
     directory::{Directory, EntryId, Introduction, MOST_STATED_BYTES, Presence},
     feed::{Feed, PATIENCE},
     queue::{Delivery, Gap, Queues, SlowSubscriber, WhenSlow},
-    wire::{ITEM_BYTES, Item, Request, Sender},
+    wire::{ITEM_BYTES, Item, Request, Run, Sender},
 };
 use crate::{
     allowance::Allowance,
@@ -566,7 +566,7 @@ impl Topics {
             }
             self.figures.sent += topic.audience.len() as u64;
             if !topic.subscribers.is_empty() {
-                self.queues.push(now, &topic.subscribers, self.me, shared.clone());
+                self.queues.push(now, &topic.subscribers, self.me, Run::of(shared.clone()));
             }
         }
         self.published.resize(PUBLISHED_BITS / 64, 0);

@@ -7,7 +7,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::wire::ITEM_BYTES;
+use super::wire::{ITEM_BYTES, Run};
 use crate::{allowance::Allowance, identity::Nid, packed::Packed, value::Text};
 
 /// How many bytes a subscriber can be behind until publishers wait. A guess: more than it takes between two questions of a publisher.
@@ -177,10 +177,13 @@ impl Queues {
         subscribers.iter().filter_map(|id| self.queues.get(id)).all(|queue| queue.when_slow == WhenSlow::Gap)
     }
 
-    /// Gives subscribers a message, or a gap if they have no room. Returns whether publishers have to wait for one of them.
-    pub(super) fn push(&mut self, now: Duration, subscribers: &[u64], publisher: Nid, mut message: Packed) -> bool {
+    /// Gives subscribers the messages of a run, or a gap if they have no room. Returns whether publishers have to wait for one of them.
+    ///
+    /// A subscriber gets all of a run or none, so that a few messages do not keep the buffer of many in memory.
+    pub(super) fn push(&mut self, now: Duration, subscribers: &[u64], publisher: Nid, run: Run) -> bool {
         let limit = self.limit();
-        let length = message.bytes().len();
+        let count = run.count as u64;
+        let mut messages = Some(run.into_messages());
         let mut holds_up = false;
         let has_room = self.of_node.held() < self.of_node.most();
         for id in subscribers {
@@ -188,16 +191,18 @@ impl Queues {
             self.woken.extend(queue.waiting.is_empty().then_some(id));
             // a full queue still takes what was under way when its publishers began to wait
             if has_room && (queue.bytes < limit || queue.holds_up(now, limit, self.stall_time)) {
-                let share = ITEM_BYTES + length / subscribers.len();
                 // the first clone of some bytes allocates
-                let is_last = subscribers.last() == Some(id);
-                let message = if is_last { std::mem::replace(&mut message, Packed::NOTHING) } else { message.clone() };
-                queue.waiting.push_back((Delivery::Message(message), share));
-                queue.bytes = queue.bytes + ITEM_BYTES + length;
-                self.bytes += share;
+                let own = if subscribers.last() == Some(id) { messages.take() } else { messages.clone() };
+                for message in own.into_iter().flatten() {
+                    let length = message.bytes().len();
+                    let share = ITEM_BYTES + length / subscribers.len();
+                    queue.waiting.push_back((Delivery::Message(message), share));
+                    queue.bytes += ITEM_BYTES + length;
+                    self.bytes += share;
+                }
             } else {
-                queue.missed += 1;
-                queue.push_gap(Gap { publisher: Some(publisher), missed: Some(1) });
+                queue.missed += count;
+                queue.push_gap(Gap { publisher: Some(publisher), missed: Some(count) });
             }
             holds_up |= queue.holds_up(now, limit, self.stall_time);
         }

@@ -1,9 +1,13 @@
 //! The requests of a feed, and their answers.
 
-use std::sync::Arc;
+use std::{fmt, sync::Arc};
 
-use bytes::Bytes;
-use serde::{Deserialize, Deserializer, Serialize, Serializer, ser::SerializeSeq as _};
+use bytes::{Buf as _, Bytes};
+use serde::{
+    Deserialize, Deserializer, Serialize, Serializer,
+    de::{SeqAccess, Visitor},
+    ser::SerializeSeq as _,
+};
 
 use crate::{envelope::bytes_of, packed::Packed, value::Text, window::WindowUpdate};
 
@@ -83,24 +87,44 @@ fn write_bytes<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::E
     serializer.serialize_bytes(bytes)
 }
 
+/// Joins the messages of a topic into runs again. Only the first of each needs memory for itself and for the name of its topic.
 fn read_items<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Arc<Vec<Item>>, D::Error> {
-    Vec::deserialize(deserializer).map(Arc::new)
+    struct Joiner;
+    impl<'de> Visitor<'de> for Joiner {
+        type Value = Vec<Item>;
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("the items of a batch")
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(self, mut written: A) -> Result<Vec<Item>, A::Error> {
+            let mut items = Vec::new();
+            while let Some(item) = written.next_element::<WrittenItem<'de>>()? {
+                if let Item::Messages(topic, message) = item
+                    && let Some(Item::<Text, Run>::Messages(last, run)) = items.last_mut()
+                    && last.as_str() == topic
+                    && run.append(message)
+                {
+                    continue;
+                }
+                items.push(item.into_owned());
+            }
+            Ok(items)
+        }
+    }
+    deserializer.deserialize_seq(Joiner).map(Arc::new)
 }
 
 /// Messages of one topic that follow each other. Small ones share a buffer, so that none has memory of its own while it waits.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize)]
 pub(super) struct Run {
-    #[serde(with = "bytes_of")]
+    #[serde(serialize_with = "bytes_of::serialize")]
     first: Packed,
     /// Each has its length in two bytes before it.
     #[serde(skip)]
     further: Vec<u8>,
-    #[serde(skip, default = "one")]
+    #[serde(skip)]
     pub count: usize,
-}
-
-const fn one() -> usize {
-    1
 }
 
 /// Iterates over the messages in the buffer of a [`Run`].
@@ -119,13 +143,17 @@ impl Run {
     const MAX_APPENDED: u16 = 1 << 10;
     const MAX_COUNT: usize = 64;
 
+    /// The bytes from which on a run takes no more. Its last message keeps all of them in memory until the subscriber has taken it. A guess.
+    const MAX_BYTES: usize = 8 << 10;
+
     pub(super) const fn of(first: Packed) -> Run {
         Run { first, further: Vec::new(), count: 1 }
     }
 
     /// Adds a message, unless it or the run is too long. Returns whether it has.
     pub(super) fn append(&mut self, message: &[u8]) -> bool {
-        let fits = |length: &u16| *length <= Run::MAX_APPENDED && self.count < Run::MAX_COUNT;
+        let has_room = self.count < Run::MAX_COUNT && self.further.len() < Run::MAX_BYTES;
+        let fits = |length: &u16| has_room && *length <= Run::MAX_APPENDED;
         let Some(length) = u16::try_from(message.len()).ok().filter(fits) else { return false };
         self.further.extend_from_slice(&length.to_le_bytes());
         self.further.extend_from_slice(message);
@@ -133,16 +161,23 @@ impl Run {
         true
     }
 
-    pub(super) fn into_messages(self) -> impl Iterator<Item = Packed> {
-        let further = Vec::from_iter(further(&self.further).map(|message| Bytes::copy_from_slice(message).into()));
+    /// Iterates over the messages, which share the buffer.
+    pub(super) fn into_messages(self) -> impl Iterator<Item = Packed> + Clone {
+        let mut rest = Bytes::from(self.further.into_boxed_slice());
+        let further = std::iter::from_fn(move || {
+            let length = rest.try_get_u16_le().ok()?;
+            Some(Packed::from(rest.split_to(length.into())))
+        });
         std::iter::once(self.first).chain(further)
     }
 }
 
+/// An item as it is on the wire, where it has one message.
+type WrittenItem<'a> = Item<&'a str, &'a [u8]>;
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) enum Item {
-    /// On the wire, this has one message.
-    Messages(Text, Run),
+pub(super) enum Item<Topic = Text, Messages = Run> {
+    Messages(Topic, Messages),
     /// The receiver has missed the given number of messages of the sender, or an unknown number.
     Gap(Text, Option<u64>),
     /// The sender subscribes to the topic. The flag says that `subscribe` has not waited for the receiver.
@@ -157,6 +192,23 @@ pub(super) enum Item {
     Complete,
     /// The sender stops, and has sent all its messages.
     End,
+}
+
+impl WrittenItem<'_> {
+    fn into_owned(self) -> Item {
+        match self {
+            Item::Messages(topic, message) => {
+                Item::Messages(topic.into(), Run::of(Bytes::copy_from_slice(message).into()))
+            }
+            Item::Gap(topic, missed) => Item::Gap(topic, missed),
+            Item::Interest(topic, is_late) => Item::Interest(topic, is_late),
+            Item::Late(topic) => Item::Late(topic),
+            Item::Present(topic, id, key, state) => Item::Present(topic, id, key, state),
+            Item::Withdrawn(topic, id) => Item::Withdrawn(topic, id),
+            Item::Complete => Item::Complete,
+            Item::End => Item::End,
+        }
+    }
 }
 
 impl Item {
@@ -218,6 +270,8 @@ mod tests {
         assert_eq!(written, postcard::to_allocvec(&(1_u8, 2_u8, 4_u8, singles, 7_u8)).unwrap());
         let read: Batch = postcard::from_bytes(&written).unwrap();
         let [charged, credited] = [&sent, &read].map(|batch| batch.items.iter().map(Item::bytes).sum::<usize>());
-        assert_eq!((read.items.len(), charged), (4, credited));
+        assert_eq!((read.items.len(), charged), (2, credited));
+        let Item::Messages(_, run) = read.items[0].clone() else { panic!("{read:?}") };
+        assert_eq!(Vec::from_iter(run.into_messages()), messages);
     }
 }

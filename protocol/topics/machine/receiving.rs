@@ -137,10 +137,8 @@ impl Topics {
             // the member's own report can come after these messages
             self.queues.push_gap(&topic.subscribers, Gap { publisher: Some(from), missed: None });
         }
-        for message in run.into_messages() {
-            if self.queues.push(now, &topic.subscribers, from, message) {
-                peer.full.insert(name.clone());
-            }
+        if self.queues.push(now, &topic.subscribers, from, run) {
+            peer.full.insert(name.clone());
         }
         Some(())
     }
