@@ -14,6 +14,7 @@
 //! mostly that of queues and busy machines, so all peers share one estimate of it (RFC 6298). A peer without a record borrows the round
 //! trip of its zone. [`Patience`] turns these into waits, and [`Outcome`] says what the end of a request means.
 
+mod hiccups;
 mod outcome;
 mod patience;
 #[cfg(test)]
@@ -25,7 +26,10 @@ use std::{
     time::Duration,
 };
 
-use self::patience::{Delay, Samples};
+use self::{
+    hiccups::Hiccups,
+    patience::{Delay, Samples},
+};
 pub use self::{outcome::Outcome, patience::Patience};
 use crate::{
     bounds::{Bounded, Bounds},
@@ -61,9 +65,12 @@ struct Table<P> {
     delay: Delay,
     /// The peer of the last answer, if that was late.
     last_late: Option<u64>,
+    /// When the latest request was sent that has had a timely answer.
+    last_timely: Option<Duration>,
     /// How many timely answers are needed until the budget of hedges is full.
     owed_answers: u8,
     pauses: pause::Pauses,
+    hiccups: Hiccups,
 }
 
 /// Times are microseconds since the node started, which keeps the record small.
@@ -116,8 +123,10 @@ impl<P> Paths<P> {
             zones: Vec::new(),
             delay: Delay::default(),
             last_late: None,
+            last_timely: None,
             owed_answers: 0,
             pauses: pause::Pauses::default(),
+            hiccups: Hiccups::default(),
         }))
     }
 }
@@ -152,7 +161,7 @@ impl<P: PeerId> Paths<P> {
         let took = now.saturating_sub(sent);
         let patience = table.patience(Some(peer));
         let place = table.note_answer(now, peer);
-        if sent < table.pauses.resumed() {
+        if sent < patience.resumed {
             return;
         }
         let path = &mut table.paths[place];
@@ -172,7 +181,12 @@ impl<P: PeerId> Paths<P> {
         // one late peer is slow, and two in a row show a busy machine or network
         let former = std::mem::replace(&mut table.last_late, is_late.then_some(peer.bits()));
         if !is_late || former.is_some_and(|former| former != peer.bits()) {
-            table.delay.add(delay.min(2 * patience.stall()));
+            // Peers that were suspended together answer together. If others were timely meanwhile, only many such answers count.
+            let is_overtaken = table.last_timely >= Some(sent);
+            table.delay.add(delay.min(if is_overtaken { patience.margin } else { 2 * patience.stall() }));
+        }
+        if !is_late {
+            table.last_timely = table.last_timely.max(Some(sent));
         }
         table.owed_answers = table.owed_answers.saturating_sub((!is_late).into());
     }
@@ -211,7 +225,7 @@ impl<P: PeerId> Paths<P> {
             // nobody was silent while this node did not listen
             table.stalls.retain(|_, stall| stall.since + late < now);
             table.stalled = None;
-        } else if late > pause::USUAL.max(table.delay.variation()) {
+        } else if late > pause::USUAL.max(table.delay.variation()) && !table.hiccups.note_timer(now, late) {
             table.delay.add(late);
         }
     }
@@ -343,7 +357,12 @@ impl<P: PeerId> Table<P> {
         let farthest = own.or_else(|| of_zone.most()).or_else(of_any);
         // a peer's own samples can all be from a busy moment long ago
         let usual = own.zip(of_zone.most()).map(|(own, most)| own.min(most)).or_else(|| of_zone.median());
-        Patience::new(usual.or(own), farthest.unwrap_or_default(), self.delay.longest(), self.pauses.resumed())
+        Patience::new(usual.or(own), farthest.unwrap_or_default(), self.delay.longest(), self.resumed())
+    }
+
+    /// Returns when this process has last stood still, by a pause or by a lone hiccup.
+    fn resumed(&self) -> Duration {
+        self.pauses.resumed().max(self.hiccups.resumed())
     }
 
     /// Returns the place of the peer's record.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::call::DEFAULT_DEADLINE;
 
 /// The least time by which an answer has to be late for a hedge. A guess: a few turns of the processes on a busy machine.
-const MIN_MARGIN: Duration = Duration::from_millis(20);
+pub(super) const MIN_MARGIN: Duration = Duration::from_millis(20);
 
 /// The least time until a path counts as stalled, and the margin until a round trip has been measured. It is the least retransmission
 /// timeout of Linux.
@@ -20,7 +20,7 @@ pub struct Patience {
     pub margin: Duration,
     /// The round trip of the peer. If that is unknown, it is that of the farthest peer that is like it.
     pub distance: Duration,
-    /// When the last pause of this node ended. No wait counts from an earlier time.
+    /// When this node last stood still. No wait counts from an earlier time.
     pub resumed: Duration,
 }
 

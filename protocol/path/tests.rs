@@ -69,6 +69,28 @@ fn one_late_peer_changes_no_wait_and_several_make_all_longer() {
 }
 
 #[test]
+fn peers_that_answer_late_together_change_waits_little_if_others_were_timely() {
+    let mut node = Node::at_distance(1);
+    let sent = node.now;
+    node.answer(0, 1);
+    for peer in 1..4 {
+        node.paths.note_round_trip(sent + ms(700), peer, sent, Duration::ZERO);
+    }
+    assert!(node.hedge(5) < ms(45), "{:?}", node.hedge(5));
+}
+
+#[test]
+fn one_hiccup_of_the_process_restarts_the_waits_and_a_second_one_makes_them_longer() {
+    let node = Node::at_distance(1);
+    for late in [600, 300] {
+        node.paths.note_timer(ms(10_000), ms(late));
+    }
+    assert_eq!((node.hedge(1), node.paths.patience(Some(1)).resumed), (ms(21), ms(10_000)));
+    node.paths.note_timer(ms(11_000), ms(300));
+    assert!(node.hedge(1) > ms(300));
+}
+
+#[test]
 fn timely_answers_refill_the_budget_of_hedges() {
     let mut node = Node::at_distance(1);
     let hedges = |node: &Node| std::iter::from_fn(|| node.paths.take_hedge(ms(5)).then_some(())).count();

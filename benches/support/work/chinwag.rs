@@ -445,11 +445,12 @@ impl Cluster {
     }
 
     /// Returns the milliseconds until the members that run have a message, for each number of members that were suspended just before it.
+    /// The rumors of one number follow each other, so that healthy ones do not help the nodes to recover.
     pub async fn beside_suspended<const ROWS: usize>(&self, counts: [usize; ROWS], rumors: usize) -> [Vec<f64>; ROWS] {
         let (notes, mut times) = (self.actor::<Note>("note"), counts.map(|_| Vec::new()));
         let (mut turns, ask) = (self.members.iter().cycle(), self.actor::<Ask>("ask").all());
         tokio::time::sleep(SETTLE).await;
-        for row in (0..ROWS).cycle().take(ROWS * rumors) {
+        for row in (0..ROWS).flat_map(|row| std::iter::repeat_n(row, rumors)) {
             let suspended = Vec::from_iter(turns.by_ref().take(counts[row]));
             for member in &suspended {
                 signals::send(member.id(), "-STOP");
