@@ -5,6 +5,7 @@ mod bad_input;
 mod blocking;
 mod conformance;
 mod connections;
+mod contracts;
 mod habits;
 mod hostile_members;
 mod links;
