@@ -1,4 +1,4 @@
-//! How the requests of topics and shared values travel: as postcard bytes, with their group and their sender.
+//! How the requests of topics, shared values and monitors travel: as postcard bytes, with their group and their sender.
 //!
 //! A request is a [blob](Packed::blob) and an answer is Base64, so both also pass a transport that takes only values. A later release
 //! *extends* a request or an answer by appending to it, because readers ignore what follows.

@@ -9,6 +9,7 @@
 //! | `tag/NAME` | the tags that a node's owner has set |
 //! | `offer/NAME`, `offer/NAME@GID` | the actors that a node offers: everywhere, or in one group |
 //! | `endings` | the actors that have ended last, for their [monitors](chinwag_protocol::monitor) |
+//! | `monitors` | the epoch in which members have registered their monitors of unnamed actors |
 //! | `zone` | where the node [is](chinwag_protocol::zone) |
 //! | `draining` | the node is about to stop |
 //! | `singleton/GID/NAME` | the fencing term of an actor that runs once in a group |

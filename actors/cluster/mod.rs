@@ -5,6 +5,7 @@ pub(crate) mod events;
 pub(crate) mod facts;
 pub(crate) mod hub;
 pub(crate) mod listing;
+pub(crate) mod monitors;
 pub(crate) mod numbers;
 pub(crate) mod offered;
 pub(crate) mod providers;

@@ -6,6 +6,7 @@ use std::{
     any::Any,
     collections::BTreeMap,
     fmt,
+    ops::Bound,
     sync::{
         Arc, Mutex, OnceLock, PoisonError, RwLock,
         atomic::{AtomicBool, AtomicUsize, Ordering},
@@ -33,6 +34,17 @@ use crate::{
 /// The most messages in a row that an actor can leave unanswered until their callers give up. Then it gets one message at a time,
 /// so that its mailbox takes no more memory. A guess: more than a node admits at a time by default.
 pub(crate) const MAX_ABANDONED: usize = 4_096;
+
+/// The most actors that one step of a sweep looks at. A guess: they take about a tenth of a millisecond.
+const MAX_SWEPT: usize = 1_024;
+
+/// What one step of a sweep has found.
+pub(crate) struct Swept {
+    /// The names of the actors that have stopped.
+    pub stopped: Vec<Text>,
+    /// The last name that it has looked at, if further actors may follow.
+    pub resumes_after: Option<Text>,
+}
 
 /// The actors that a node offers. `local/routes/` owns them.
 #[derive(Default)]
@@ -91,10 +103,20 @@ impl Offers {
         self.offered.read().unwrap_or_else(PoisonError::into_inner).keys().cloned().collect()
     }
 
-    /// Returns the names of the actors that have stopped.
-    pub(crate) fn stopped(&self) -> Vec<Text> {
+    /// Looks at the next few actors after a name, or at the first ones.
+    pub(crate) fn sweep(&self, after: Option<&Text>) -> Swept {
         let offered = self.offered.read().unwrap_or_else(PoisonError::into_inner);
-        offered.values().filter(|offered| !offered.is_connected()).map(|offered| offered.name.clone()).collect()
+        let start = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let mut swept = Swept { stopped: Vec::new(), resumes_after: None };
+        for (index, (name, actor)) in offered.range::<Text, _>((start, Bound::Unbounded)).take(MAX_SWEPT).enumerate() {
+            if !actor.is_connected() {
+                swept.stopped.push(name.clone());
+            }
+            if index + 1 == MAX_SWEPT {
+                swept.resumes_after = Some(name.clone());
+            }
+        }
+        swept
     }
 
     /// Whether the node offers nothing.
@@ -119,7 +141,7 @@ pub(crate) struct Offered {
     withdrawn: watch::Sender<bool>,
     /// Whether the actor has stopped before it was withdrawn.
     pub has_stopped: AtomicBool,
-    /// Whether another node has asked for the actor, and so waits to hear of its end.
+    /// Whether a node of an earlier release has asked for the actor, and so waits to read of its end in the fact `endings`.
     pub is_monitored: AtomicBool,
     restarts: AtomicUsize,
     under_way: AtomicUsize,
@@ -364,6 +386,34 @@ impl Drop for MailboxSeat {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_sweep_finds_each_stopped_actor_in_steps_whose_size_does_not_grow() {
+        for count in [2 * MAX_SWEPT, 10 * MAX_SWEPT + 1] {
+            let offers = Owner::new(Offers::default());
+            let looks = Arc::new(AtomicUsize::new(0));
+            for number in 0..count {
+                let looks = looks.clone();
+                let is_connected = move || {
+                    looks.fetch_add(1, Ordering::Relaxed);
+                    number % 3 != 0
+                };
+                offers.add(Arc::new(Offered::new(number.to_string().into(), Vec::new(), Box::new(is_connected))));
+            }
+            let mut stopped = 0;
+            let mut after = None;
+            loop {
+                let swept = offers.sweep(after.as_ref());
+                assert!(looks.swap(0, Ordering::Relaxed) <= MAX_SWEPT);
+                stopped += swept.stopped.len();
+                after = swept.resumes_after;
+                if after.is_none() {
+                    break;
+                }
+            }
+            assert_eq!(stopped, count.div_ceil(3));
+        }
+    }
 
     #[test]
     fn an_actor_that_answers_nobody_gets_one_message_at_a_time_until_it_answers() {

@@ -9,6 +9,7 @@
 //! | `children` | nodes that this node has spawned and that run | [`Settings`](crate::settings::Settings) |
 //! | `services`, `callbacks` | services that were put, and functions that others may call | `MAX_SERVICES`, `MAX_CALLBACKS` of [`routes`](crate::local::routes) |
 //! | `addresses` | running actors that `address_of` has given an address | 131,072 |
+//! | `monitors` | monitors that members have registered for these actors, one for each member and actor | 524,288 |
 //! | `serviceBytes` | the memory of the services that were put | [`Settings`](crate::settings::Settings) |
 //! | `groups` | groups that the node knows | [`MAX_GROUPS`](chinwag_protocol::group::MAX_GROUPS) |
 //! | `rosters` | the rosters of its groups, of deleted groups and of other nodes' groups | 8,192 |

@@ -7,6 +7,7 @@
 //! | `drain` | used between chinwag nodes, see `node/draining.rs` | |
 //! | `relay`, `deliver` | used between chinwag nodes, see [`tree`](chinwag_protocol::tree) | |
 //! | `feed`, `merge`, `compare` | used between chinwag nodes, see [`topics`](chinwag_protocol::topics) and [`values`](chinwag_protocol::values) | |
+//! | `monitor`, `down` | used between chinwag nodes, see [`monitor`](chinwag_protocol::monitor) | |
 
 use std::{rc::Rc, sync::Arc, time::Duration};
 
@@ -31,8 +32,8 @@ use crate::{
 };
 
 /// The methods that peers can call.
-pub(crate) const METHODS: [&str; 9] =
-    ["compare", "deliver", "drain", "feed", "follow", "merge", "post", "relay", "send"];
+pub(crate) const METHODS: [&str; 11] =
+    ["compare", "deliver", "down", "drain", "feed", "follow", "merge", "monitor", "post", "relay", "send"];
 
 struct Comm {
     lanes: Rc<Lanes>,

@@ -78,6 +78,7 @@ impl LoadSources {
         for (name, fill) in self.table.borrow().load() {
             put(name, fill);
         }
+        put("monitors", self.wiring.monitors.fill());
         for (gid, group) in self.gossip.groups().iter() {
             let members = state.groups.borrow().get(gid).map_or(0, |members| members.len());
             for (name, fill) in group.load(members) {

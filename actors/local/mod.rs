@@ -6,6 +6,7 @@ pub mod gossip;
 pub mod groups;
 pub(crate) mod load_sources;
 pub mod membership;
+mod monitors;
 mod names;
 pub(crate) mod overview;
 mod posts;

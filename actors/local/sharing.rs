@@ -1,4 +1,4 @@
-//! The methods of `local.comm` by which members share topics and values. `outbound/hubs/` makes these calls.
+//! The methods of `local.comm` by which members share topics, values and monitors. `outbound/` makes these calls.
 
 use std::{rc::Rc, sync::Arc};
 
@@ -10,13 +10,14 @@ use chinwag_protocol::{
     values::{ComparisonReply, Dot, Entry, Key, Purpose, Question, Replica, Saved, Seen},
 };
 
+use super::monitors;
 use crate::{
     outbound::hubs::{topics, values},
     wiring::{node_wiring::NodeWiring, state::NodeState},
 };
 
 /// The methods.
-pub(super) const METHODS: [&str; 3] = ["compare", "feed", "merge"];
+pub(super) const METHODS: [&str; 5] = ["compare", "down", "feed", "merge", "monitor"];
 
 /// Answers the requests of members.
 pub(super) struct Sharing {
@@ -28,6 +29,8 @@ impl Sharing {
     /// Answers a request, whose bytes are `blob`.
     pub(super) fn answer(&self, method: &str, blob: &[u8]) -> Result<String, CallError> {
         match method {
+            "monitor" => monitors::register(&self.wiring, blob),
+            "down" => monitors::take_notices(&self.wiring, blob),
             "feed" => {
                 let (gid, from, request) = open(blob)?;
                 self.check_member(&gid, &self.state.nid)?;

@@ -39,6 +39,7 @@ use crate::{
     cluster::{
         facts::{Facts, tag_key},
         hub::Hubs,
+        monitors::Monitors,
         offered::Offers,
     },
     dispatch::{inbox::Inbox, pipeline::Pipeline, table::Table},
@@ -213,6 +214,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         },
         offers: offers.publish(),
         hubs: Arc::new(Hubs::new(&state.settings, state.incarnation, state.saving.is_some())),
+        monitors: Monitors::new(state.incarnation),
         budgets: state.budgets.clone(),
         reports: Arc::new(Reports::default()),
         posted: PostQueue::default(),

@@ -2,7 +2,7 @@
 //! nobody waits for.
 //!
 //! A supervisor reports at once what becomes of an actor that the node has created. actix does not report that any other actor has stopped,
-//! so a node that offers any checks them once per second.
+//! so a node that offers any checks them once per second, in short steps.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -10,10 +10,14 @@ use std::{
 };
 
 use chinwag_protocol::{call::CallError, monitor::Down, value::Text};
-use futures_util::{StreamExt, stream::FuturesUnordered};
+use futures_util::{FutureExt as _, StreamExt, stream::FuturesUnordered};
 use tokio::{
     sync::mpsc,
-    task::coop::{consume_budget, unconstrained},
+    task::{
+        coop::{consume_budget, unconstrained},
+        yield_now,
+    },
+    time::Instant,
 };
 
 use crate::{
@@ -110,10 +114,39 @@ fn note_down(wiring: &Arc<NodeWiring>, service: Text, why: Down) {
     let _ = wiring.post(Box::pin(async move { withdraw_stopped(&node, service).await }));
 }
 
+/// The rounds in which a node looks for actors that have stopped.
+#[derive(Default)]
+struct Sweep {
+    /// When the round under way began, and the last name that it has looked at.
+    round: Option<(Instant, Text)>,
+}
+
+impl Sweep {
+    /// Withdraws those of the next few actors that have stopped. Returns the pause before the next round, if this one has ended.
+    async fn step(&mut self, wiring: &Arc<NodeWiring>) -> Option<Duration> {
+        let (began, after) = self.round.take().unzip();
+        // monitors learn from the farewell that the node is gone
+        if wiring.stage.residents.are_ending() {
+            return Some(POLL_INTERVAL);
+        }
+        let began = began.unwrap_or_else(Instant::now);
+        let swept = wiring.offers.sweep(after.as_ref());
+        for stopped in swept.stopped {
+            withdraw_stopped(wiring, stopped).await;
+        }
+        let Some(last) = swept.resumes_after else {
+            return Some(POLL_INTERVAL.saturating_sub(wiring.time.clock.since(began)));
+        };
+        self.round = Some((began, last));
+        None
+    }
+}
+
 /// Runs until the node ends.
 pub(crate) async fn keep(wiring: Arc<NodeWiring>, mut posted: mpsc::UnboundedReceiver<Posted>) {
     let mut under_way = FuturesUnordered::new();
-    let mut look = Box::pin(wiring.time.clock.sleep(POLL_INTERVAL));
+    let mut sweep = Sweep::default();
+    let mut look = wiring.time.clock.sleep(POLL_INTERVAL).boxed();
     loop {
         tokio::select! {
             biased;
@@ -124,12 +157,10 @@ pub(crate) async fn keep(wiring: Arc<NodeWiring>, mut posted: mpsc::UnboundedRec
                 None => return,
             },
             () = &mut look, if !wiring.offers.is_empty() => {
-                // monitors learn from the farewell that the node is gone
-                let stopped = if wiring.stage.residents.are_ending() { Vec::new() } else { wiring.offers.stopped() };
-                for stopped in stopped {
-                    withdraw_stopped(&wiring, stopped).await;
-                }
-                look = Box::pin(wiring.time.clock.sleep(POLL_INTERVAL));
+                look = match sweep.step(&wiring).await {
+                    Some(pause) => wiring.time.clock.sleep(pause).boxed(),
+                    None => yield_now().boxed(),
+                };
             }
         }
     }

@@ -8,9 +8,11 @@ use std::{
 use chinwag_protocol::{
     call::{Call, DEFAULT_DEADLINE, ErrorKind},
     identity::Gid,
-    monitor::{Down, Endings, News},
-    value::Value,
+    monitor::{Down, Endings, News, registry::EPOCH},
+    value::{Text, Value},
 };
+use futures_util::future::OptionFuture;
+use tokio::sync::oneshot;
 
 use super::{
     address::RemoteRecipient,
@@ -20,9 +22,11 @@ use super::{
 use crate::{
     cluster::{
         facts::{MemberFacts, endings},
+        monitors::Inquiry,
         offered::Offered,
-        providers::offer_key,
+        providers::{is_unlisted, offer_key},
     },
+    outbound::monitors::Interest,
     wiring::caller::Caller,
 };
 
@@ -53,7 +57,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
 
     /// Monitors the actor from now on. The future returns why it is gone: it has stopped, was restarted or withdrawn, or its node is gone.
     ///
-    /// A member tells its monitors, which make no requests while they wait. The membership decides whether a member is gone. Any other node
+    /// A member tells its monitors, which do not poll while they wait. The membership decides whether a member is gone. Any other node
     /// is asked once a second, tells of no restarts, and is gone once it has left several questions in a row unanswered.
     ///
     /// actix does not report that an actor has stopped. A node notices it at once if it has [created](super::Offer::supervised) the actor,
@@ -130,6 +134,28 @@ struct Watch {
     seen: Option<u64>,
     /// Whether its node said that it offers the actor when the monitor began.
     was_listed: bool,
+    /// Set for an unnamed actor of another node, unless that node takes no registrations.
+    interest: Option<Interest>,
+    notice: Option<oneshot::Receiver<Down>>,
+}
+
+/// How the node of an actor that runs will tell of its end, beside withdrawing its offer.
+#[derive(PartialEq)]
+enum Channel {
+    /// It will not, so the monitor has to ask again.
+    None,
+    /// By its endings, if it states any.
+    Endings,
+    /// By a notice, as long as it states this epoch.
+    Notice(Text),
+}
+
+/// What the node of an actor says when it is asked.
+enum Finding {
+    Runs(Channel),
+    Absent,
+    /// The node has not answered, and may still have the actor.
+    Unknown,
 }
 
 impl Destination {
@@ -149,7 +175,9 @@ impl Watch {
             Some(offered) if to.node().is_same_node(&wiring.me) => Some((offered.clone(), offered.restarts())),
             _ => None,
         };
-        let mut watch = Watch { caller, to, here, seen: None, was_listed: false };
+        let registers = is_unlisted(to.service()) && !to.target.is_of(&wiring.me);
+        let (interest, notice) = registers.then(|| Interest::new(wiring.clone(), to.target.clone())).unzip();
+        let mut watch = Watch { caller, to, here, seen: None, was_listed: false, interest, notice };
         let (is_listed, endings) = watch.read_facts();
         watch.was_listed = is_listed;
         watch.seen = endings.map(|endings| endings.count());
@@ -164,7 +192,11 @@ impl Watch {
 
     async fn until_down(mut self) -> Down {
         let Some((offered, restarts)) = self.here.take() else {
-            let why = self.until_told().await;
+            let why = tokio::select! {
+                biased;
+                Some(Ok(why)) = OptionFuture::from(self.notice.take()) => why,
+                why = self.until_told() => why,
+            };
             match why {
                 Down::Stopped | Down::Withdrawn => self.to.note_end(&self.caller.wiring().traffic),
                 Down::Restarted => {}
@@ -188,7 +220,7 @@ impl Watch {
         let mut facts = wiring.cluster.facts.changes();
         let mut groups = wiring.cluster.group_changes.subscribe();
         let mut was_member = false;
-        let mut has_asked = false;
+        let mut channel = Channel::None;
         let mut unanswered = 0;
         loop {
             facts.mark_unchanged();
@@ -197,7 +229,11 @@ impl Watch {
             match endings.as_ref().map(|endings| endings.since(self.seen.unwrap_or(0), self.to.service())) {
                 Some(News::Down(why)) => return why,
                 Some(News::Nothing) => {}
-                Some(News::Unknown) | None => has_asked &= self.seen.is_none(),
+                Some(News::Unknown) | None => {
+                    if channel == Channel::Endings && self.seen.is_some() {
+                        channel = Channel::None;
+                    }
+                }
             }
             if wiring.stage.has_ended() || was_member && !is_member {
                 return Down::NodeGone;
@@ -210,19 +246,18 @@ impl Watch {
             self.was_listed = is_listed;
             was_member = is_member;
             self.seen = endings.map(|endings| endings.count());
-            // a node tells of an actor without a name once it has been asked for it
-            let mut is_told = is_listed || has_asked && self.seen.is_some();
+            let mut is_told = is_listed || self.is_open(&channel);
             if !is_told {
-                (has_asked, unanswered) = match self.ask_whether_it_runs().await {
-                    Some(true) => (true, 0),
-                    Some(false) => return Down::Absent,
-                    None => (false, unanswered + 1),
+                (channel, unanswered) = match self.ask_whether_it_runs().await {
+                    Finding::Runs(channel) => (channel, 0),
+                    Finding::Absent => return Down::Absent,
+                    Finding::Unknown => (Channel::None, unanswered + 1),
                 };
                 // the membership decides whether a silent member is gone
                 if unanswered >= MAX_UNANSWERED && !is_member {
                     return Down::NodeGone;
                 }
-                is_told = has_asked && self.seen.is_some();
+                is_told = self.is_open(&channel);
             }
             // an error means that this node has ended
             tokio::select! {
@@ -230,6 +265,18 @@ impl Watch {
                 changed = facts.changed() => if changed.is_err() { return Down::NodeGone },
                 changed = groups.changed() => if changed.is_err() { return Down::NodeGone },
                 () = wiring.time.clock.sleep(INQUIRY_INTERVAL), if !is_told => {}
+            }
+        }
+    }
+
+    /// Returns whether the monitor can rely on a channel.
+    fn is_open(&self, channel: &Channel) -> bool {
+        match channel {
+            Channel::None => false,
+            Channel::Endings => self.seen.is_some(),
+            Channel::Notice(epoch) => {
+                let has_epoch = |facts: &MemberFacts| facts.entries.get(EPOCH).and_then(Value::as_str) == Some(epoch);
+                self.to.stated(&self.caller, has_epoch).1 == Some(true)
             }
         }
     }
@@ -242,8 +289,27 @@ impl Watch {
         is_watched && caller.members(&Gid::all()).await.map_or(before, |all| all.contains(&self.to.node().key()))
     }
 
-    /// Asks the node whether it has the actor. Returns `None` if it does not answer, because it may still have it.
-    async fn ask_whether_it_runs(&self) -> Option<bool> {
+    /// Asks the node whether it has the actor.
+    async fn ask_whether_it_runs(&mut self) -> Finding {
+        let Some(interest) = &mut self.interest else { return self.look_up_route().await };
+        match interest.inquire().await {
+            Inquiry::Registered(epoch) => Finding::Runs(Channel::Notice(epoch)),
+            Inquiry::Unregistered => Finding::Runs(Channel::None),
+            Inquiry::Absent => {
+                self.to.note_end(&self.caller.wiring().traffic);
+                Finding::Absent
+            }
+            Inquiry::NodeEnded => Finding::Absent,
+            Inquiry::Silent => Finding::Unknown,
+            Inquiry::Unsupported => {
+                self.interest = None;
+                self.look_up_route().await
+            }
+        }
+    }
+
+    /// Asks by `routes.get`, which every node has. One of an earlier release then names the actor in its endings.
+    async fn look_up_route(&self) -> Finding {
         // how long calls of the application may take says nothing of the node
         let caller = self.caller.on_its_own().with_deadline(DEFAULT_DEADLINE);
         let call = Call::new(Gid::local(), "routes", "get", vec![Value::from(self.to.service().as_str())]);
@@ -258,11 +324,11 @@ impl Watch {
                 ErrorKind::DeadlineExceeded
                 | ErrorKind::Interrupted
                 | ErrorKind::Unreachable
-                | ErrorKind::BadAnswer => return None,
+                | ErrorKind::BadAnswer => return Finding::Unknown,
                 _ => true,
             },
             Ok(_) => true,
         };
-        Some(runs)
+        if runs { Finding::Runs(Channel::Endings) } else { Finding::Absent }
     }
 }

@@ -30,7 +30,7 @@ use super::{
     stage::Stage,
 };
 use crate::{
-    cluster::{hub::Hubs, offered::Offers},
+    cluster::{hub::Hubs, monitors::Monitors, offered::Offers},
     limits::{budgets::Budgets, load::Fill},
     platform::transport::Transport,
     request::{FromPeer, Request, Response, Source},
@@ -56,6 +56,7 @@ pub(crate) struct NodeWiring {
     pub offers: Arc<Offers>,
     /// The topics and the shared values of the groups.
     pub hubs: Arc<Hubs>,
+    pub monitors: Monitors,
     pub budgets: Arc<Budgets>,
     pub reports: Arc<Reports>,
     /// Messages that the program sends without waiting for their results.
@@ -166,8 +167,13 @@ impl NodeWiring {
     /// Changes what this node tells the monitors of its actors, from any thread.
     pub(crate) fn tell_monitors(self: &Arc<NodeWiring>, change: impl FnOnce(&mut Endings)) {
         self.cluster.facts.change_endings(self.me.key(), change);
+        self.spread_facts();
+    }
+
+    /// Begins to tell the members of facts that have changed, from any thread.
+    pub(crate) fn spread_facts(self: &Arc<NodeWiring>) {
         let wiring = self.clone();
-        // an error means that the node has ended, which its monitors hear from their membership
+        // an error means that the node has ended, which the members hear from their membership
         let _ = self.post(Box::pin(async move { wiring.actors.spread_facts().await }));
     }
 }

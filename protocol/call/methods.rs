@@ -43,7 +43,9 @@ impl Call {
     /// Returns whether a node that refuses calls still answers this one. Members need it to take over what the node holds.
     pub fn outlasts_calls(&self) -> bool {
         self.is_protocol()
-            || self.gid.is_local() && self.service == "comm" && matches!(&*self.method, "compare" | "drain")
+            || self.gid.is_local()
+                && self.service == "comm"
+                && matches!(&*self.method, "compare" | "down" | "drain" | "monitor")
     }
 
     /// Returns whether nodes make this call to move their own data. On a link, its time begins again whenever the link makes progress.
@@ -83,7 +85,9 @@ impl Call {
     /// ```
     pub fn needs(&self) -> Rights {
         match (self.service.as_str(), self.method.as_str()) {
-            ("keyring", _) | ("comm", "compare" | "drain" | "feed" | "merge") if self.gid.is_local() => {
+            ("keyring", _) | ("comm", "compare" | "down" | "drain" | "feed" | "merge" | "monitor")
+                if self.gid.is_local() =>
+            {
                 Rights::PROTOCOL
             }
             ("status", "spawn") => Rights::CALL.or(Rights::SPAWN),

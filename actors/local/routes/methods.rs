@@ -182,7 +182,7 @@ impl RouteMethods {
                 if argument(0).get("schema") == Some(&Value::Boolean(true)) {
                     return self.schemas(&gid, &name);
                 }
-                // this is how a monitor asks for an actor that has only an address
+                // this is how a monitor of an earlier release asks for an actor that has only an address
                 let wiring = self.caller.wiring();
                 if let Some(offered) = wiring.offers.find(&name)
                     && is_unlisted(&name)

@@ -1,9 +1,9 @@
 //! The routes to what the node itself runs: the services of the program and of groups, and offered actors.
 
-use std::rc::Rc;
+use std::{rc::Rc, sync::atomic::Ordering};
 
 use actix::{Context, Handler};
-use chinwag_protocol::{call::CallError, identity::Gid};
+use chinwag_protocol::{call::CallError, identity::Gid, monitor::Down};
 
 use super::{Routes, methods::RouteMethods};
 use crate::{
@@ -74,7 +74,13 @@ impl Handler<RemoveOffer> for Routes {
 
     fn handle(&mut self, RemoveOffer(name): RemoveOffer, _: &mut Context<Routes>) {
         self.routes.table.borrow_mut().withdraw(&name);
+        let offered = self.routes.offers.find(&name);
         self.routes.offers.remove(&name);
+        // not in the sender of this message, which may be dropped before it has the answer
+        if let Some(offered) = offered {
+            let why = if offered.has_stopped.load(Ordering::Relaxed) { Down::Stopped } else { Down::Withdrawn };
+            self.routes.caller.wiring().monitors.note_end(&name, why);
+        }
         self.routes.end(&name);
     }
 }

@@ -23,11 +23,9 @@ use chinwag_protocol::{
 };
 use futures_util::future::join_all;
 
-use super::{
-    requests::{Request, send},
-    view::target,
-};
+use super::view::target;
 use crate::{
+    outbound::requests::{Request, send},
     runtime::{
         backoff::Backoff,
         hedge::{HedgePolicy, first_success},

@@ -5,7 +5,6 @@
 pub(crate) mod catching_up;
 mod holding;
 pub(crate) mod parts;
-mod requests;
 pub(crate) mod topics;
 pub(crate) mod values;
 pub(crate) mod view;

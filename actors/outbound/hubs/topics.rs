@@ -15,11 +15,12 @@ use chinwag_protocol::{
 use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
 use tokio::task::coop::consume_budget;
 
-use super::{
-    requests::{Request, is_direct, send},
-    view::{Notice, View},
+use super::view::{Notice, View};
+use crate::{
+    cluster::hub::Hub,
+    outbound::requests::{Request, is_direct, send},
+    wiring::node_wiring::NodeWiring,
 };
-use crate::{cluster::hub::Hub, wiring::node_wiring::NodeWiring};
 
 /// Returns the topics of a group, and starts their task unless it runs.
 pub(crate) fn hub(wiring: &Arc<NodeWiring>, gid: &Gid) -> Arc<Hub<Topics>> {

@@ -59,6 +59,7 @@ fn remedy(limit: &str) -> &'static str {
         "addresses" => {
             "An address stays until its actor stops. Call `address_of` once for each actor, and clone the address."
         }
+        "monitors" => "Further monitors of its actors ask once a second. Monitor each actor from fewer nodes.",
         "membership.members" => "Raise --max-members on all nodes. Newcomers are refused at the limit.",
         "children" => "Stop nodes that it has spawned, or raise --children.",
         "groups" | "groupMembers" | "groupOptionBytes" => {

@@ -1,6 +1,7 @@
-//! Sends the requests of topics and values: on the link to their member, or by a [`Detour`] while that makes no progress.
+//! Sends the requests of topics, values and monitors: on the link to their member, or by a [`Detour`] while that makes no progress.
 //!
-//! A member takes each batch of a feed once, however often it arrives, and a question changes nothing. So several ways can be tried at once.
+//! A member takes each batch of a feed once, however often it arrives, and the other requests can be repeated. So several ways can be tried
+//! at once.
 
 use std::{sync::Arc, time::Duration};
 

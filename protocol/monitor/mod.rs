@@ -1,12 +1,20 @@
 //! How a node tells the monitors of its actors that one has ended.
 //!
+//! An actor without a name is one of many, and few nodes care for it. These nodes register, and get a notice ([`registry`]).
+//!
+//! The end of an actor with a name concerns all members. A restart travels in the same way, also for the actor's own address, because few
+//! actors are supervised:
+//!
 //! ```text
 //! the actor's node   keeps the fact `endings`: how many of its actors have ended, and the last few with their reasons
 //! a monitor          remembers the count, and reads the endings above it whenever the fact changes
 //! ```
 //!
-//! The fact travels as every other, so a monitor makes no request while it waits, and the actor's node keeps no list of monitors. A monitor
-//! that is further behind than the fact reaches asks the node.
+//! The fact travels as every other, so a monitor makes no request while it waits. A monitor that is further behind than the fact reaches
+//! asks the node. Nodes of 0.1.5 and earlier do not register, so the fact also names the unnamed actors that they have asked for.
+
+#[doc(hidden)]
+pub mod registry;
 
 use std::collections::VecDeque;
 
