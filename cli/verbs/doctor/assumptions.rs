@@ -19,7 +19,7 @@ pub(super) fn examine(members: &[(String, Value)], findings: &mut Findings) {
         }
         if !counts.is_empty() {
             findings.well(format!(
-                "since its start, {sid} has counted {}; docs/semantics.md says under \"When an assumption fails\" what that can have cost",
+                "since its start, {sid} has counted {}; docs/semantics.md says under \"When an assumption fails\" what that can have cost, and what helps",
                 counts.join(", ")
             ));
         }
