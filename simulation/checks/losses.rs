@@ -42,8 +42,12 @@ impl<'a> Counters<'a> {
 
     /// Sets missing one-way messages of an operation against the counters of its sender and its receivers. Returns how many do not fit.
     pub(super) fn take_messages(&mut self, entry: &Entry, receivers: &[usize], mut missing: u64) -> u64 {
+        // the counter of a receiver may be for its own messages, so that of the sender comes first
+        if let Some(losses) = self.losses.get_mut(&entry.process) {
+            self.history.exempts(Exemption::Counted, use_up(&mut losses.messages, &mut missing));
+        }
         for (process, losses) in &mut self.losses {
-            if *process == entry.process || receivers.contains(&process.0) && losses.at >= entry.start {
+            if receivers.contains(&process.0) && losses.at >= entry.start {
                 self.history.exempts(Exemption::Counted, use_up(&mut losses.messages, &mut missing));
             }
         }
@@ -60,9 +64,11 @@ impl<'a> Counters<'a> {
 
     /// Returns whether so many lost messages of a short operation are counted, or can have ended with a process that had them.
     pub(super) fn account_for(&mut self, entry: &Entry, receivers: &[usize], lost: u64) -> bool {
-        if self.take_messages(entry, receivers, lost) == 0 {
-            return true;
-        }
+        // Counters do not say which operation they are for. Messages that have ended with a process would use up those of others.
+        self.can_have_ended_with_process(entry, receivers) || self.take_messages(entry, receivers, lost) == 0
+    }
+
+    fn can_have_ended_with_process(&self, entry: &Entry, receivers: &[usize]) -> bool {
         let Counters { net, history, .. } = *self;
         let under_way = until_delivered(net, entry, entry.end.saturating_add(history.trips()), receivers);
         let timeline = net.timeline();
