@@ -45,7 +45,7 @@ pub(crate) struct Seen<P> {
     /// The values are boxed, because a map of one entry has room for eleven.
     lives: BTreeMap<(P, u64), Box<Life>>,
     horizon: Birth,
-    opaque: OpaqueIds,
+    opaque: OpaqueIds<Birth>,
     opaque_horizon: Birth,
     /// What has changed since it was last stored, on a node that stores what it has seen.
     changed: Option<Box<Changed<P>>>,

@@ -6,19 +6,17 @@ use std::{
     sync::Arc,
 };
 
-use super::Birth;
-
 /// Ids with the births of their rumors. Most nodes never see one, so an empty set takes only a pointer.
 #[derive(Clone, Debug, Default)]
-pub(super) struct OpaqueIds(Option<Box<Indexes>>);
+pub(super) struct OpaqueIds<Birth>(Option<Box<Indexes<Birth>>>);
 
 #[derive(Clone, Debug, Default)]
-struct Indexes {
+struct Indexes<Birth> {
     by_id: BTreeMap<Arc<str>, Birth>,
     by_birth: BTreeSet<(Birth, Arc<str>)>,
 }
 
-impl OpaqueIds {
+impl<Birth: Copy + Default + Ord> OpaqueIds<Birth> {
     pub(super) fn len(&self) -> usize {
         self.0.as_ref().map_or(0, |indexes| indexes.by_id.len())
     }
