@@ -84,7 +84,8 @@ fn holders(net: &Net, entry: &Entry, gap: &ReportedGap) -> Vec<Process> {
     let streams = Streams::of(net);
     let had_them_by = |(node, life): Process| {
         if entry.what.is_spread() {
-            let has_all = streams.performed(entry.number, node, life..=life) == [0..streams.length(entry.number)];
+            let all = 0..streams.length(entry.number);
+            let has_all = streams.performed(entry.number, node, life..=life) == [all];
             return has_all.then(|| streams.last_at(entry.number, (node, life)));
         }
         let message = entry.message();

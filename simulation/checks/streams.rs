@@ -54,7 +54,8 @@ fn take_out(messages: &mut Vec<Range<u32>>, taken: &Range<u32>) -> bool {
 /// Returns the accepted messages of a stream that a node has not performed in some of its lives.
 pub(super) fn lacking(net: &Net, entry: &Entry, node: usize, lives: RangeInclusive<u32>) -> Vec<Range<u32>> {
     let streams = Streams::of(net);
-    let mut lacking = Vec::from([0..streams.length(entry.number)]);
+    let all = 0..streams.length(entry.number);
+    let mut lacking = vec![all];
     for performed in streams.performed(entry.number, node, lives) {
         take_out(&mut lacking, &performed);
     }
