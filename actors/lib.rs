@@ -15,6 +15,7 @@
 //! telemetry/     counts of calls, metrics, and reports of messages that have failed
 //! lifecycle/     Part: how whatever holds state takes part in the start and the end of a node
 //! request/       Request, Response, and Invoke: the interface of every service; the arguments of `send`
+//! delivery/      the one way into the mailbox of an actor, through a queue for each thread
 //! link/          both ends of the links between nodes, over any socket
 //! scripts/       Interpreter: the trait behind which shipped code runs, and what the node holds for it
 //! cluster/       what a node knows of the members: events, facts, offered actors, topics and values
@@ -70,6 +71,7 @@
 //! What is not here: sockets, processes, files, and any clock other than tokio's, which a simulator can stop.
 
 mod cluster;
+mod delivery;
 mod dispatch;
 #[cfg(feature = "example")]
 #[doc(hidden)]

@@ -147,6 +147,18 @@ impl Pool {
         }
     }
 
+    /// Moves what a place holds beyond an amount to a new place, unless that is nothing.
+    #[doc(hidden)]
+    pub fn split_off(&mut self, Place(number): &Place, amount: usize) -> Option<Place> {
+        let (client, held) = self.places.get_mut(*number)?;
+        let client = *client;
+        let rest = held.checked_sub(amount).filter(|rest| *rest > 0)?;
+        *held = amount;
+        self.held -= rest;
+        *self.shares.entry(client).or_default() -= rest;
+        Some(self.charge(client, rest))
+    }
+
     /// Gives back what was taken.
     pub fn give_back(&mut self, Place(number): Place) {
         if let Some(place) = self.places.get_mut(number) {

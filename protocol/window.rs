@@ -163,6 +163,12 @@ impl<B> SendWindow<B> {
         self.batches.back_mut().map(|last| (&mut last.batch, last.numbers.end))
     }
 
+    /// Returns the first number that is not acknowledged.
+    #[doc(hidden)]
+    pub fn first_unacknowledged(&self) -> u64 {
+        self.batches.front().map_or(self.end, |first| first.numbers.first)
+    }
+
     /// Returns whether all batches are acknowledged.
     pub fn is_empty(&self) -> bool {
         self.batches.is_empty()

@@ -242,6 +242,10 @@ impl<T: Transport + 'static> Transport for FaultyTransport<T> {
         if self.faults.are_none() { Some(stalled) } else { None }
     }
 
+    fn is_congested(&self, to: &NodeAddr, lane: Lane) -> bool {
+        self.transport.is_congested(to, lane)
+    }
+
     fn is_linked(&self, to: &NodeAddr) -> bool {
         self.faults.are_none() && self.transport.is_linked(to)
     }

@@ -8,5 +8,6 @@ pub(crate) mod listing;
 pub(crate) mod monitors;
 pub(crate) mod numbers;
 pub(crate) mod offered;
+pub(crate) mod offers;
 pub(crate) mod providers;
 pub(crate) mod zone_meter;

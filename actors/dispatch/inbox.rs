@@ -11,7 +11,7 @@
 //!            -> has run, or is logged and counted
 //! ```
 //!
-//! A rumor that has to wait for none of this takes the way of `lone.rs`.
+//! Messages that have to wait for none of this need no line (`unattended.rs`).
 //!
 //! The inbox is bounded where messages are accepted, and drops none silently. Each pair of an origin and a service has a share of the turns, and
 //! rumors that wait for their method are counted apart, so neither a slow actor nor a missing one holds up the others. When a
@@ -19,7 +19,7 @@
 //! from the actor's end, whichever is later, so all messages of a line wait at the same time.
 
 mod handing;
-mod lone;
+mod unattended;
 
 use std::{
     cell::{Cell, RefCell},
@@ -27,7 +27,7 @@ use std::{
     ops::Range,
     pin::{Pin, pin},
     rc::{Rc, Weak},
-    sync::Arc,
+    sync::{self, Arc},
     time::Duration,
 };
 
@@ -50,14 +50,15 @@ use super::{
 };
 use crate::{
     cluster::providers::{is_offered, is_unlisted, name_in},
+    delivery::{Pace, Unattended, charge_of},
     limits::{
         budgets::Budgets,
         limiter::{Permit, client_of},
     },
     persistence::backlog::Receipt,
+    request::letters::LetterSet,
     runtime::{
         errors::has_stopped,
-        pace::Pace,
         task::spawn,
         work::{Work, WorkToken},
     },
@@ -83,9 +84,6 @@ const BRISK: Duration = Duration::from_millis(100);
 /// How many one-way messages of one sender an unnamed actor gets until it has answered some. A guess: about as many as a named one.
 const MAX_WITH_UNNAMED: usize = 4_096;
 
-/// What each of them is charged for its place in the mailbox, because no common count bounds them.
-const ENVELOPE_BYTES: usize = 256;
-
 /// The messages that a node has accepted.
 pub(crate) struct Inbox {
     pub pipeline: Rc<Pipeline>,
@@ -95,6 +93,10 @@ pub(crate) struct Inbox {
     unfinished: RefCell<BTreeMap<Client, usize>>,
     /// What has left its line, and may not have ended.
     begun: RefCell<VecDeque<Weak<Accepted>>>,
+    /// The batches that have needed no line, and may not have ended.
+    unattended: RefCell<Vec<sync::Weak<Unattended>>>,
+    /// The lone rumors among them.
+    lone_rumors: Work,
     /// Held while messages are handed to their service. actix empties a mailbox without yielding, so an actor on the node's thread
     /// that got all messages at once would keep the node from answering probes.
     /// It has the time that actors have worked since the thread last looked at its sockets and timers.
@@ -122,11 +124,9 @@ type Absence = Rc<Cell<Option<Duration>>>;
 pub(crate) struct Accepted {
     call: Call,
     /// Each takes the place of the call's method and first argument.
-    letters: Option<Arc<Vec<Letter>>>,
+    letters: Option<Arc<LetterSet>>,
     /// Whether the rights of each letter have to be checked.
     may_ship_code: bool,
-    /// How the contexts of the letters differ from that of the call.
-    causes: Causes,
     /// The client that it is charged to.
     origin: Client,
     /// What keeps it in order with the others of its sender.
@@ -155,15 +155,20 @@ impl Accepted {
         sender: u64,
         rumor_of: Option<Gid>,
     ) -> Accepted {
-        let of_letters = letters.iter().flatten().map(|letter| size_of::<Letter>() + letter.message.bytes().len());
+        let letters = letters.map(|letters| LetterSet { letters, causes: Causes::default() });
+        Accepted::of_set(call, letters, origin, sender, rumor_of)
+    }
+
+    fn of_set(call: Call, set: Option<LetterSet>, origin: Client, sender: u64, rumor_of: Option<Gid>) -> Accepted {
+        let letters = set.as_ref().map_or(&[][..], |set| &set.letters);
+        let of_letters = letters.iter().map(|letter| size_of::<Letter>() + letter.message.bytes().len());
         let bytes = memory_bytes(&call.arguments) + of_letters.sum::<usize>();
-        let may_ship_code = letters.iter().flatten().any(|letter| may_ship_code(&call, &letter.message));
-        let letters = letters.map(Arc::new);
+        let may_ship_code = letters.iter().any(|letter| may_ship_code(&call, &letter.message));
+        let letters = set.map(Arc::new);
         Accepted {
             call,
             letters,
             may_ship_code,
-            causes: Default::default(),
             origin,
             sender,
             rumor_of,
@@ -179,13 +184,11 @@ impl Accepted {
 
     /// Returns the one-way messages of a stream. Many posts of one letter can wait, so each is also charged its own size.
     pub(crate) fn of_post(call: Call, letters: Vec<Letter>, causes: Causes, origin: Client, stream: u32) -> Accepted {
-        let accepted = Accepted::new(call, Some(letters), origin, stream.into(), None);
-        let envelopes = if is_unlisted(&accepted.call.service) { accepted.count() * ENVELOPE_BYTES } else { 0 };
-        Accepted {
-            bytes: accepted.bytes + envelopes + causes.memory_bytes() + size_of::<Accepted>(),
-            causes,
-            ..accepted
-        }
+        // no common count bounds the messages in the mailboxes of unnamed actors
+        let envelopes = if is_unlisted(&call.service) { letters.len() * charge_of(0) } else { 0 };
+        let more = envelopes + causes.memory_bytes() + size_of::<Accepted>();
+        let accepted = Accepted::of_set(call, Some(LetterSet { letters, causes }), origin, stream.into(), None);
+        Accepted { bytes: accepted.bytes + more, ..accepted }
     }
 
     fn line(&self) -> Line {
@@ -200,11 +203,11 @@ impl Accepted {
 
     /// The number of its messages.
     fn count(&self) -> usize {
-        self.letters.as_ref().map_or(1, |letters| letters.len())
+        self.letters.as_ref().map_or(1, |set| set.letters.len())
     }
 
     fn letters(&self) -> &[Letter] {
-        self.letters.as_ref().map_or(&[], |letters| letters)
+        self.letters.as_ref().map_or(&[], |set| &set.letters)
     }
 
     fn method(&self, index: usize) -> &Text {
@@ -257,6 +260,8 @@ impl Inbox {
             lines: RefCell::default(),
             unfinished: RefCell::default(),
             begun: RefCell::default(),
+            unattended: RefCell::default(),
+            lone_rumors: Work::default(),
             handing_over: Mutex::default(),
         }
     }
@@ -297,7 +302,12 @@ impl Inbox {
 
     /// Returns how many messages have not ended.
     pub(crate) fn len(&self) -> usize {
-        self.unfinished.borrow().values().sum()
+        let unattended: usize = self.unattended().iter().map(|batch| batch.unended()).sum();
+        self.unfinished.borrow().values().sum::<usize>() + unattended
+    }
+
+    fn unattended(&self) -> Vec<Arc<Unattended>> {
+        self.unattended.borrow().iter().filter_map(sync::Weak::upgrade).collect()
     }
 
     /// Returns whether a message has not ended that is not news of the membership.
@@ -306,9 +316,7 @@ impl Inbox {
         let queued =
             lines.values().flat_map(|line| line.queue.iter().chain(&line.parked)).map(|queued| &queued.message);
         let begun = Vec::from_iter(self.begun.borrow().iter().filter_map(Weak::upgrade));
-        // a lone rumor only takes a turn
-        self.pipeline.state.budgets.performing.held() > begun.len() + lines.len()
-            || queued.chain(&begun).any(|message| !message.call.is_protocol())
+        !self.unattended().is_empty() || queued.chain(&begun).any(|message| !message.call.is_protocol())
     }
 
     /// Adds what has been accepted. `outcome` is called before the next message of its line begins.
@@ -493,7 +501,7 @@ impl Inbox {
             let more = message.count();
             oldest.entry(message.line()).or_insert((message, 0)).1 += more;
         }
-        oldest.into_values().filter_map(|(message, count)| {
+        let of_lines = oldest.into_values().filter_map(|(message, count)| {
             let service = &message.call.service;
             let is_missing = self.lacks(&message).is_some() || self.is_gone(&message);
             let line = match &message.rumor_of {
@@ -504,6 +512,21 @@ impl Inbox {
             let time = self.pipeline.state.clock.since(message.arrived);
             (if is_missing { message.origin != Client::NODE } else { count > 1 })
                 .then(|| WaitingLine::new(line, waits_for, time))
+        });
+        of_lines.chain(self.waiting_unattended())
+    }
+
+    /// Describes the unnamed actors that have several letters of shared streams in their mailboxes.
+    fn waiting_unattended(&self) -> impl Iterator<Item = WaitingLine> {
+        let mut oldest = BTreeMap::<Text, (Instant, usize)>::new();
+        for batch in self.unattended().into_iter().filter(|batch| batch.kind == MessageKind::OneWay) {
+            for actor in batch.slow_actors() {
+                oldest.entry(actor).or_insert((batch.arrived, 0)).1 += 1;
+            }
+        }
+        oldest.into_iter().filter(|(_, (_, count))| *count > 1).map(|(actor, (arrived, count))| {
+            let time = self.pipeline.state.clock.since(arrived);
+            WaitingLine::new(format!("{count} one-way messages for {actor}"), "their handler", time)
         })
     }
 

@@ -23,6 +23,7 @@
 
 mod expiries;
 pub(crate) mod inbox;
+pub(crate) mod offered;
 pub(crate) mod pipeline;
 pub(crate) mod rights;
 pub(crate) mod route;

@@ -18,17 +18,21 @@ use futures_util::FutureExt as _;
 use tokio::time::Instant;
 
 use super::{
+    offered::OfferedService,
     rights::{check_rights, check_rights_of_packed},
     route::{Kind, Route},
     table::Table,
 };
 use crate::{
-    cluster::providers::{is_offered, was_keyed},
+    cluster::{
+        offered::Offered,
+        providers::{is_offered, is_unlisted, was_keyed},
+    },
     limits::limiter::Permit,
     request::{
-        FromPeer, ReplyFuture, Request, Response, Source,
+        FromPeer, Invoke as _, ReplyFuture, Request, Response, Source,
         form::{Form, Values},
-        letters::{Letters, LoneOutcome, Outcomes},
+        letters::{Letters, Outcomes},
     },
     runtime::{
         errors::{crashed, deadline_exceeded, unknown_method},
@@ -36,7 +40,12 @@ use crate::{
         time_limit::{TimeLimit, wait},
     },
     telemetry::{meters::Meter, reports::is_missing},
-    wiring::{caller::Caller, messages::Reconcile, node_wiring::Ingress, state::NodeState},
+    wiring::{
+        caller::Caller,
+        messages::Reconcile,
+        node_wiring::{Ingress, NodeWiring},
+        state::NodeState,
+    },
 };
 
 /// The services of a group that take writes on a node that is joining, and whose reads wait until they have caught up.
@@ -61,6 +70,8 @@ pub(crate) struct Pipeline {
 enum Routed {
     /// To a service of this node, and the method with this index.
     Here(Rc<Route>, usize),
+    /// To an actor of this node that has no name, and so no route.
+    Unnamed(Arc<Offered>),
     /// To a member of the call's group that offers the actor. The error is the answer if none does.
     Member(CallError),
     /// Nowhere yet, because the services of its group start with the first call.
@@ -102,7 +113,7 @@ impl Pipeline {
             Ok(permit) => permit,
             Err(why) => return refuse(why),
         };
-        self.state.meters.count_served();
+        self.state.meters.count_served(1);
         if let Some(id) = &request.call.context.request {
             log::debug!(target: "chinwag::routes", request:% = id; "{id}: {}", request.call);
         }
@@ -129,6 +140,16 @@ impl Pipeline {
     }
 
     fn route(&self, call: &Call) -> Result<Routed, CallError> {
+        if call.gid.is_local()
+            && is_unlisted(&call.service)
+            && let Some(offered) = self.caller.wiring().offers.find(&call.service)
+        {
+            if !call.context.rights.has(Rights::CALL) {
+                return Err(not_for_readers(call));
+            }
+            offered.method(&call.method).ok_or_else(|| unknown_method(&call.service, &call.method))?;
+            return Ok(Routed::Unnamed(offered));
+        }
         let table = self.table.borrow();
         let route = match table.find(&call.gid, &call.service) {
             Ok(route) if call.context.rights.has(Rights::CALL) || matches!(route.kind, Kind::BuiltIn) => route,
@@ -219,11 +240,15 @@ impl Pipeline {
         let is_at_limit = context.outside && context.time_left >= self.state.settings.longest_deadline;
         // the members' own requests take an unknown group for what it is
         let is_early = context.outside && self.caller.wiring().stage.is_being_built() && request.call.service != "comm";
-        let is_of_program = matches!(&routed, Ok(Routed::Here(route, _)) if !matches!(route.kind, Kind::BuiltIn));
+        let is_of_program = match &routed {
+            Ok(Routed::Here(route, _)) => !matches!(route.kind, Kind::BuiltIn),
+            routed => matches!(routed, Ok(Routed::Unnamed(_))),
+        };
         let work = (is_of_program && !request.is_one_way).then(|| self.caller.wiring().stage.residents.work.begin());
         // the code that reads a message or answers it is the application's, and may panic
         let response = catch_unwind(AssertUnwindSafe(|| match routed {
             Ok(Routed::Here(route, _)) => form.invoke(&*route.service, request),
+            Ok(Routed::Unnamed(offered)) => form.invoke(&self.service_of(offered), request),
             Ok(Routed::Member(unknown)) => form.through_values(request, |request| {
                 let caller = self.caller.on_behalf_of(request.origin());
                 Response::Later((self.pass_on)(caller, request.call, unknown))
@@ -276,12 +301,15 @@ impl Pipeline {
         self: &Rc<Pipeline>,
         letters: Letters<'_>,
         may_ship_code: bool,
-    ) -> (Outcomes, Option<Rc<Meter>>) {
+    ) -> (Outcomes, Option<Arc<Meter>>) {
         let call = letters.call;
         let routed = check_rights(call).and_then(|()| self.route(call));
         match &routed {
             Ok(Routed::Here(route, _)) if !call.is_protocol() && !may_ship_code => {
                 (route.service.invoke_letters(letters), Some(self.meter(&routed, call)))
+            }
+            Ok(Routed::Unnamed(offered)) if !may_ship_code => {
+                (self.service_of(offered.clone()).invoke_letters(letters), Some(self.meter(&routed, call)))
             }
             _ => {
                 (letters.one_by_one(|request, message| self.clone().run_packed(Source::Inbox, request, message)), None)
@@ -289,11 +317,17 @@ impl Pipeline {
         }
     }
 
-    /// Begins one such message, if its service takes it alone. The caller counts it.
-    pub(super) fn run_lone(&self, call: &Call, message: &Packed) -> Option<(LoneOutcome, Rc<Meter>)> {
+    fn service_of(&self, offered: Arc<Offered>) -> OfferedService<&NodeWiring> {
+        OfferedService { offered, wiring: self.caller.wiring() }
+    }
+
+    /// Returns the named actor that takes a call and the counts of its method, if the caller may make the call.
+    pub(super) fn actor_for(&self, call: &Call) -> Option<(Arc<Offered>, Arc<Meter>)> {
         let routed = check_rights(call).and_then(|()| self.route(call));
-        let Ok(Routed::Here(route, _)) = &routed else { return None };
-        Some((route.service.invoke_lone(&call.method, message)?, self.meter(&routed, call)))
+        if !matches!(&routed, Ok(Routed::Here(route, _)) if matches!(route.kind, Kind::Offered)) {
+            return None;
+        }
+        Some((self.caller.wiring().offers.find(&call.service)?, self.meter(&routed, call)))
     }
 
     /// Runs a typed call that came inside another one, which has been admitted.
@@ -305,16 +339,24 @@ impl Pipeline {
     }
 
     /// Returns the counts of a call's method. Callbacks and addresses have random names, so each kind counts as one.
-    fn meter(&self, routed: &Result<Routed, CallError>, call: &Call) -> Rc<Meter> {
+    fn meter(&self, routed: &Result<Routed, CallError>, call: &Call) -> Arc<Meter> {
         let meters = &self.state.meters;
-        let Ok(Routed::Here(route, method)) = routed else { return meters.other(&call.gid) };
+        let (route, method) = match routed {
+            Ok(Routed::Here(route, method)) => (route, method),
+            Ok(Routed::Unnamed(_)) => return self.meter_of_unnamed(&call.method),
+            _ => return meters.other(&call.gid),
+        };
         let meter = route.meters[*method].get_or_init(|| match route.kind {
             Kind::Callback => meters.of(&call.gid, "callback", &call.method).lasting(),
-            Kind::Address => meters.of(&call.gid, "address", &call.method).lasting(),
             Kind::BuiltIn => meters.of(&call.gid, &call.service, &call.method).lasting(),
             Kind::Installed | Kind::Offered | Kind::Put { .. } => meters.of(&call.gid, &call.service, &call.method),
         });
         meter.clone()
+    }
+
+    /// Returns the counts of a method that an actor without a name has.
+    pub(super) fn meter_of_unnamed(&self, method: &str) -> Arc<Meter> {
+        self.state.meters.of(&Gid::local(), "address", method).lasting()
     }
 
     /// Reads the request of gossip or membership that a call carries, and passes it on.

@@ -1,6 +1,6 @@
 //! [`Route`]: what a name of the route table leads to.
 
-use std::{cell::OnceCell, rc::Rc};
+use std::{cell::OnceCell, rc::Rc, sync::Arc};
 
 use chinwag_protocol::value::Text;
 
@@ -11,7 +11,7 @@ pub(crate) struct Route {
     pub kind: Kind,
     pub methods: Vec<Text>,
     /// The counts of the methods that were called.
-    pub(super) meters: Vec<OnceCell<Rc<Meter>>>,
+    pub(super) meters: Vec<OnceCell<Arc<Meter>>>,
     pub(super) service: Rc<dyn Invoke>,
 }
 
@@ -22,8 +22,6 @@ pub(crate) enum Kind {
     Installed,
     /// An actor of the program that this node offers.
     Offered,
-    /// An actor of the program that only those can call who have its address.
-    Address,
     /// An object of functions that a user has put, and the memory that it takes.
     Put {
         service: Rc<ShippedService>,

@@ -1,7 +1,7 @@
 //! The route table, which maps names to services, by group. It is held outside the actor, so that a panic loses no
 //! name.
 
-use std::{collections::BTreeMap, rc::Rc, sync::Arc};
+use std::{collections::BTreeMap, rc::Rc};
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
@@ -15,7 +15,7 @@ use super::{
     route::{Kind, Route},
 };
 use crate::{
-    cluster::{offered::Offered, providers::is_unlisted},
+    cluster::offered::Offered,
     limits::load::Fill,
     request::Invoke,
     scripts::{Change, Directory, ShippedService},
@@ -165,7 +165,7 @@ impl Table {
     /// Returns how many services the node itself has, and how many were put for groups.
     fn service_count(&self) -> usize {
         let local = self.groups.get(&Gid::local()).map_or(0, BTreeMap::len);
-        local.saturating_sub(self.callbacks + self.addresses) + self.group_services
+        local.saturating_sub(self.callbacks) + self.group_services
     }
 
     /// Returns how full the table is.
@@ -178,44 +178,59 @@ impl Table {
         ]
     }
 
-    /// Adds an actor that the node offers.
+    /// Adds an actor that the node offers under a name.
     ///
     /// # Errors
-    /// [`ErrorKind::Reserved`] if a service of the node has the name, and [`ErrorKind::Busy`] past [`MAX_SERVICES`] or
-    /// [`MAX_ADDRESSES`].
-    pub(crate) fn offer(&mut self, offered: Arc<Offered>) -> Result<(), CallError> {
-        let name = offered.name.clone();
-        if is_unlisted(&name) {
-            // such an actor comes again when it takes further messages
-            self.withdraw(&name);
-        }
+    /// [`ErrorKind::Reserved`] if a service of the node has the name, and [`ErrorKind::Busy`] past [`MAX_SERVICES`].
+    pub(crate) fn offer(&mut self, offered: &Offered, service: Rc<dyn Invoke>) -> Result<(), CallError> {
+        let name = &offered.name;
         // an actor that is offered in one group, as `inventory@shop`, is called by its plain name, too
-        let plain = name.split_once('@').map_or(&*name, |(plain, _)| plain);
+        let plain = name.split_once('@').map_or(&**name, |(plain, _)| plain);
         self.check_not_built_in(&Gid::local(), plain)?;
-        self.check_free(&Gid::local(), &name)?;
-        if self.has(&Gid::local(), &name) {
+        self.check_free(&Gid::local(), name)?;
+        if self.has(&Gid::local(), name) {
             let message = format!("this node has a service {name} already, so it offers no actor under that name");
             return Err(CallError::new(ErrorKind::Reserved, message));
         }
-        let (kind, held, most, what) = if is_unlisted(&name) {
-            (Kind::Address, self.addresses, MAX_ADDRESSES, "addresses of running actors")
-        } else {
-            (Kind::Offered, self.service_count(), MAX_SERVICES, "services")
-        };
-        if held >= most {
-            return Err(CallError::new(ErrorKind::Busy, format!("a node keeps at most {most} {what}")));
+        if self.service_count() >= MAX_SERVICES {
+            return Err(CallError::new(ErrorKind::Busy, format!("a node keeps at most {MAX_SERVICES} services")));
         }
-        self.addresses += usize::from(matches!(kind, Kind::Address));
         let methods = offered.methods().map(|method| method.name.clone()).collect();
-        self.insert(&Gid::local(), &name, kind, methods, Rc::new(offered));
+        self.insert(&Gid::local(), name, Kind::Offered, methods, service);
         Ok(())
     }
 
-    /// Removes an actor that the node offers.
+    /// Removes such an actor.
     pub(crate) fn withdraw(&mut self, name: &str) {
-        if matches!(self.kind_of(&Gid::local(), name), Some(Kind::Offered | Kind::Address)) {
+        if matches!(self.kind_of(&Gid::local(), name), Some(Kind::Offered)) {
             self.remove(name);
         }
+    }
+
+    /// Counts an actor without a name, unless it `is_known` and only takes further messages. It has no route, because the pipeline finds
+    /// it among the offers.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Busy`] past [`MAX_ADDRESSES`].
+    pub(crate) fn add_address(&mut self, offered: &Offered, is_known: bool) -> Result<(), CallError> {
+        if !is_known && self.addresses >= MAX_ADDRESSES {
+            let why = format!("a node keeps at most {MAX_ADDRESSES} addresses of running actors");
+            return Err(CallError::new(ErrorKind::Busy, why));
+        }
+        self.addresses += usize::from(!is_known);
+        let methods = offered.methods().map(|method| method.name.to_string()).collect();
+        self.directory.change(Change::SetService {
+            gid: Gid::local().to_string(),
+            service: offered.name.to_string(),
+            methods,
+        });
+        Ok(())
+    }
+
+    /// Notes that the node no longer has such an actor.
+    pub(crate) fn remove_address(&mut self, name: &str) {
+        self.addresses = self.addresses.saturating_sub(1);
+        self.directory.change(Change::RemoveService { gid: Gid::local().to_string(), service: name.to_owned() });
     }
 
     /// Adds a service, or replaces it. Has no effect if the group has been removed.
@@ -274,7 +289,7 @@ impl Table {
         self.added.notify_waiters();
     }
 
-    /// The services that are not built in, callbacks or addresses, with their kinds and the names of their methods.
+    /// The services that are not built in or callbacks, with their kinds and the names of their methods.
     pub(crate) fn own_services(&self) -> impl Iterator<Item = (&Gid, &str, &'static str, Vec<Text>)> {
         self.groups.iter().flat_map(|(gid, services)| {
             services.iter().filter_map(move |(name, route)| {
@@ -282,7 +297,7 @@ impl Table {
                     Kind::Installed => "actor",
                     Kind::Offered => "offered",
                     Kind::Put { .. } => "shipped",
-                    Kind::BuiltIn | Kind::Callback | Kind::Address => return None,
+                    Kind::BuiltIn | Kind::Callback => return None,
                 };
                 Some((gid, name.as_str(), kind, route.methods.clone()))
             })
@@ -325,7 +340,6 @@ impl Table {
     fn note_removed(&mut self, gid: &Gid, removed: Option<&Rc<Route>>) {
         match removed.map(|route| &route.kind) {
             Some(Kind::Callback) => self.callbacks -= 1,
-            Some(Kind::Address) => self.addresses -= 1,
             Some(Kind::Put { bytes, .. }) => {
                 self.service_bytes -= bytes;
                 self.group_services -= usize::from(!gid.is_local());
@@ -337,7 +351,7 @@ impl Table {
     /// Checks that a name is neither that of a built-in service of the group nor that of an offered actor.
     pub(crate) fn check_free(&self, gid: &Gid, name: &str) -> Result<(), CallError> {
         self.check_not_built_in(gid, name)?;
-        if let Some(Kind::Offered | Kind::Address) = self.kind_of(gid, name) {
+        if let Some(Kind::Offered) = self.kind_of(gid, name) {
             let message = format!("this node offers an actor {name}, which has to be withdrawn first");
             return Err(CallError::new(ErrorKind::Reserved, message));
         }

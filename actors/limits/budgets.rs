@@ -59,10 +59,21 @@ impl Budgets {
         self.messages.has_room(origin) && self.message_bytes.has_room(origin)
     }
 
-    /// Whether the inbox takes a further batch of one-way messages. Its last quarter is kept for actors that have none there.
-    pub(crate) fn has_room_for_post(&self, origin: Client) -> bool {
+    /// Whether the inbox takes a further batch of one-way messages for one actor, which may have `shared` bytes of shared streams there.
+    /// Its last quarter is kept for actors that have none there.
+    pub(crate) fn has_room_for_post(&self, origin: Client, shared: usize) -> bool {
         let bytes = &self.message_bytes;
-        bytes.has_room(origin) && (bytes.fill().share() < 0.75 || bytes.held_by(origin) == 0)
+        bytes.has_room(origin) && (bytes.fill().share() < 0.75 || bytes.held_by(origin) + shared == 0)
+    }
+
+    /// Whether it takes a further batch of a shared stream. That is for actors that keep up, so it may use the last quarter.
+    pub(crate) fn has_room_for_shared_post(&self) -> bool {
+        self.message_bytes.fill().share() < 1.0
+    }
+
+    /// Whether an actor counts as behind as soon as it has any letter of a shared stream.
+    pub(crate) fn is_inbox_half_full(&self) -> bool {
+        self.message_bytes.fill().share() >= 0.5
     }
 
     /// Counts messages that the inbox has accepted.

@@ -147,6 +147,13 @@ impl Permit {
         self.place.as_ref().is_some_and(|place| self.limiter.lock().turns.pool().take_more(place, amount))
     }
 
+    /// Gives back what the permit holds beyond an amount.
+    pub(crate) fn shrink_to(&mut self, amount: usize) {
+        let Some(place) = &self.place else { return };
+        let rest = self.limiter.lock().turns.pool().split_off(place, amount);
+        drop(rest.map(|rest| self.limiter.permit(rest)));
+    }
+
     /// Adds an amount to the permit, or as much of it as is free.
     pub(crate) fn enlarge(&self, amount: usize) {
         if let Some(place) = &self.place {

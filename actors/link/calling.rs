@@ -162,6 +162,12 @@ impl<N: Network> Links<N> {
         self.0.find(to).map(|link| link.end.borrow().stalled_for(self.0.began.elapsed()))
     }
 
+    /// Returns whether a message in a lane of the link to a peer waits for the socket.
+    #[doc(hidden)]
+    pub fn is_congested(&self, to: &NodeAddr, lane: Lane) -> bool {
+        self.0.find(to).is_some_and(|link| link.end.borrow().frames.is_congested(lane))
+    }
+
     /// Describes each link.
     pub fn list(&self) -> Vec<ListedLink> {
         let describe = |link: &Rc<Link<N::Identity>>| {

@@ -12,11 +12,14 @@ use bytes::Bytes;
 use chinwag_protocol::{
     call::{Call, CallContext, CallError, Client, DEFAULT_DEADLINE, ErrorKind},
     identity::Gid,
-    link::posts::{Causes, Letter, Post, Streams, WINDOWED, write_post_answer},
+    link::{
+        posts::{Causes, Letter, Post, Streams, WINDOWED, write_post_answer},
+        shared::{PostAnswer, Refusals, SHARED, SharedPost, Verdict},
+    },
     packed::Packed,
     release_if_empty,
     value::Value,
-    window::ReceiveWindow,
+    window::{ReceiveWindow, WindowUpdate},
 };
 use rand::RngExt as _;
 use tokio::{
@@ -26,7 +29,10 @@ use tokio::{
 
 use crate::{
     cluster::providers::is_unlisted,
-    dispatch::inbox::{Accepted, Inbox},
+    dispatch::{
+        inbox::{Accepted, Inbox},
+        rights::check_rights,
+    },
     limits::limiter::client_of,
     request::{Request, Response},
     wiring::state::NodeState,
@@ -43,6 +49,7 @@ pub(super) struct Posts {
     state: Rc<NodeState>,
     inbox: Rc<Inbox>,
     streams: RefCell<Streams>,
+    refusals: RefCell<Refusals>,
     /// The post of each stream that waits until further letters are with their actor. The next post takes its place.
     held: RefCell<BTreeMap<u32, oneshot::Sender<()>>>,
     /// The calls that wait for the letters before them. Each has been admitted.
@@ -84,6 +91,7 @@ impl Posts {
             state,
             inbox,
             streams: Default::default(),
+            refusals: Default::default(),
             held: Default::default(),
             followers: Default::default(),
             arrivals: Default::default(),
@@ -92,15 +100,23 @@ impl Posts {
 
     /// Takes the letters of a post, and answers with how far their stream has got.
     pub(super) async fn receive(self: Rc<Posts>, request: Request, blob: Option<Bytes>) -> Result<Value, CallError> {
-        let read = blob.and_then(|blob| Post::read_with_causes(&blob).ok());
-        let (post, causes) =
-            read.ok_or_else(|| CallError::argument("comm.post", 1, "letters", "they are malformed"))?;
+        let malformed = |_| CallError::argument("comm.post", 1, "letters", "they are malformed");
+        let blob = blob.unwrap_or_default();
         let context = request.call.context;
+        if SharedPost::is_in(&blob) {
+            return self.receive_shared(SharedPost::read(&blob).map_err(malformed)?, context, blob.len()).await;
+        }
+        let (post, causes) = Post::read_with_causes(&blob).map_err(malformed)?;
+        drop(blob);
         let origin = client_of(context.client(), &post.actor);
         let Some(stream) = post.stream else {
             // a process with the seed of its predecessor draws other ids
             let draw = || self.state.chance(|chance| chance.random::<u32>()) ^ self.state.incarnation as u32;
             let stream = self.streams.borrow_mut().open(draw);
+            if post.first == SHARED {
+                self.refusals.borrow_mut().confirm(stream, u64::MAX);
+                return Ok(PostAnswer::write_shared(stream, self.update(stream, origin)?, &Verdict::default()));
+            }
             return self.answer(stream, origin, post.first >= WINDOWED);
         };
         let is_windowed = causes.is_some();
@@ -123,6 +139,43 @@ impl Posts {
             return Err(busy("earlier messages wait for the actor"));
         }
         self.answer(stream, origin, is_windowed)
+    }
+
+    /// Takes a post of a shared stream whole, once the inbox has room, and answers without waiting for any actor.
+    async fn receive_shared(
+        &self,
+        post: SharedPost,
+        mut context: CallContext,
+        bytes: usize,
+    ) -> Result<Value, CallError> {
+        let position = post.position;
+        let stream = position.stream;
+        let origin = client_of(context.client(), "");
+        let budgets = &self.state.budgets;
+        if position.number > self.window(stream)?.taken() {
+            return Err(busy("earlier messages of this sender have not arrived"));
+        }
+        let due = self.state.clock.after(context.time_left / 2);
+        self.until_room(origin, due, || budgets.has_room_for_shared_post()).await?;
+        let verdict = if position.number < self.window(stream)?.taken() {
+            Verdict { ended: self.refusals.borrow().of(position), behind: Vec::new() }
+        } else {
+            context.time_left = DEFAULT_DEADLINE;
+            let call = Call::new(Gid::local(), "actors", "post", Vec::new()).within(context);
+            check_rights(&call)?;
+            self.streams.borrow_mut().window(stream).ok_or_else(unknown_stream)?.take(position.number + 1);
+            let verdict = self.inbox.take_shared(call, post);
+            self.note_passed(stream, position.number + 1, bytes);
+            let mut refusals = self.refusals.borrow_mut();
+            refusals.confirm(stream, position.confirmed);
+            if let Some(forgotten) = refusals.remember(position, &verdict.ended) {
+                self.streams.borrow_mut().close(forgotten);
+            }
+            verdict
+        };
+        // the letters are taken even if their stream has just been closed
+        let credit = self.update(stream, origin).map_or(0, |update| update.credit);
+        Ok(PostAnswer::write_shared(stream, WindowUpdate { next: position.number + 1, credit }, &verdict))
     }
 
     /// Begins a call once the letters that it follows are with their actor.
@@ -175,8 +228,22 @@ impl Posts {
     }
 
     fn answer(&self, stream: u32, origin: Client, is_windowed: bool) -> Result<Value, CallError> {
-        let update = self.window(stream)?.update(self.state.now(), self.state.budgets.message_bytes.room(origin));
+        let update = self.update(stream, origin)?;
         Ok(write_post_answer(stream, is_windowed.then_some(update)))
+    }
+
+    fn update(&self, stream: u32, origin: Client) -> Result<WindowUpdate, CallError> {
+        Ok(self.window(stream)?.update(self.state.now(), self.state.budgets.message_bytes.room(origin)))
+    }
+
+    /// Waits until the inbox has room for a post, unless too many posts wait or this one is due before.
+    async fn until_room(&self, origin: Client, due: Instant, has_room: impl Fn() -> bool) -> Result<(), CallError> {
+        if has_room() {
+            return Ok(());
+        }
+        let due = if self.state.admission.may_post_wait() { due } else { Instant::now() };
+        let room = timeout_at(due, self.state.budgets.message_bytes.until_room(origin, 1, |_| has_room())).await;
+        room.map_err(|_| busy("earlier messages wait for the actor"))
     }
 
     /// Puts the new letters of a post into the inbox, once that has room.
@@ -193,14 +260,9 @@ impl Posts {
             causes.deepen();
         }
         context.time_left = DEFAULT_DEADLINE;
-        let budgets = &self.state.budgets;
-        if !budgets.has_room_for_post(origin) {
-            let due = if self.state.admission.may_post_wait() { due } else { Instant::now() };
-            let room =
-                timeout_at(due, budgets.message_bytes.until_room(origin, 1, |_| budgets.has_room_for_post(origin)))
-                    .await;
-            room.map_err(|_| busy("earlier messages wait for the actor"))?;
-        }
+        let offered = self.inbox.pipeline.caller.wiring().offers.find(&post.actor).filter(|_| is_unlisted(&post.actor));
+        let shared = || offered.as_ref().map_or(0, |offered| offered.inlet.unattended_bytes());
+        self.until_room(origin, due, || self.state.budgets.has_room_for_post(origin, shared())).await?;
         let method = post.letters.first().map(|letter| letter.method.clone()).unwrap_or_default();
         let call = Call::new(Gid::local(), post.actor.clone(), method, Vec::new()).within(context);
         self.inbox.check(&call, &post.letters)?;

@@ -139,8 +139,11 @@ impl Handler<Keep> for Lifecycle {
     type Result = ();
 
     fn handle(&mut self, Keep(posted): Keep, _: &mut Context<Lifecycle>) {
-        let keeping = crate::runtime::task::spawn(keep(self.node.caller().wiring().clone(), posted));
-        self.running.borrow_mut().close_with([Box::new(move || keeping.abort()) as Box<dyn Fn()>]);
+        use crate::runtime::task::spawn;
+
+        let wiring = self.node.caller().wiring();
+        let tasks = [spawn(keep(wiring.clone(), posted)), spawn(wiring.queues.serve()), spawn(wiring.queues.oversee())];
+        self.running.borrow_mut().close_with(tasks.map(|task| Box::new(move || task.abort()) as Box<dyn Fn()>));
     }
 }
 

@@ -40,8 +40,9 @@ use crate::{
         facts::{Facts, tag_key},
         hub::Hubs,
         monitors::Monitors,
-        offered::Offers,
+        offers::Offers,
     },
+    delivery::Queues,
     dispatch::{inbox::Inbox, pipeline::Pipeline, table::Table},
     handle::NodeHandle,
     lifecycle::part::Parts,
@@ -168,6 +169,7 @@ pub fn start(environment: Environment) -> NodeHandle {
     let gossip = Supervised::new("gossip");
     let lifecycle = Supervised::new("node");
     let members = membership_state.as_ref().map(|_| Supervised::<Membership>::new("membership"));
+    let reports = Arc::new(Reports::default());
     let wiring = Arc::new(NodeWiring {
         me: state.me.clone(),
         nid: state.me.nid(),
@@ -213,13 +215,15 @@ pub fn start(environment: Environment) -> NodeHandle {
             zone_meter: Arc::new(ZoneMeter::new(state.facts.clone())),
         },
         offers: offers.publish(),
+        queues: Arc::new(Queues::new(reports.clone())),
         hubs: Arc::new(Hubs::new(&state.settings, state.incarnation, state.saving.is_some())),
         monitors: Monitors::new(state.incarnation),
         budgets: state.budgets.clone(),
-        reports: Arc::new(Reports::default()),
+        reports,
         posted: PostQueue::default(),
         extensions: Extensions::default(),
     });
+    wiring.queues.set_reader(Arc::<NodeWiring>::downgrade(&wiring));
     if state.settings.membership.on {
         state.transport.count_bytes(wiring.traffic.zone_meter.counter());
         // the first fact always has room

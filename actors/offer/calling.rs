@@ -16,14 +16,15 @@ use tokio::{runtime::Handle, sync::oneshot, time::Instant};
 
 use super::{
     endpoint::{Destination, Endpoint},
-    receiver::{LocalAddress, RemoteMessage},
+    method::LocalAddress,
+    receiver::RemoteMessage,
 };
 use crate::{
+    delivery::Sent,
     handle::NodeHandle,
     outbound::typed,
     runtime::{
         errors::{crashed, deadline_exceeded, has_stopped},
-        mailbox::Sent,
         time_limit::{LazyTimer, TimeLimit},
         work::WorkToken,
     },
@@ -55,7 +56,7 @@ impl<M> Payload<M> {
 
 /// The future of a message's result.
 pub(super) enum Calling<M: RemoteMessage> {
-    Here(Sent<M>, LocalWait),
+    Here(Sent<M::Result>, LocalWait),
     Packed(PackedCall),
     /// `None` once the error has been returned.
     Refused(Option<Box<CallError>>),
@@ -84,11 +85,11 @@ impl Endpoint {
         let (caller, local) = self.open()?;
         if let Some(message) = payload.typed.take() {
             // an actor that is offered with another type of message gets it packed
-            if let Some(address) = local.as_ref().and_then(|local| local.address.downcast_ref::<LocalAddress<M>>()) {
+            if let Some((way, address)) = local.as_ref().and_then(|local| local.way::<M>()) {
                 let wait = LocalWait::new(caller.wiring(), &self.to, Some(caller.time_limit()));
-                let sent = match address {
-                    LocalAddress::Plain(receiver) => receiver.send(message),
-                    LocalAddress::Scoped(send) => send(message, nested_handle(caller)?),
+                let sent = match way {
+                    LocalAddress::Plain(send) => send(address, message),
+                    LocalAddress::Scoped(send, _) => send(address, message, nested_handle(caller)?),
                 };
                 return Ok(Calling::Here(sent.ok_or_else(|| has_stopped(&self.to))?, wait));
             }

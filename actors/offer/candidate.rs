@@ -38,7 +38,8 @@ use crate::{
     cluster::{
         calls::locked,
         facts::MemberFacts,
-        offered::{Offered, Offers},
+        offered::Offered,
+        offers::Offers,
         providers::{candidate_key, has_candidate, incumbency_key},
     },
     lifecycle::{Part, PartReport, Progress},
@@ -365,7 +366,8 @@ async fn retire(wiring: Arc<NodeWiring>, gid: Gid, offer: AnyOffer) {
     if let Some(letters) = instance.in_inbox.get() {
         letters.until_idle().await;
     }
-    (instance.finish)().await;
+    wiring.queues.flush(&instance.inlet);
+    instance.finish().await;
 }
 
 /// Notes the answers to the roll call as they come. Never ends.

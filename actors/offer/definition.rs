@@ -10,8 +10,8 @@ use chinwag_protocol::{
 };
 
 use super::{
-    method::{self, Incoming},
-    receiver::{Accepts, Created, Instance, Named, RemoteMessage, Scoped},
+    method::{self, Incoming, LocalAddress},
+    receiver::{Accepts, Created, Erased, Instance, Named, RemoteMessage, Scoped},
     supervision::{End, Supervision},
 };
 use crate::{
@@ -65,13 +65,14 @@ pub struct Offer<I> {
     each_group: bool,
     supervision: Supervision,
     start: Start<I>,
-    methods: Vec<(Text, MakeMethod<I>)>,
+    methods: Vec<(Text, MakeMethod)>,
 }
 
 /// Returns the address of the actor, which it starts if the node creates it, and a closure that ends it.
 type Start<I> = Arc<dyn Fn(&Scope, &str, Supervision) -> (I, End) + Send + Sync>;
 
-type MakeMethod<I> = Arc<dyn Fn(&I, &Scope, &Text, &Text) -> Method + Send + Sync>;
+/// Creates the method with a name.
+type MakeMethod = Arc<dyn Fn(&Scope, &Text) -> Method + Send + Sync>;
 
 impl<I> Clone for Offer<I> {
     fn clone(&self) -> Offer<I> {
@@ -171,9 +172,7 @@ impl<I: Instance> Offer<I> {
     where
         I: Accepts<M>,
     {
-        self.add(method, |instance, scope, service, method| {
-            method::plain::<M>(service, method, instance.receiver(), Arc::downgrade(scope.caller().wiring()))
-        })
+        self.add(method, |_, name| LocalAddress::<M>::plain::<I>().into_method(name))
     }
 
     /// Adds a type of message with its JSON schema and that of its result, for callers in other languages. `routes.get` returns them
@@ -217,11 +216,9 @@ impl<I: Instance> Offer<I> {
         let message = schema(schemars::schema_for!(M));
         let result = schema(schemars::schema_for!(M::Result));
         let described = Value::Object([("message", message), ("result", result)].into_iter().collect());
-        self.add(method, move |instance, scope, service, method| {
-            let node = Arc::downgrade(scope.caller().wiring());
-            let mut made = method::plain::<M>(service, method, instance.receiver(), node);
-            made.schema = Some(described.clone());
-            made
+        self.add(method, move |_, name| Method {
+            schema: Some(described.clone()),
+            ..LocalAddress::<M>::plain::<I>().into_method(name)
         })
     }
 
@@ -254,21 +251,18 @@ impl<I: Instance> Offer<I> {
     where
         I: Accepts<Scoped<M>>,
     {
-        self.add(method, |instance, scope, service, method| {
-            let node = Arc::downgrade(scope.caller().wiring());
-            method::scoped::<M>(service, method, instance.receiver(), scope.gid(), node)
-        })
+        self.add(method, |scope, name| LocalAddress::<M>::scoped::<I>(scope).into_method(name))
     }
 
-    /// Creates the methods of an actor that runs under the name `service`.
-    pub(super) fn methods_of(&self, instance: &I, scope: &Scope, service: &Text) -> Vec<Method> {
-        self.methods.iter().map(|(name, make)| make(instance, scope, service, name)).collect()
+    /// Creates the methods of an actor that runs in a scope.
+    pub(super) fn methods_in(&self, scope: &Scope) -> Vec<Method> {
+        self.methods.iter().map(|(name, make)| make(scope, name)).collect()
     }
 
     pub(super) fn add(
         mut self,
         method: impl Into<Text>,
-        make: impl Fn(&I, &Scope, &Text, &Text) -> Method + Send + Sync + 'static,
+        make: impl Fn(&Scope, &Text) -> Method + Send + Sync + 'static,
     ) -> Offer<I> {
         self.methods.push((method.into(), Arc::new(make)));
         self
@@ -417,11 +411,8 @@ impl<I: Instance> From<Offer<I>> for AnyOffer {
         let names = methods.iter().map(|(name, _)| name.clone()).collect();
         let start = move |scope: &Scope, service: &Text| {
             let (instance, close) = start(scope, service, supervision);
-            let made = methods.iter().map(|(name, make)| make(&instance, scope, service, name)).collect();
-            let watched = instance.clone();
-            let mut offered = Offered::new(service.clone(), made, Box::new(move || watched.is_connected()));
-            offered.finish = Box::new(move || instance.finish());
-            (Arc::new(offered), close)
+            let made = methods.iter().map(|(name, make)| make(scope, name)).collect();
+            (Arc::new(Offered::new(service.clone(), Box::new(Erased(instance)), made)), close)
         };
         AnyOffer { name, gid, each_group, trait_key: None, methods: names, start: Arc::new(start) }
     }
@@ -457,7 +448,7 @@ impl AnyOffer {
         let start = move |scope: &Scope, service: &Text| -> (Arc<Offered>, End) {
             let made =
                 names.iter().map(|name| method::of_function(name, &function, Arc::downgrade(scope.caller().wiring())));
-            (Arc::new(Offered::new(service.clone(), made.collect(), Box::new(|| true))), Box::new(|| {}))
+            (Arc::new(Offered::without_actor(service.clone(), made.collect())), Box::new(|| {}))
         };
         AnyOffer {
             name: name.into(),

@@ -18,10 +18,7 @@ use tokio::sync::oneshot;
 
 use super::{definition::AnyOffer, keeper::withdraw};
 use crate::{
-    cluster::{
-        offered::{Offered, Offers},
-        providers::name_in,
-    },
+    cluster::{offered::Offered, offers::Offers, providers::name_in},
     runtime::watch,
     wiring::{
         messages::{AddOffer, OwnGroups, RemoveOffer},
@@ -46,7 +43,7 @@ pub(super) async fn offer(wiring: &Arc<NodeWiring>, offer: AnyOffer) -> Result<(
     let to = wiring.clone();
     let all = name.clone();
     let start = move || -> (Arc<Offered>, Box<dyn Fn()>) {
-        let all = Arc::new(Offered::new(all, Vec::new(), Box::new(|| true)));
+        let all = Arc::new(Offered::without_actor(all, Vec::new()));
         let changes = to.cluster.group_changes.subscribe();
         let instances = Instances { wiring: to, offer, running: BTreeSet::new() };
         crate::runtime::task::spawn(instances.keep(all.clone(), changes, begin));
@@ -63,9 +60,8 @@ pub(super) async fn offer(wiring: &Arc<NodeWiring>, offer: AnyOffer) -> Result<(
 
 /// Withdraws all instances. Returns once they are gone.
 pub(super) async fn withdraw_all(offers: &Offers, all: &Offered) {
-    let mut changes = all.changes();
     all.withdraw();
-    while offers.find(&all.name).is_some() && changes.changed().await.is_ok() {}
+    all.until(|| offers.find(&all.name).is_none()).await;
 }
 
 /// The instances of one actor, by group.

@@ -19,6 +19,7 @@ use chinwag_protocol::{
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
+use super::{method::LocalAddress, receiver::RemoteMessage};
 use crate::{
     cluster::{
         offered::Offered,
@@ -79,8 +80,15 @@ impl EarlyName {
 #[derive(Clone)]
 pub(super) struct Local {
     pub offered: Arc<Offered>,
-    /// A `LocalAddress<M>`.
-    pub address: Arc<dyn Any + Send + Sync>,
+    method: usize,
+}
+
+impl Local {
+    /// Returns the way into the mailbox, and the address that it needs, unless the method takes another type of message.
+    pub(super) fn way<M: RemoteMessage>(&self) -> Option<(&LocalAddress<M>, &dyn Any)> {
+        let (typed, address) = self.offered.typed_method(self.method)?;
+        Some(((typed as &dyn Any).downcast_ref()?, address))
+    }
 }
 
 impl Endpoint {
@@ -213,8 +221,8 @@ impl Destination {
         }
         match wiring.offers.find(self.service()) {
             Some(offered) if offered.is_connected() => {
-                let Some(method) = offered.method(&self.method) else { return Ok(None) };
-                let local = Local { address: method.local.clone(), offered };
+                let Some((method, _)) = offered.method(&self.method) else { return Ok(None) };
+                let local = Local { offered, method };
                 // An error means that this is a later actor of the name.
                 let _ = self.local.set(local.clone());
                 Ok(Some(Cow::Owned(local)))

@@ -47,11 +47,10 @@ impl NodeWiring {
 /// Withdraws an actor: first from what the node says of itself, so that no member calls it in between.
 pub(super) async fn withdraw(wiring: &Arc<NodeWiring>, service: Text) -> Result<(), CallError> {
     let offered = wiring.offers.find(&service);
-    let has_stopped = offered.as_ref().is_some_and(|offered| !offered.is_connected());
     if let Some(offered) = &offered {
-        offered.has_stopped.store(has_stopped, Ordering::Relaxed);
+        offered.has_stopped.store(!offered.is_connected(), Ordering::Relaxed);
     }
-    let why = if has_stopped { Down::Stopped } else { Down::Withdrawn };
+    let why = offered.as_ref().map_or(Down::Withdrawn, |offered| offered.end());
     if is_unlisted(&service) {
         wiring.traffic.outboxes.close(&Key::of_node(&wiring.me, service.clone()));
         wiring.actors.routes.deliver(RemoveOffer(service.clone())).await?;
@@ -117,27 +116,27 @@ fn note_down(wiring: &Arc<NodeWiring>, service: Text, why: Down) {
 /// The rounds in which a node looks for actors that have stopped.
 #[derive(Default)]
 struct Sweep {
-    /// When the round under way began, and the last name that it has looked at.
-    round: Option<(Instant, Text)>,
+    /// When the round under way began, and how many actors it has yet to look at.
+    round: Option<(Instant, usize)>,
 }
 
 impl Sweep {
     /// Withdraws those of the next few actors that have stopped. Returns the pause before the next round, if this one has ended.
     async fn step(&mut self, wiring: &Arc<NodeWiring>) -> Option<Duration> {
-        let (began, after) = self.round.take().unzip();
+        let (began, left) = self.round.take().unzip();
         // monitors learn from the farewell that the node is gone
         if wiring.stage.residents.are_ending() {
             return Some(POLL_INTERVAL);
         }
         let began = began.unwrap_or_else(Instant::now);
-        let swept = wiring.offers.sweep(after.as_ref());
+        let swept = wiring.offers.sweep(left.unwrap_or(usize::MAX));
         for stopped in swept.stopped {
             withdraw_stopped(wiring, stopped).await;
         }
-        let Some(last) = swept.resumes_after else {
+        if swept.left == 0 {
             return Some(POLL_INTERVAL.saturating_sub(wiring.time.clock.since(began)));
-        };
-        self.round = Some((began, last));
+        }
+        self.round = Some((began, swept.left));
         None
     }
 }

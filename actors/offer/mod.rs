@@ -28,7 +28,6 @@ mod calling;
 mod candidate;
 mod changes;
 mod definition;
-mod delivering;
 mod dismissing;
 mod each_group;
 mod endpoint;
@@ -185,7 +184,7 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn address_of<M: RemoteMessage>(&self, actor: impl Accepts<M>) -> Result<RemoteRecipient<M>, CallError> {
-        let actor = UnnamedActor::new(actor, |offer| offer.handles::<M>(TELL));
+        let actor = UnnamedActor::new(actor, |offer: Offer<_>| offer.handles::<M>(TELL));
         actor.publish(self.caller(), Naming::ByNode).await.map(RemoteRecipient::new)
     }
 

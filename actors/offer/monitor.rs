@@ -204,13 +204,11 @@ impl Watch {
             }
             return why;
         };
-        // this cannot fail, because `offered` has the sender
-        drop(offered.changes().wait_for(|withdrawn| *withdrawn || offered.restarts() != restarts).await);
-        match () {
-            () if offered.restarts() != restarts => Down::Restarted,
-            () if offered.has_stopped.load(Ordering::Relaxed) => Down::Stopped,
-            () if self.caller.wiring().stage.has_ended() => Down::NodeGone,
-            () => Down::Withdrawn,
+        offered.until(|| offered.is_withdrawn() || offered.restarts() != restarts).await;
+        match offered.end() {
+            _ if offered.restarts() != restarts => Down::Restarted,
+            Down::Withdrawn if self.caller.wiring().stage.has_ended() => Down::NodeGone,
+            end => end,
         }
     }
 

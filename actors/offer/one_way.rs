@@ -13,17 +13,14 @@ use futures_util::FutureExt as _;
 use tokio::sync::oneshot;
 
 use super::{
-    address::RemoteRecipient,
-    calling::LocalWait,
-    endpoint::Endpoint,
-    receiver::{LocalAddress, RemoteMessage},
+    address::RemoteRecipient, calling::LocalWait, endpoint::Endpoint, method::LocalAddress, receiver::RemoteMessage,
 };
 use crate::{
     handle::NodeHandle,
     lifecycle::Phase,
     limits::limiter::Permit,
     outbound::{
-        posting::{LOCAL_BYTES, destination, reserve, wait_for_room},
+        room::{LOCAL_BYTES, reserve, wait_for_room},
         typed::post,
         vacancy::Vacancy,
     },
@@ -117,7 +114,7 @@ impl Endpoint {
     ) -> Result<Pause, CallError> {
         let (caller, local) = self.open()?;
         // an actor that is offered with another type of message gets it packed
-        let Some(address) = local.as_ref().and_then(|local| local.address.downcast_ref::<LocalAddress<M>>()) else {
+        let Some((way, address)) = local.as_ref().and_then(|local| local.way::<M>()) else {
             return self.post(caller, Packed::write(&message).map_err(|why| self.to.unwritable(why))?, pacing);
         };
         let context = caller.one_way_context()?;
@@ -133,10 +130,11 @@ impl Endpoint {
             }
         };
         let mut wait = LocalWait::new(wiring, &self.to, None);
-        let sent = match address {
-            LocalAddress::Plain(receiver) => receiver.send(message),
-            LocalAddress::Scoped(send) => {
-                send(message, NodeHandle::new(wiring.clone()).on_behalf_of(Origin::one_way(context, wiring.time.clock)))
+        let sent = match way {
+            LocalAddress::Plain(send) => send(address, message),
+            LocalAddress::Scoped(send, _) => {
+                let origin = Origin::one_way(context, wiring.time.clock);
+                send(address, message, NodeHandle::new(wiring.clone()).on_behalf_of(origin))
             }
         };
         let mut sent = sent.ok_or_else(|| has_stopped(&self.to))?;
@@ -154,7 +152,7 @@ impl Endpoint {
     }
 
     fn destination(&self) -> Client {
-        destination(self.to.node(), self.to.service())
+        self.to.target.destination()
     }
 
     fn pause_for_local(&self, caller: &Caller, pacing: Pacing) -> Pause {

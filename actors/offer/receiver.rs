@@ -1,21 +1,14 @@
 //! Messages that can reach an actor of another node, and the addresses of actors in this program that take them.
 
-use std::{fmt, pin::Pin, sync::Arc};
+use std::{any::Any, fmt, pin::Pin, sync::Arc};
 
 use actix::{Actor, Addr, Handler, Message, Recipient, WeakAddr, WeakRecipient, dev::ToEnvelope};
-use chinwag_protocol::{
-    call::CallError,
-    value::{ConversionError, Text},
-};
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
-    handle::NodeHandle,
-    runtime::{
-        mailbox::{Receiver, Sent, mailbox_of},
-        supervise::Supervised,
-        work::Work,
-    },
+    cluster::offered::AnyAddress,
+    delivery::Sent,
+    runtime::{mailbox_identity::mailbox_of, supervise::Supervised, work::Work},
     service::Scope,
 };
 
@@ -152,8 +145,9 @@ impl<M: Message> Message for Scoped<M> {
 /// # Ok(()) });
 /// ```
 pub trait Accepts<M: Message<Result: Send> + Send + 'static>: Instance {
+    /// Puts a message into the mailbox, however full that is. Returns `None` if the actor has stopped.
     #[doc(hidden)]
-    fn receiver(&self) -> Receiver<M>;
+    fn send_to_mailbox(&self, message: M) -> Option<Sent<M::Result>>;
 }
 
 /// The address of an actor of this program: an `Addr` or a `Recipient`, which keep their actor alive, or a weak form of these.
@@ -199,8 +193,8 @@ where
     A::Context: ToEnvelope<A, M>,
     M: Message<Result: Send> + Send + 'static,
 {
-    fn receiver(&self) -> Receiver<M> {
-        Receiver::of_recipient(self.clone().recipient())
+    fn send_to_mailbox(&self, message: M) -> Option<Sent<M::Result>> {
+        self.connected().then(|| Sent::of_request(self.send(message)))
     }
 }
 
@@ -215,8 +209,8 @@ impl<M: Message<Result: Send> + Send + 'static> Instance for Recipient<M> {
 }
 
 impl<M: Message<Result: Send> + Send + 'static> Accepts<M> for Recipient<M> {
-    fn receiver(&self) -> Receiver<M> {
-        Receiver::of_recipient(self.clone())
+    fn send_to_mailbox(&self, message: M) -> Option<Sent<M::Result>> {
+        self.connected().then(|| Sent::of_request(self.send(message)))
     }
 }
 
@@ -240,8 +234,8 @@ where
     A::Context: ToEnvelope<A, M>,
     M: Message<Result: Send> + Send + 'static,
 {
-    fn receiver(&self) -> Receiver<M> {
-        self.clone().recipient().receiver()
+    fn send_to_mailbox(&self, message: M) -> Option<Sent<M::Result>> {
+        self.upgrade()?.send_to_mailbox(message)
     }
 }
 
@@ -260,9 +254,8 @@ impl<M: Message<Result: Send> + Send + 'static> Instance for WeakRecipient<M> {
 }
 
 impl<M: Message<Result: Send> + Send + 'static> Accepts<M> for WeakRecipient<M> {
-    fn receiver(&self) -> Receiver<M> {
-        let actor = self.clone();
-        Receiver::of_function(move |message| Sent::to(&actor.upgrade()?, message, None))
+    fn send_to_mailbox(&self, message: M) -> Option<Sent<M::Result>> {
+        self.upgrade()?.send_to_mailbox(message)
     }
 }
 
@@ -304,37 +297,31 @@ where
     A: Actor<Context = actix::Context<A>> + Handler<M>,
     M: Message<Result: Send> + Send + 'static,
 {
-    fn receiver(&self) -> Receiver<M> {
-        let Created { actor, work } = self.clone();
-        Receiver::of_function(move |message| {
-            Some(Sent::Supervised { _work: work.begin(), result: actor.send(message).ok()? })
-        })
+    fn send_to_mailbox(&self, message: M) -> Option<Sent<M::Result>> {
+        let work = self.work.begin();
+        Some(Sent::supervised(self.actor.send(message).ok()?, work))
     }
 }
 
-/// The name of a method for errors, `inventory.reserve`.
-#[derive(Clone)]
-pub(super) struct Name {
-    pub service: Text,
-    pub method: Text,
-}
+/// An address whose type only its methods know.
+pub(super) struct Erased<I>(pub I);
 
-impl Name {
-    pub(super) fn malformed(&self, why: ConversionError) -> CallError {
-        CallError::argument(&self.to_string(), 1, "message", why)
+impl<I: Instance> Erased<I> {
+    pub(super) fn address_in(erased: &dyn Any) -> Option<&I> {
+        erased.downcast_ref::<Erased<I>>().map(|erased| &erased.0)
     }
 }
 
-impl fmt::Display for Name {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}", self.service, self.method)
+impl<I: Instance> AnyAddress for Erased<I> {
+    fn is_connected(&self) -> bool {
+        self.0.is_connected()
     }
-}
 
-/// The address of an offered actor for messages of its own program, which are not serialized.
-pub(crate) enum LocalAddress<M: RemoteMessage> {
-    /// The handler takes the message alone.
-    Plain(Receiver<M>),
-    /// The handler takes the message with a scope, whose calls this handle makes.
-    Scoped(Box<dyn Fn(M, NodeHandle) -> Option<Sent<M>> + Send + Sync>),
+    fn is_weak(&self) -> bool {
+        self.0.is_weak()
+    }
+
+    fn finish(&self) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+        self.0.finish()
+    }
 }

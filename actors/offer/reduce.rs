@@ -41,7 +41,7 @@ impl<I: Instance> Offer<I> {
                 Ok(reply_from_result(&reduced)?.into_value())
             })
         });
-        self.handles::<M>(method).add(reducing, move |_, scope, _, name| {
+        self.handles::<M>(method).add(reducing, move |scope, name| {
             method::of_function(name, &function, Arc::downgrade(scope.caller().wiring()))
         })
     }

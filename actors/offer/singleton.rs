@@ -289,7 +289,7 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
         let candidate = Candidate::new(wiring.clone(), gid, offer, term, min_members);
         let (stated, is_stated) = oneshot::channel();
         let start = move || -> (Arc<Offered>, Box<dyn Fn()>) {
-            let candidacy = Arc::new(Offered::new(name, Vec::new(), Box::new(|| true)));
+            let candidacy = Arc::new(Offered::without_actor(name, Vec::new()));
             crate::runtime::task::spawn(candidate.keep(candidacy.clone(), stated));
             (candidacy, Box::new(|| {}))
         };

@@ -1,6 +1,6 @@
 //! [`WithTextError`]: a message whose error has no serde, and travels as text.
 
-use std::{error::Error, fmt, panic::AssertUnwindSafe, sync::Arc};
+use std::{any::Any, error::Error, fmt, panic::AssertUnwindSafe};
 
 use actix::Message;
 use chinwag_protocol::value::Text;
@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::{
     definition::Offer,
-    method,
-    receiver::{Accepts, Instance},
+    method::LocalAddress,
+    receiver::{Accepts, Erased, Instance},
 };
-use crate::runtime::mailbox::{Receiver, Sent};
+use crate::delivery::Sent;
 
 /// The most causes of one error. A guess: more than programs nest, and few enough for a chain that is a circle.
 const MAX_CAUSES: usize = 32;
@@ -165,14 +165,12 @@ impl<I: Instance> Offer<I> {
     where
         I: Accepts<M>,
     {
-        self.add(method, move |instance, scope, service, method| {
-            let actor: Receiver<M> = instance.receiver();
-            let receiver = Receiver::of_function(move |WithTextError(message)| {
-                let result = actor.send(message)?.map(move |result| Some(M::as_result(result?).map_err(describe)));
-                // the code that describes an error is the application's, and may panic
-                Some(Sent::Converted(Box::pin(AssertUnwindSafe(result).catch_unwind().map(|result| result.ok()?))))
-            });
-            method::plain::<WithTextError<M>>(service, method, receiver, Arc::downgrade(scope.caller().wiring()))
-        })
+        let send = move |address: &dyn Any, WithTextError::<M>(message)| {
+            let sent = Erased::<I>::address_in(address)?.send_to_mailbox(message)?;
+            let result = sent.map(move |result| Some(M::as_result(result?).map_err(describe)));
+            // the code that describes an error is the application's, and may panic
+            Some(Sent::of_future(Box::pin(AssertUnwindSafe(result).catch_unwind().map(|result| result.ok()?))))
+        };
+        self.add(method, move |_, name| LocalAddress::<WithTextError<M>>::Plain(Box::new(send)).into_method(name))
     }
 }

@@ -3,7 +3,7 @@
 //! All addresses of one actor lead to one service, because a service has one outbox on each sender, and that keeps their order.
 
 use std::{
-    any::{Any, type_name},
+    any::{Any, TypeId, type_name},
     sync::Arc,
 };
 
@@ -14,10 +14,15 @@ use chinwag_protocol::{
 };
 use tokio::sync::oneshot;
 
-use super::{definition::Offer, endpoint::Endpoint, receiver::Instance, supervision::End};
+use super::{
+    definition::Offer,
+    endpoint::Endpoint,
+    receiver::{Erased, Instance},
+    supervision::End,
+};
 use crate::{
     cluster::{
-        offered::{Method, Offered},
+        offered::{AnyAddress, Method, Offered},
         providers::unlisted_name,
     },
     handle::NodeHandle,
@@ -26,6 +31,7 @@ use crate::{
     wiring::{
         caller::Caller,
         messages::{AddOffer, NameAndChance},
+        node_wiring::NodeWiring,
     },
 };
 
@@ -45,25 +51,45 @@ pub(super) enum Naming {
 pub(super) struct UnnamedActor {
     identity: Option<u64>,
     address_type: &'static str,
-    strong_address: Option<Box<dyn Any + Send + Sync>>,
-    is_connected: Box<dyn Fn() -> bool + Send + Sync>,
+    address: Box<dyn AnyAddress>,
+    /// The type of the code that lists the actor's messages, and what makes their methods unless the node has them.
+    list: TypeId,
     make_methods: Box<MakeMethods>,
 }
 
-type MakeMethods = dyn Fn(&Scope, &Text) -> Vec<Method> + Send + Sync;
+type MakeMethods = dyn FnOnce(&Scope) -> Vec<Method> + Send;
 
 impl UnnamedActor {
-    /// Describes an actor, with the messages that `takes` adds.
-    pub(super) fn new<I: Instance>(address: I, takes: fn(Offer<I>) -> Offer<I>) -> UnnamedActor {
-        let offer = takes(Offer::new("", address.clone()));
-        let watched = address.clone();
+    /// Describes an actor, with the messages that `takes` adds. These must depend on nothing but its type.
+    pub(super) fn new<I, F>(address: I, takes: F) -> UnnamedActor
+    where
+        I: Instance,
+        F: FnOnce(Offer<I>) -> Offer<I> + Send + 'static,
+    {
+        let offer = Offer::new("", address.clone());
         UnnamedActor {
             identity: address.identity(),
             address_type: type_name::<I>(),
-            strong_address: if address.is_weak() { None } else { Some(Box::new(address.clone())) },
-            is_connected: Box::new(move || watched.is_connected()),
-            make_methods: Box::new(move |scope, service| offer.methods_of(&address, scope, service)),
+            address: Box::new(Erased(address)),
+            list: TypeId::of::<F>(),
+            make_methods: Box::new(move |scope| takes(offer).methods_in(scope)),
         }
+    }
+
+    /// Returns the actor as the node offers it from now on, with the name that the node has chosen for its method.
+    fn offer(self, scope: &Scope, unique: &str, naming: Naming) -> (Arc<Offered>, Result<Text, CallError>) {
+        let NodeWiring { offers, shortcuts, .. } = &**scope.caller().wiring();
+        let methods = offers.table(self.list, || (self.make_methods)(scope));
+        if let Some(known) = self.identity.and_then(|identity| offers.find_unnamed(identity)) {
+            let chosen = add_methods(&known, self.address, &methods, naming);
+            return (known, chosen);
+        }
+        let mut offered = Offered::new(unlisted_name(unique), self.address, methods);
+        offered.identity = self.identity;
+        if let Some(transport) = shortcuts.transport.get() {
+            transport.note_unnamed(&offered.name, self.address_type);
+        }
+        (Arc::new(offered), Ok(if naming == Naming::ByNode { TELL.into() } else { Text::default() }))
     }
 
     /// Adds the actor to the services of a node, or its messages to those that it takes there.
@@ -74,19 +100,7 @@ impl UnnamedActor {
         let scope = Scope::new(NodeHandle::new(wiring.clone()), Gid::local());
         let (say, names) = oneshot::channel();
         let start = move || -> (Arc<Offered>, End) {
-            let known = self.identity.and_then(|identity| scope.caller().wiring().offers.find_unnamed(identity));
-            let offered = known.unwrap_or_else(|| {
-                let mut offered = Offered::new(unlisted_name(&unique), Vec::new(), self.is_connected);
-                offered.identity = self.identity;
-                if let Some(transport) = scope.caller().wiring().shortcuts.transport.get() {
-                    transport.note_unnamed(&offered.name, self.address_type);
-                }
-                Arc::new(offered)
-            });
-            if let Some(address) = self.strong_address {
-                offered.strong_address.get_or_init(|| address);
-            }
-            let method = add_methods(&offered, (self.make_methods)(&scope, &offered.name), naming);
+            let (offered, method) = self.offer(&scope, &unique, naming);
             // An error means that the caller no longer waits.
             let _ = say.send((offered.name.clone(), method));
             (offered, Box::new(|| {}))
@@ -99,11 +113,17 @@ impl UnnamedActor {
 }
 
 /// Adds the methods that an actor lacks. Returns the name that the node has chosen, or an empty one.
-fn add_methods(offered: &Offered, methods: Vec<Method>, naming: Naming) -> Result<Text, CallError> {
+fn add_methods(
+    offered: &Offered,
+    address: Box<dyn AnyAddress>,
+    methods: &[Method],
+    naming: Naming,
+) -> Result<Text, CallError> {
     let mut chosen = Text::default();
-    for mut method in methods {
-        let message = (*method.local).type_id();
-        let is_taken = |name: &str| offered.method(name).is_some_and(|other| (*other.local).type_id() != message);
+    let mut lacking = Vec::new();
+    for mut method in methods.iter().cloned() {
+        let message = message_of(&method);
+        let is_taken = |name: &str| offered.method(name).is_some_and(|(_, other)| message_of(other) != message);
         if naming == Naming::ByNode {
             let mut number = 1;
             while is_taken(&method.name) {
@@ -116,8 +136,14 @@ fn add_methods(offered: &Offered, methods: Vec<Method>, naming: Naming) -> Resul
             return Err(CallError::new(ErrorKind::BadArgument, why));
         }
         if offered.method(&method.name).is_none() {
-            offered.add_method(method);
+            lacking.push(method);
         }
     }
+    offered.add_methods(address, lacking);
     Ok(chosen)
+}
+
+/// Returns what is the same for all methods that take one type of message.
+fn message_of(method: &Method) -> Option<TypeId> {
+    method.typed().map(|typed| (typed as &dyn Any).type_id())
 }

@@ -27,7 +27,7 @@ use tokio::{
     time::{Instant, timeout, timeout_at},
 };
 
-use super::posting::{RETRY_PAUSE, wait_for_room};
+use super::{posting::RETRY_PAUSE, room::wait_for_room};
 use crate::{
     limits::limiter::{Permit, client_of},
     request::Origin,

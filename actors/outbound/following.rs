@@ -9,12 +9,18 @@ use std::{
 
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Performed},
+    identity::Gid,
+    link::posts::{Letter, Post},
     packed::Packed,
 };
 use futures_util::FutureExt as _;
 use tokio::{sync::oneshot, time::timeout_at};
 
-use crate::wiring::outboxes::{Follower, Queued};
+use crate::{
+    platform::transport::Typed,
+    runtime::clock::Clock,
+    wiring::outboxes::{Follower, Queued},
+};
 
 /// What passes the answer to a follower on.
 pub(super) struct Following {
@@ -23,11 +29,16 @@ pub(super) struct Following {
 }
 
 impl Following {
-    /// Returns the two ends of a call that leaves now.
-    pub(super) fn new(call: Queued) -> (Follower, Following) {
+    /// Returns the two ends of a call that leaves now, behind the numbers of a stream before `first`, and the request that carries it.
+    pub(super) fn new(call: Queued, stream: u32, first: u64, clock: Clock) -> (Follower, Following, Call, Packed) {
+        let Typed { call: inner, message, .. } = &call.typed;
+        let letter = Letter { method: inner.method.clone(), message: message.clone() };
+        let post = Post { stream: Some(stream), first, actor: inner.service.clone(), letters: vec![letter] };
+        let mut outer = Call::new(Gid::local(), "comm", "follow", Vec::new()).within(inner.context.clone());
+        outer.context.time_left = clock.until(call.deadline);
         let call = Arc::new(Mutex::new(Some(call)));
         let (_settled, settled) = oneshot::channel();
-        (Follower { call: call.clone(), _settled }, Following { call, settled })
+        (Follower { call: call.clone(), _settled }, Following { call, settled }, outer, post.pack())
     }
 
     /// Passes the answer on, unless the caller gives up or the call goes back into its queue.

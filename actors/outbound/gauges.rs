@@ -4,12 +4,17 @@ use std::{sync::Arc, time::Duration};
 
 use chinwag_protocol::identity::NodeAddr;
 
-use super::posting::{LOCAL_BYTES, destination};
+use super::room::LOCAL_BYTES;
 use crate::{
     cluster::{calls::CallsOn, facts::Facts, providers::Provider},
     limits::budgets::Budgets,
     runtime::random::SharedRandom,
-    wiring::{node_time::NodeTime, node_wiring::NodeWiring, outboxes::Key, peers::PeerTraffic},
+    wiring::{
+        node_time::NodeTime,
+        node_wiring::NodeWiring,
+        outboxes::{Key, Target},
+        peers::PeerTraffic,
+    },
 };
 
 /// A member that can take a message.
@@ -44,7 +49,7 @@ impl Gauges<'_> {
 
     /// Returns how many one-way messages of this node wait for its own actor, if that is the member's. They pass no queue.
     pub(super) fn own_backlog(&self, member: &Provider) -> Option<u64> {
-        let bytes = || self.budgets.posted.held_by(destination(&member.node, &member.service));
+        let bytes = || self.budgets.posted.held_by(Target::destination_of(&member.node, &member.service));
         member.node.is_same_node(self.me).then(|| (bytes() / LOCAL_BYTES) as u64)
     }
 

@@ -86,7 +86,7 @@ impl Vacancy {
         let clock = wiring.time.clock;
         let name = format!("the singleton {} of {}", self.remote.service, self.remote.gid);
         let client = caller.context()?.client();
-        let place = self.waiting.with(OF_NODE, |queue| queue.waiting.take(client, 1));
+        let place = self.waiting.with(OF_NODE, |queue| queue.waiting().take(client, 1));
         let place =
             place.map_err(|why| CallError::new(ErrorKind::Busy, format!("too many calls wait for {name}: {why}")))?;
         let is_refused = refusal.is_some();

@@ -85,6 +85,12 @@ pub trait Transport {
         None
     }
 
+    /// Returns whether a message in a lane of the link to a peer waits for the socket, so that a further one would gain nothing by leaving.
+    #[doc(hidden)]
+    fn is_congested(&self, _to: &NodeAddr, _lane: Lane) -> bool {
+        false
+    }
+
     /// Returns the [keys](NodeAddr::key) of the peers to which links are open, or `None` if requests take no links. Gossip prefers these peers.
     fn linked(&self) -> Option<Rc<Ring<Nid>>> {
         None
@@ -201,6 +207,26 @@ pub trait AnswerObserver: std::fmt::Debug + Send + Sync {
     fn see(self: Box<Self>, answer: &Result<Bytes, CallError>);
 }
 
+/// What has taken memory for a call, and may be able to free it afterwards.
+pub(crate) trait Tidy: Send + Sync {
+    fn tidy(&self);
+}
+
+/// Lets it do so when the call has ended.
+pub(crate) struct Tidying(pub Arc<dyn Tidy>);
+
+impl Drop for Tidying {
+    fn drop(&mut self) {
+        self.0.tidy();
+    }
+}
+
+impl std::fmt::Debug for Tidying {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Tidying")
+    }
+}
+
 /// Takes the answer to a call whose arguments and answer are bytes.
 #[derive(Debug)]
 pub struct Replier {
@@ -208,6 +234,8 @@ pub struct Replier {
     observer: Option<Box<dyn AnswerObserver>>,
     /// The place of the call among those under way.
     pub(crate) permit: Option<Permit>,
+    /// Dropped after that place.
+    pub(crate) tidying: Option<Tidying>,
     /// Makes a drain wait for the answer.
     pub(crate) work: Option<WorkToken>,
 }
@@ -220,7 +248,7 @@ impl Replier {
 
     pub(crate) fn with_answer() -> (Replier, Awaited) {
         let (sender, answer) = oneshot::channel();
-        (Replier { sender, observer: None, permit: None, work: None }, Awaited(answer))
+        (Replier { sender, observer: None, permit: None, tidying: None, work: None }, Awaited(answer))
     }
 
     /// Shows the answer to an observer, too.
@@ -232,6 +260,7 @@ impl Replier {
     /// Passes the answer on.
     pub fn reply(self, answer: Result<Bytes, CallError>) {
         drop(self.permit);
+        drop(self.tidying);
         if let Some(observer) = self.observer {
             observer.see(&answer);
         }

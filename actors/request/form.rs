@@ -1,11 +1,6 @@
 //! [`Form`]: how a call has its first argument, and wants its answer.
 
-use chinwag_protocol::{
-    call::{Answer, Call, CallError, reply_from_result},
-    packed::Packed,
-    value::ConversionError,
-};
-use serde::{Serialize, de::DeserializeOwned};
+use chinwag_protocol::{call::Answer, packed::Packed};
 
 use super::{Invoke, Request, Response};
 
@@ -18,15 +13,6 @@ pub(crate) trait Form: Sized + 'static {
 
     /// Lets code that takes values answer the call.
     fn through_values(self, request: Request, invoke: impl FnOnce(Request) -> Response) -> Response<Self::Answer>;
-
-    fn read<M: DeserializeOwned>(self, call: &Call) -> Result<M, ConversionError>;
-
-    /// Returns the message if another thread can read it.
-    fn packed(&self) -> Option<&Packed> {
-        None
-    }
-
-    fn answer<R: Serialize + DeserializeOwned>(result: &R) -> Result<Self::Answer, CallError>;
 
     /// Whether an answer holds an error that the handler has returned.
     fn is_failure(answer: &Self::Answer) -> bool;
@@ -46,14 +32,6 @@ impl Form for Values {
         invoke(request)
     }
 
-    fn read<M: DeserializeOwned>(self, call: &Call) -> Result<M, ConversionError> {
-        call.arguments.first().cloned().unwrap_or_default().deserialize()
-    }
-
-    fn answer<R: Serialize + DeserializeOwned>(result: &R) -> Result<Answer, CallError> {
-        reply_from_result(result)
-    }
-
     fn is_failure(_: &Answer) -> bool {
         false
     }
@@ -68,18 +46,6 @@ impl Form for Packed {
 
     fn through_values(self, request: Request, invoke: impl FnOnce(Request) -> Response) -> Response<Packed> {
         request.with_value(&self, invoke)
-    }
-
-    fn read<M: DeserializeOwned>(self, _: &Call) -> Result<M, ConversionError> {
-        Packed::read(&self)
-    }
-
-    fn packed(&self) -> Option<&Packed> {
-        Some(self)
-    }
-
-    fn answer<R: Serialize + DeserializeOwned>(result: &R) -> Result<Packed, CallError> {
-        Packed::of_result(result)
     }
 
     fn is_failure(answer: &Packed) -> bool {

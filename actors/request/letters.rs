@@ -7,30 +7,34 @@ use std::{
 };
 
 use chinwag_protocol::{
-    call::{Call, CallError, Reply},
+    call::{Call, Reply},
     link::posts::{Causes, Letter},
 };
 use futures_util::future::LocalBoxFuture;
 
 use crate::runtime::clock::Clock;
 
+/// Letters that have arrived together, and how their contexts differ from that of the call that has brought them.
+pub(crate) struct LetterSet {
+    pub letters: Vec<Letter>,
+    pub causes: Causes,
+}
+
 /// Typed messages for one method, whose results nobody reads.
 pub(crate) struct Letters<'a> {
     /// The call that each of them makes.
     pub call: &'a Call,
     /// The letters that have arrived together, and those of them that begin now.
-    pub all: &'a Arc<Vec<Letter>>,
+    pub all: &'a Arc<LetterSet>,
     pub indices: Range<usize>,
-    /// The letters that may cross to the thread of their actor instead, because that does not block the node.
+    /// The letters that may join the queue of their actor's thread instead, because its loop sets the pace.
     pub crossing: Option<Range<usize>>,
-    /// How their contexts differ from that of the call.
-    pub causes: &'a Causes,
     pub clock: Clock,
 }
 
 /// What becomes of messages that have begun together.
 pub(crate) struct Outcomes {
-    /// If they cross to another thread: ends with the index of the first letter that is not in the mailbox, and is left to the caller.
+    /// If they wait in a queue: ends once they have left it, with the index after the last one.
     pub crossing: Option<LocalBoxFuture<'static, usize>>,
     /// Adds those that have ended, and is ready after the last one. It must not be called during the crossing.
     pub poll: Box<PollEnded>,
@@ -46,6 +50,3 @@ pub(crate) struct Ended {
     /// The others, each with its index.
     pub others: Vec<(usize, Reply)>,
 }
-
-/// Polls for the end of one message, on any thread. It never wakes its task while it runs.
-pub(crate) type LoneOutcome = Box<dyn FnMut(&mut Context<'_>) -> Poll<Result<(), CallError>> + Send>;

@@ -32,7 +32,7 @@ use futures_util::FutureExt as _;
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use tokio::time::Instant;
 
-use self::letters::{Ended, Letters, LoneOutcome, Outcomes};
+use self::letters::{Ended, Letters, Outcomes};
 use crate::runtime::{clock::Clock, errors::crashed, supervise::Delivery};
 
 /// A call on its way to the actor that answers it.
@@ -239,11 +239,6 @@ pub(crate) trait Invoke {
         request.with_value(&message, |request| self.invoke(request))
     }
 
-    /// Begins a one-way message, if its actor runs on another thread and takes it now. No handler runs within this call.
-    fn invoke_lone(&self, _method: &str, _message: &Packed) -> Option<LoneOutcome> {
-        None
-    }
-
     /// Begins several one-way messages, in order.
     fn invoke_letters(&self, letters: Letters<'_>) -> Outcomes {
         letters.one_by_one(|request, message| self.invoke_packed(request, message))
@@ -255,11 +250,11 @@ impl Letters<'_> {
     pub(crate) fn one_by_one(self, invoke: impl Fn(Request, Packed) -> Response<Packed>) -> Outcomes {
         let begin = |index: usize| {
             let mut request = Request::one_way(self.call.clone(), self.clock);
-            if let Some(cause) = self.causes.of_letter(index) {
+            if let Some(cause) = self.all.causes.of_letter(index) {
                 cause.apply(&mut request.call.context);
             }
             // the code that reads a message is the application's, and may panic
-            let begun = catch_unwind(AssertUnwindSafe(|| invoke(request, self.all[index].message.clone())));
+            let begun = catch_unwind(AssertUnwindSafe(|| invoke(request, self.all.letters[index].message.clone())));
             let begun = begun.unwrap_or_else(|_| Response::Now(Err(crashed(self.call))));
             (index, begun.map(|result| result?.check().and_then(|()| value(Value::Null))))
         };

@@ -13,6 +13,7 @@
 //! message from the same program goes to the actor's mailbox without a call, and has no span.
 
 use chinwag_protocol::call::Call;
+use futures_util::future::BoxFuture;
 
 use crate::request::Response;
 
@@ -40,9 +41,19 @@ impl Span {
         Span { span }
     }
 
-    /// Whether anybody listens.
-    pub(crate) fn is_enabled() -> bool {
-        tracing::span_enabled!(target: "chinwag::call", tracing::Level::INFO)
+    /// Sends a one-way message in a span that lasts until its answer. `call` describes the message, if anybody listens.
+    pub(crate) fn around_message<T: 'static, E>(
+        call: impl FnOnce() -> Call,
+        send: impl FnOnce() -> Result<BoxFuture<'static, T>, E>,
+    ) -> Result<BoxFuture<'static, T>, E> {
+        use tracing::Instrument as _;
+
+        if !tracing::span_enabled!(target: "chinwag::call", tracing::Level::INFO) {
+            return send();
+        }
+        let Span { span } = Span::of(&call());
+        let answer = span.in_scope(send)?;
+        Ok(Box::pin(answer.instrument(span)))
     }
 
     /// Runs a method in the span.
@@ -64,8 +75,11 @@ impl Span {
         Span {}
     }
 
-    pub(crate) fn is_enabled() -> bool {
-        false
+    pub(crate) fn around_message<T: 'static, E>(
+        _: impl FnOnce() -> Call,
+        send: impl FnOnce() -> Result<BoxFuture<'static, T>, E>,
+    ) -> Result<BoxFuture<'static, T>, E> {
+        send()
     }
 
     pub(crate) fn around<T: 'static>(self, method: impl FnOnce() -> Response<T>) -> Response<T> {

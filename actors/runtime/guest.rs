@@ -30,6 +30,14 @@ pub trait SimulatedProcess {
 
     /// Drops a value of the application, unless the process was killed.
     fn discard(&self, value: Box<dyn Any>);
+
+    /// Returns whether the code that runs at the moment is on the process's pretended thread, rather than on the node's.
+    fn is_on_thread(&self) -> bool {
+        false
+    }
+
+    /// Spawns a task on that thread.
+    fn spawn_on_thread(&self, _task: Pin<Box<dyn Future<Output = ()>>>) {}
 }
 
 pub(super) fn current() -> Option<Rc<dyn SimulatedProcess>> {

@@ -43,7 +43,7 @@ use super::{
     guest,
     instance::{ActorInstance, InstanceEnd},
     lasting_mailbox::LastingMailbox,
-    mailbox::mailbox_of,
+    mailbox_identity::mailbox_of,
     residents::{Dismissal, Resident, Residents},
     task::spawn_boxed,
 };

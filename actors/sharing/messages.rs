@@ -103,6 +103,11 @@ impl Messages<Value> {
 }
 
 impl<M> Messages<M> {
+    /// Returns the same subscription, for a reader that brings its own way to read each message.
+    pub(super) fn untyped(self) -> Messages<()> {
+        Messages(self.0, PhantomData)
+    }
+
     /// Polls for the next message, which `read` gets as it has arrived. All subscribers on a node get the same bytes, so they can share
     /// what they make of them. An error of `read` is a gap.
     pub fn poll_with<T>(

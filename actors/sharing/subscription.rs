@@ -1,48 +1,45 @@
 //! [`Subscription`]: gives an actor the messages of a topic.
 //!
-//! The forwarder waits for no answer while the actor has room for further messages. Each answer counts as progress, so only an actor
-//! that answers nothing stalls. The forwarder begins on the node's thread, and moves to the actor's once an answer has shown that. This
-//! saves waking a thread for nearly each message, and lets it feed a slow actor one message at a time.
+//! The messages wait with their topic. While there are some and the actor has credit, the subscription stands in the queue of the actor's
+//! thread, whose loop takes a few at a time. It waits for no answer meanwhile. Each answer counts as progress, so only an actor that
+//! answers nothing stalls.
 
 use std::{
     collections::VecDeque,
-    future::poll_fn,
+    fmt,
     panic::{AssertUnwindSafe, catch_unwind},
-    pin::pin,
     sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
+        Arc, Mutex, Weak,
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
-    task::{Context, Poll},
+    task::{Context, Poll, Wake, Waker},
     time::Duration,
 };
 
-use actix::{ArbiterHandle, Message, Recipient};
+use actix::{Message, Recipient};
 use chinwag_protocol::{
     call::{CallError, Client},
     packed::Packed,
-    topics::Delivery,
+    topics::{Delivery, Topics},
+    value::Text,
 };
-use futures_util::{
-    FutureExt as _,
-    future::{AbortHandle, Abortable, select},
-};
+use futures_util::FutureExt as _;
 use serde::de::DeserializeOwned;
-use tokio::{
-    sync::{Mutex, oneshot},
-    time::{Instant, timeout},
-};
+use tokio::time::Instant;
 
-use super::messages::{Gap, Messages};
+use super::{
+    messages::{Gap, Messages},
+    place::NameInGroup,
+};
 use crate::{
-    limits::limiter::{Permit, client_of},
-    outbound::posting::LOCAL_BYTES,
-    runtime::{
-        errors::crashed,
-        mailbox::{Receiver, Unanswered},
-        pace::{MAX_AT_ONCE, Pace},
-        work::WorkToken,
+    cluster::calls::locked,
+    delivery::{
+        Addressee, Batch, Completion, Handling, Inlet, Name, Note, Outcome, Rest, SlowMessages, Step, Unanswered,
+        Written, enqueued,
     },
+    limits::limiter::{Permit, client_of},
+    outbound::room::LOCAL_BYTES,
+    runtime::{errors::has_stopped, thread::Thread, work::WorkToken},
     telemetry::reports::MessageKind,
     wiring::{node_wiring::NodeWiring, reading::reading},
 };
@@ -58,15 +55,23 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The subscription of an actor to a topic. It ends when this is dropped, or when a message finds that the actor has stopped.
 #[must_use = "the subscription ends when this is dropped"]
-#[derive(Debug)]
-pub struct Subscription {
-    forwarding: AbortHandle,
-    gaps: Arc<AtomicU64>,
+pub struct Subscription(Arc<Subscriber>);
+
+impl fmt::Debug for Subscription {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Subscription({})", self.0.place)
+    }
 }
 
 impl Drop for Subscription {
     fn drop(&mut self) {
-        self.forwarding.abort();
+        self.0.close();
+        let mut credit = locked(&self.0.credit);
+        credit.is_dropped = true;
+        let released = (std::mem::take(&mut credit.permits), credit.work.take());
+        let slow = std::mem::take(&mut credit.slow);
+        drop((credit, released));
+        slow.take_back();
     }
 }
 
@@ -79,221 +84,319 @@ impl Subscription {
     where
         M: Message<Result: Send> + DeserializeOwned + Send + 'static,
     {
-        let wiring = messages.0.place.caller.wiring().clone();
-        let gaps = Arc::new(AtomicU64::new(0));
-        let (forwarding, registration) = AbortHandle::new_pair();
-        let forwarder = Forwarder {
-            wiring: wiring.clone(),
-            messages,
+        let place = messages.0.place.clone();
+        // this starts the loop of the node's thread, and fails if the node has ended
+        place.caller.wiring().post(Box::pin(std::future::ready(())))?;
+        let source = Source {
+            messages: messages.untyped(),
             taken: VecDeque::new(),
-            unanswered: Unanswered::new(Receiver::of_recipient(to), 0),
-            charged: 0,
-            has_answered: false,
-            progressed: Instant::now(),
+            to: Box::new(to),
             on_gap,
-            gaps: gaps.clone(),
-            subscription: forwarding.clone(),
-            pace: Pace::new(),
-            worked: Duration::ZERO,
-            work: None,
+            progressed: Instant::now(),
         };
-        let thread = if wiring.settings.has_threads { actix::Arbiter::try_current() } else { None };
-        wiring.post(Box::pin(Abortable::new(forwarder.run(thread), registration).map(drop)))?;
-        Ok(Subscription { forwarding, gaps })
+        let subscriber = Arc::new_cyclic(|this| Subscriber {
+            place,
+            inlet: Inlet::default(),
+            subscribing: Thread::current(),
+            source: Mutex::new(Some(source)),
+            credit: Mutex::default(),
+            is_queued: false.into(),
+            gaps: 0.into(),
+            this: this.clone(),
+        });
+        subscriber.wake_by_ref();
+        Ok(Subscription(subscriber))
     }
 
     /// Returns how many [gaps](Gap) the actor has had.
     pub fn gaps(&self) -> u64 {
-        self.gaps.load(Ordering::Relaxed)
+        self.0.gaps.load(Ordering::Relaxed)
     }
 }
 
-/// The memory of an unanswered message.
-#[derive(Default)]
-struct Charge {
-    bytes: usize,
-    /// Set beyond the first [`BATCH`].
-    _permit: Option<Permit>,
+/// An actor that has subscribed. Waking it puts the subscription into the queue of its thread.
+struct Subscriber {
+    place: Arc<NameInGroup<Topics>>,
+    inlet: Inlet,
+    /// The thread that has subscribed, and so probably the actor's.
+    subscribing: Thread,
+    /// `None` once the subscription has ended. Whichever thread takes messages holds this lock, which keeps their order.
+    source: Mutex<Option<Source>>,
+    credit: Mutex<Credit>,
+    is_queued: AtomicBool,
+    gaps: AtomicU64,
+    this: Weak<Subscriber>,
 }
 
-struct Forwarder<M: Message<Result: Send> + Send + 'static> {
-    wiring: Arc<NodeWiring>,
-    messages: Messages<M>,
+/// Where the messages come from, and where they go.
+struct Source {
+    messages: Messages<()>,
     /// What has left the subscriber's queue, and is not in the mailbox yet.
     taken: VecDeque<Delivery>,
-    unanswered: Unanswered<M, Charge>,
-    /// The bytes of their charges.
-    charged: usize,
-    has_answered: bool,
+    to: Box<dyn TypedRecipient>,
+    on_gap: Option<Recipient<Gap>>,
     /// When the queue last heard of an answer.
     progressed: Instant,
-    on_gap: Option<Recipient<Gap>>,
-    gaps: Arc<AtomicU64>,
-    subscription: AbortHandle,
-    pace: Pace,
-    worked: Duration,
+}
+
+/// The part of a subscription that knows the type of its messages. All else is compiled once.
+trait TypedRecipient: Send {
+    fn is_connected(&self) -> bool;
+
+    /// Reads a message, and puts it into the mailbox. Returns `None` if the actor has stopped.
+    ///
+    /// # Errors
+    /// Why the message cannot be read.
+    fn read_and_send(&self, message: &Packed) -> Result<Option<Handling>, String>;
+}
+
+impl<M: Message<Result: Send> + DeserializeOwned + Send + 'static> TypedRecipient for Recipient<M> {
+    fn is_connected(&self) -> bool {
+        self.connected()
+    }
+
+    fn read_and_send(&self, message: &Packed) -> Result<Option<Handling>, String> {
+        let message = message.read().map_err(|why| why.to_string())?;
+        if !self.connected() {
+            return Ok(None);
+        }
+        let answer = self.send(message).map(|result| result.ok().map(|_| Ok(Written::Nothing)));
+        Ok(Some(enqueued(Box::pin(answer))))
+    }
+}
+
+/// The messages that the actor has yet to answer.
+#[derive(Default)]
+struct Credit {
+    unanswered: usize,
+    bytes: usize,
+    /// One for each beyond the first [`BATCH`].
+    permits: VecDeque<Permit>,
+    slow: SlowMessages,
+    has_answered: bool,
+    /// Whether the subscription has left its queue until the next answer.
+    is_awaited: bool,
+    is_dropped: bool,
     /// Held while the actor has messages.
     work: Option<WorkToken>,
 }
 
-impl<M: Message<Result: Send> + DeserializeOwned + Send + 'static> Forwarder<M> {
-    /// Runs until the subscription ends. `subscribing` is the thread that has subscribed, and so probably the actor's.
-    async fn run(mut self, subscribing: Option<ArbiterHandle>) {
-        let home = self.unanswered.receiver.home().clone();
-        let thread = loop {
-            if let Some(thread) = home.elsewhere() {
-                break thread;
+impl Credit {
+    /// Takes room for a message. All subscribers of the node together have one share of that for one-way messages.
+    fn charge(&mut self, bytes: usize, wiring: &NodeWiring) -> bool {
+        // one large message holds up no other
+        if self.unanswered > 1 && self.bytes >= MAX_UNANSWERED_BYTES {
+            return false;
+        }
+        if self.unanswered >= BATCH {
+            if self.bytes + bytes > MAX_UNANSWERED_BYTES {
+                return false;
             }
-            if !home.is_known() {
-                self.pace = Pace::new();
-            }
-            let may_move = true;
-            if !self.forward(may_move).await {
-                return;
-            }
-            if let Some(thread) = subscribing.as_ref()
-                && !home.is_known()
-            {
-                self.wait_while_blocked(thread).await;
-            }
-        };
-        let forwarder = Arc::new(Mutex::new(self));
-        let there = forwarder.clone();
-        let (mut running, ended) = oneshot::channel::<()>();
-        thread.spawn(async move {
-            // the channel closes when the subscription is dropped
-            select(pin!(running.closed()), pin!(there.lock().await.forward_all())).await;
-        });
-        // nothing is sent, and the channel closes
-        let _ = ended.await;
-        // that thread may have ended before the actor
-        forwarder.lock().await.forward_all().await;
-    }
-
-    async fn forward_all(&mut self) {
-        let may_move = false;
-        while self.forward(may_move).await {}
-    }
-
-    /// Waits until the actor has answered, or a thread runs its tasks. A full mailbox would keep the forwarder from moving there.
-    async fn wait_while_blocked(&mut self, thread: &ArbiterHandle) {
-        let (running, runs) = oneshot::channel::<()>();
-        thread.spawn_fn(move || drop(running));
-        let patience = self.wiring.time.clock.to_real(self.wiring.hubs.config.stall_time / 2);
-        let _ = timeout(patience, select(poll_fn(|task| self.collect(task)), runs)).await;
-    }
-
-    /// Sends the next few messages, or none if it `may_move` and knows where to. Returns false once the subscription has ended.
-    async fn forward(&mut self, may_move: bool) -> bool {
-        let next = poll_fn(|task| {
-            if may_move && self.unanswered.receiver.home().elsewhere().is_some() {
-                return Poll::Ready(Some((0, Instant::now())));
-            }
-            self.poll_send(task)
-        });
-        let Some((count, began)) = next.await else { return false };
-        self.pace.let_actor_run(count, began, &mut self.worked).await;
+            let Ok(permit) = wiring.budgets.posted.take(client_of(Client::NODE, "topics"), bytes) else { return false };
+            self.permits.push_back(permit);
+        }
+        self.unanswered += 1;
+        self.bytes += bytes;
+        self.work.get_or_insert_with(|| wiring.stage.residents.work.begin());
         true
     }
 
-    /// Sends messages once there are some, and the actor has room. Returns their number and the time, or `None` at the end.
-    fn poll_send(&mut self, task: &mut Context<'_>) -> Poll<Option<(usize, Instant)>> {
-        let is_idle = self.collect(task).is_ready();
-        let now = Instant::now();
-        if std::mem::take(&mut self.has_answered) && now - self.progressed >= PROGRESS_INTERVAL {
-            self.progressed = now;
-            self.messages.set_away(false);
-        }
-        // one large message holds up no other
-        if self.unanswered.len() > 1 && self.charged >= MAX_UNANSWERED_BYTES {
-            return Poll::Pending;
-        }
-        if self.taken.is_empty() {
-            let most = BATCH.saturating_sub(self.unanswered.len()).max(1);
-            let Poll::Ready(has_more) = self.messages.poll_many(task, most, &mut self.taken) else {
-                self.work.take_if(|_| is_idle);
-                return Poll::Pending;
-            };
-            if !has_more {
-                return Poll::Ready(None);
-            }
-        }
-        if self.subscription.is_aborted() {
-            return Poll::Ready(None);
-        }
-        if !self.unanswered.receiver.is_connected() {
-            // the messages that have ended with the mailbox are counted first
-            return self.collect(task).map(|()| None);
-        }
-        self.work.get_or_insert_with(|| self.wiring.stage.residents.work.begin());
-        let place = self.messages.0.place.clone();
-        match reading(&place.caller, || (0..self.pace.at_once).map_while(|_| self.send_one()).count()) {
-            // an answer makes room, and wakes the task
-            0 => Poll::Pending,
-            count => {
-                if !self.unanswered.receiver.home().is_known() {
-                    // only an answer that is awaited shows the actor's thread
-                    let _ = self.collect(task);
-                }
-                Poll::Ready(Some((count, now)))
-            }
-        }
+    fn give_back(&mut self, bytes: usize) {
+        self.unanswered -= 1;
+        self.bytes -= bytes;
+        self.permits.pop_front();
+        self.slow.prune(self.unanswered);
+    }
+}
+
+/// Why a subscription gives a step no further message.
+enum Halt {
+    /// The step has no room, or is not that of the actor's thread.
+    NextStep,
+    /// The topic or an answer wakes it.
+    Waiting,
+    Ended,
+}
+
+impl Subscriber {
+    fn wiring(&self) -> &NodeWiring {
+        self.place.caller.wiring()
     }
 
-    /// Sends the next message or gap, unless there is none or it has no room.
-    fn send_one(&mut self) -> Option<()> {
-        let charge = match self.taken.front()? {
-            Delivery::Message(message) => self.charge(message)?,
-            _ => Charge::default(),
-        };
-        let place = &self.messages.0.place;
+    /// Takes no further messages from the topic.
+    fn close(&self) {
+        let source = locked(&self.source).take();
+        drop(source);
+    }
+
+    /// Gives a step the next messages and gaps.
+    fn forward(self: &Arc<Subscriber>, source: &mut Source, step: &mut Step<'_>) -> Halt {
+        let mut credit = locked(&self.credit);
+        let has_answered = std::mem::take(&mut credit.has_answered);
+        let unanswered = credit.unanswered;
+        drop(credit);
+        if has_answered && source.progressed.elapsed() >= PROGRESS_INTERVAL {
+            source.progressed = Instant::now();
+            source.messages.set_away(false);
+        }
+        // A full mailbox would keep a slow actor's thread from all its other work.
+        let is_stand_in = step.thread().is_none();
+        if is_stand_in && unanswered > 0 {
+            return Halt::NextStep;
+        }
+        let completion: Arc<dyn Completion> = self.clone();
+        while step.has_room() {
+            if source.taken.is_empty() {
+                let most = BATCH.saturating_sub(unanswered).max(1);
+                let waker = Waker::from(self.clone());
+                match source.messages.poll_many(&mut Context::from_waker(&waker), most, &mut source.taken) {
+                    Poll::Ready(true) => {}
+                    Poll::Ready(false) => return Halt::Ended,
+                    Poll::Pending => return Halt::Waiting,
+                }
+            }
+            if let Err(halt) = self.forward_one(source, step, &completion) {
+                return halt;
+            }
+            if is_stand_in {
+                break;
+            }
+        }
+        Halt::NextStep
+    }
+
+    fn forward_one(
+        self: &Arc<Subscriber>,
+        Source { messages, taken, to, on_gap, .. }: &mut Source,
+        step: &mut Step<'_>,
+        completion: &Arc<dyn Completion>,
+    ) -> Result<(), Halt> {
+        if !to.is_connected() {
+            return Err(Halt::Ended);
+        }
+        let mut bytes = 0;
+        if let Some(Delivery::Message(message)) = taken.front() {
+            bytes = LOCAL_BYTES + message.bytes().len();
+            let mut credit = locked(&self.credit);
+            credit.is_awaited = !credit.charge(bytes, self.wiring());
+            if credit.is_awaited {
+                return Err(Halt::Waiting);
+            }
+        }
         // the code that reads a message is the application's, and may panic
-        let read = |message: &Packed| match catch_unwind(AssertUnwindSafe(|| message.read())) {
-            Ok(read) => read.map_err(|why| place.unreadable(why)),
-            Err(_) => Err(place.unreadable("reading it has panicked")),
+        let send = |message: &Packed| match catch_unwind(AssertUnwindSafe(|| to.read_and_send(message))) {
+            Ok(sent) => sent.map_err(|why| self.place.unreadable(why)),
+            Err(_) => Err(self.place.unreadable("reading it has panicked")),
         };
-        match self.messages.item_of(self.taken.pop_front()?, read) {
-            Ok(message) => {
-                self.charged += charge.bytes;
-                // If the actor has stopped, the next turn finds that.
-                self.unanswered.send(message, charge);
+        match messages.item_of(taken.pop_front().ok_or(Halt::Waiting)?, send) {
+            Ok(mut handling) => {
+                let note = Note { actor: self.clone(), method: 0, index: 0, bytes, tag: 0 };
+                step.deliver(note, completion, &mut || handling.take().ok_or_else(|| has_stopped(&self.name(0))));
             }
             Err(gap) => {
+                if bytes > 0 {
+                    locked(&self.credit).give_back(bytes);
+                }
                 self.gaps.fetch_add(1, Ordering::Relaxed);
-                if let Some(on_gap) = &self.on_gap {
+                if let Some(on_gap) = on_gap {
                     on_gap.do_send(gap);
                 }
+                step.count_other();
             }
         }
-        Some(())
+        Ok(())
     }
 
-    /// Takes room for a message. All subscribers of the node together have one share of that for one-way messages.
-    fn charge(&self, message: &Packed) -> Option<Charge> {
-        let bytes = LOCAL_BYTES + message.bytes().len();
-        if self.unanswered.len() < BATCH {
-            return Some(Charge { bytes, _permit: None });
+    /// Lets a drain go on, unless the actor has messages or is about to get some.
+    fn rest_if_idle(&self, credit: &mut Credit) {
+        if credit.unanswered == 0 && !self.is_queued.load(Ordering::Acquire) {
+            credit.work = None;
         }
-        if self.charged + bytes > MAX_UNANSWERED_BYTES {
-            return None;
-        }
-        let permit = self.wiring.budgets.posted.take(client_of(Client::NODE, "topics"), bytes).ok()?;
-        Some(Charge { bytes, _permit: Some(permit) })
+    }
+}
+
+impl Wake for Subscriber {
+    fn wake(self: Arc<Subscriber>) {
+        self.wake_by_ref();
     }
 
-    /// Notes the answers that have come. It is ready if none is missing.
-    fn collect(&mut self, task: &mut Context<'_>) -> Poll<()> {
-        let Forwarder { wiring, messages, unanswered, charged, has_answered, taken, .. } = self;
-        let further = taken.len().min(MAX_AT_ONCE);
-        unanswered.receiver.home().clone().locate(task, &mut |task| {
-            unanswered.collect(task, further, |charge, result| {
-                *has_answered = true;
-                *charged -= charge.bytes;
-                if result.is_none() {
-                    let subscriber = format!("a subscriber of {}", messages.0.place);
-                    wiring.reports.message_failed(MessageKind::Shared, &subscriber, &crashed(&subscriber));
-                }
-            })
-        })
+    fn wake_by_ref(self: &Arc<Subscriber>) {
+        if !self.is_queued.swap(true, Ordering::AcqRel) {
+            let turn = Box::new(SubscriberTurn(Some(self.clone())));
+            self.wiring().queues.add_stream(&self.inlet, &self.subscribing, turn);
+        }
+    }
+}
+
+impl Addressee for Subscriber {
+    fn inlet(&self) -> &Inlet {
+        &self.inlet
+    }
+
+    fn name(&self, _: usize) -> Name {
+        Name { service: format!("a subscriber of {}", self.place).into(), method: Text::default() }
+    }
+}
+
+impl Completion for Subscriber {
+    fn end(&self, note: &Note, outcome: Outcome) -> Option<Waker> {
+        if let Err(why) = outcome
+            && !self.wiring().stage.has_ended()
+        {
+            self.wiring().reports.message_failed(MessageKind::Shared, &self.name(0), &why);
+        }
+        let mut credit = locked(&self.credit);
+        credit.give_back(note.bytes);
+        credit.has_answered = true;
+        if std::mem::take(&mut credit.is_awaited) {
+            return self.this.upgrade().map(Waker::from);
+        }
+        self.rest_if_idle(&mut credit);
+        None
+    }
+
+    fn keep(&self, message: Weak<Unanswered>) -> bool {
+        let mut credit = locked(&self.credit);
+        credit.slow.add(message);
+        !credit.is_dropped
+    }
+}
+
+/// The place of a subscription in a queue. It is empty once it has left.
+struct SubscriberTurn(Option<Arc<Subscriber>>);
+
+impl Batch for SubscriberTurn {
+    fn begin(&mut self, step: &mut Step<'_>) -> Rest {
+        let Some(subscriber) = self.0.take() else { return Rest::Nothing };
+        // first, so that no wake is missed
+        subscriber.is_queued.store(false, Ordering::Release);
+        let halt = match &mut *locked(&subscriber.source) {
+            Some(source) => reading(&subscriber.place.caller, || subscriber.forward(source, step)),
+            None => Halt::Ended,
+        };
+        let is_misplaced = subscriber.inlet.home().zip(step.thread()).is_some_and(|(home, here)| home.name != here);
+        match halt {
+            Halt::NextStep if is_misplaced => subscriber.wake_by_ref(),
+            Halt::NextStep if !subscriber.is_queued.swap(true, Ordering::AcqRel) => {
+                self.0 = Some(subscriber);
+                return Rest::Last;
+            }
+            Halt::NextStep | Halt::Waiting => {}
+            Halt::Ended => subscriber.close(),
+        }
+        subscriber.rest_if_idle(&mut locked(&subscriber.credit));
+        Rest::Nothing
+    }
+}
+
+impl Drop for SubscriberTurn {
+    /// The node has ended, so the subscription no longer keeps its actor alive.
+    fn drop(&mut self) {
+        if let Some(subscriber) = self.0.take()
+            && let Ok(mut source) = subscriber.source.try_lock()
+        {
+            let ended = source.take();
+            drop((source, ended));
+        }
     }
 }

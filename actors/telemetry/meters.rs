@@ -8,8 +8,10 @@
 use std::{
     cell::{Cell, RefCell},
     collections::BTreeMap,
-    rc::Rc,
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -28,11 +30,6 @@ pub const MOST_METHODS: usize = 256;
 /// What is counted under no name of its own.
 const OTHER: &str = "other";
 
-/// Adds to a count.
-pub(crate) fn add(counter: &Cell<u64>, by: u64) {
-    counter.set(counter.get().saturating_add(by));
-}
-
 /// Returns the microseconds of a duration, and its class.
 fn classify(took: Duration) -> (u64, usize) {
     let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
@@ -42,8 +39,8 @@ fn classify(took: Duration) -> (u64, usize) {
 /// A histogram of durations.
 #[derive(Debug, Default)]
 pub(crate) struct TimeCounts {
-    micros: Cell<u64>,
-    classes: [Cell<u64>; BOUNDS.len() + 1],
+    micros: AtomicU64,
+    classes: [AtomicU64; BOUNDS.len() + 1],
 }
 
 impl TimeCounts {
@@ -53,34 +50,35 @@ impl TimeCounts {
 
     fn count_many(&self, count: u64, took: Duration) {
         let (micros, class) = classify(took);
-        add(&self.micros, micros.saturating_mul(count));
+        self.micros.fetch_add(micros.saturating_mul(count), Relaxed);
         if let Some(counter) = self.classes.get(class) {
-            add(counter, count);
+            counter.fetch_add(count, Relaxed);
         }
     }
 
     pub(crate) fn read(&self) -> Times {
-        Times { micros: self.micros.get(), classes: self.classes.iter().map(Cell::get).collect() }
+        let classes = self.classes.iter().map(|counter| counter.load(Relaxed)).collect();
+        Times { micros: self.micros.load(Relaxed), classes }
     }
 }
 
-/// The counts of one method.
+/// The counts of one method. A one-way message is counted by the thread that answers it.
 #[derive(Debug, Default)]
 pub(crate) struct Meter {
-    errors: Cell<u64>,
+    errors: AtomicU64,
     times: TimeCounts,
     /// Whether the counts stay while no route has them, because further routes of that name come and go.
-    is_lasting: Cell<bool>,
+    is_lasting: AtomicBool,
 }
 
 impl Meter {
-    pub(crate) fn lasting(self: Rc<Meter>) -> Rc<Meter> {
-        self.is_lasting.set(true);
+    pub(crate) fn lasting(self: Arc<Meter>) -> Arc<Meter> {
+        self.is_lasting.store(true, Relaxed);
         self
     }
 
-    fn is_in_use(self: &Rc<Meter>) -> bool {
-        self.is_lasting.get() || Rc::strong_count(self) > 1
+    fn is_in_use(self: &Arc<Meter>) -> bool {
+        self.is_lasting.load(Relaxed) || Arc::strong_count(self) > 1
     }
 
     /// Counts a call that was answered after this time.
@@ -90,7 +88,9 @@ impl Meter {
 
     /// Counts calls that have taken the same time, of which some have failed.
     pub(crate) fn count_many(&self, count: usize, took: Duration, failed: usize) {
-        add(&self.errors, failed as u64);
+        if failed > 0 {
+            self.errors.fetch_add(failed as u64, Relaxed);
+        }
         self.times.count_many(count as u64, took);
     }
 }
@@ -98,46 +98,16 @@ impl Meter {
 /// The counts of a node's calls. Anybody can add to them.
 #[derive(Debug, Default)]
 pub(crate) struct Meters {
-    /// The calls that end on other threads, and are not counted yet.
-    deferred: RefCell<Vec<(Rc<Meter>, DeferredCount)>>,
     served: Cell<u64>,
     /// By whether the service is one of a group, its name and the method.
-    methods: RefCell<BTreeMap<(bool, Text, Text), Rc<Meter>>>,
+    methods: RefCell<BTreeMap<(bool, Text, Text), Arc<Meter>>>,
     /// The requests of gossip and membership that the node has made, by method.
     requests: RefCell<BTreeMap<&'static str, u64>>,
 }
 
-/// The time of a call that ends on another thread, and whether it has failed.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct DeferredCount(Arc<OnceLock<(Duration, bool)>>);
-
-impl DeferredCount {
-    pub(crate) fn end(&self, took: Duration, has_failed: bool) {
-        self.0.get_or_init(|| (took, has_failed));
-    }
-}
-
 impl Meters {
-    /// Begins a call that is counted after its end, when the counts are next read or collected.
-    pub(crate) fn count_later(&self, meter: Rc<Meter>) -> DeferredCount {
-        let count = DeferredCount::default();
-        self.deferred.borrow_mut().push((meter, count.clone()));
-        count
-    }
-
-    /// Counts such calls that have ended, and returns the number of the others.
-    pub(crate) fn collect_deferred(&self) -> usize {
-        let mut deferred = self.deferred.borrow_mut();
-        deferred.retain(|(meter, count)| {
-            let Some(&(took, has_failed)) = count.0.get() else { return true };
-            meter.count(took, has_failed);
-            false
-        });
-        deferred.len()
-    }
-
-    pub(crate) fn count_served(&self) {
-        add(&self.served, 1);
+    pub(crate) fn count_served(&self, count: usize) {
+        self.served.set(self.served.get().saturating_add(count as u64));
     }
 
     /// Returns the number of calls that the node has served.
@@ -154,7 +124,7 @@ impl Meters {
     }
 
     /// The counts of a method, which must exist. They are kept while its route holds them.
-    pub(crate) fn of(&self, gid: &Gid, service: &str, method: &str) -> Rc<Meter> {
+    pub(crate) fn of(&self, gid: &Gid, service: &str, method: &str) -> Arc<Meter> {
         let mut meters = self.methods.borrow_mut();
         let key = (!gid.is_local(), service.into(), method.into());
         if meters.len() >= MOST_METHODS && !meters.contains_key(&key) {
@@ -168,19 +138,18 @@ impl Meters {
     }
 
     /// The counts of calls on what does not exist.
-    pub(crate) fn other(&self, gid: &Gid) -> Rc<Meter> {
+    pub(crate) fn other(&self, gid: &Gid) -> Arc<Meter> {
         self.methods.borrow_mut().entry((!gid.is_local(), OTHER.into(), OTHER.into())).or_default().clone().lasting()
     }
 
     /// Reads the counts.
     pub(crate) fn read(&self) -> Metered {
-        self.collect_deferred();
         self.methods.borrow_mut().retain(|_, meter| meter.is_in_use());
-        let read = |((group, service, method), meter): (&(bool, Text, Text), &Rc<Meter>)| {
+        let read = |((group, service, method), meter): (&(bool, Text, Text), &Arc<Meter>)| {
             let Times { micros, classes } = meter.times.read();
             let service = service.to_string();
             let method = method.to_string();
-            let errors = meter.errors.get();
+            let errors = meter.errors.load(Relaxed);
             MeteredMethod { service, method, group: *group, calls: classes.iter().sum(), errors, micros, classes }
         };
         Metered { bounds: BOUNDS.to_vec(), methods: self.methods.borrow().iter().map(read).collect() }

@@ -153,9 +153,14 @@ impl Reports {
         }
     }
 
+    /// Returns whether a handler that has kept the node's thread for this long gets a warning.
+    pub(crate) fn is_blocking(took: Duration) -> bool {
+        took >= MAX_BLOCKING_TIME
+    }
+
     /// Warns if a handler took long, and the node's thread was never idle meanwhile.
     pub(crate) fn ran_without_pause(&self, method: &dyn fmt::Display, took: Duration) {
-        if took >= MAX_BLOCKING_TIME
+        if Reports::is_blocking(took)
             && let Some(method) = self.due("blocks", method)
         {
             log::warn!(

@@ -30,7 +30,8 @@ use super::{
     stage::Stage,
 };
 use crate::{
-    cluster::{hub::Hubs, monitors::Monitors, offered::Offers},
+    cluster::{hub::Hubs, monitors::Monitors, offers::Offers},
+    delivery::Queues,
     limits::{budgets::Budgets, load::Fill},
     platform::transport::Transport,
     request::{FromPeer, Request, Response, Source},
@@ -54,6 +55,8 @@ pub(crate) struct NodeWiring {
     pub traffic: PeerTraffic,
     /// The actors that this node offers.
     pub offers: Arc<Offers>,
+    /// The messages on their way into the mailboxes of the program's actors.
+    pub queues: Arc<Queues>,
     /// The topics and the shared values of the groups.
     pub hubs: Arc<Hubs>,
     pub monitors: Monitors,

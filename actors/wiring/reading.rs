@@ -2,9 +2,10 @@
 //!
 //! serde passes no context to a type, so the node says which it is for the thread that reads.
 
-use std::cell::RefCell;
+use std::{cell::RefCell, sync::Arc};
 
-use super::caller::Caller;
+use super::{caller::Caller, node_wiring::NodeWiring};
+use crate::delivery::Reader;
 
 thread_local! {
     /// The node that reads a message on this thread now.
@@ -27,6 +28,12 @@ pub(crate) fn reading_as<T>(caller: Caller, read: impl FnOnce() -> T) -> T {
     }
     let _before = Before(READING.replace(Some(caller)));
     read()
+}
+
+impl Reader for NodeWiring {
+    fn read(self: Arc<NodeWiring>, read: &mut dyn FnMut()) {
+        reading_as(Caller::new(self), read);
+    }
 }
 
 /// Returns the caller of the node that reads a message on this thread now.

@@ -157,6 +157,12 @@ impl Frames {
         self.unsent + self.ready.len() + self.tail.len()
     }
 
+    /// Returns whether a message of a lane waits behind the next batch.
+    #[doc(hidden)]
+    pub fn is_congested(&self, lane: Lane) -> bool {
+        self.lanes.contains_key(&lane)
+    }
+
     /// Returns how many bytes have arrived of unfinished messages.
     pub fn unfinished(&self) -> usize {
         self.partial.iter().map(|partial| partial.bytes.len()).sum()

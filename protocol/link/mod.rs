@@ -29,6 +29,8 @@ mod caller;
 mod frames;
 mod message;
 pub mod posts;
+#[doc(hidden)]
+pub mod shared;
 #[cfg(test)]
 mod tests;
 

@@ -14,6 +14,8 @@
 //! A call that is made while letters are under way leaves at once, as `comm.follow` with a post of one letter. It takes no number. The
 //! receiver begins it when the letters before `first` are in the mailbox, and before any later one. It is sent once for each stream.
 //!
+//! Unnamed actors have such a stream only while they need one. Otherwise they share one, as `shared.rs` describes.
+//!
 //! Each letter has a [`Cause`] of its own, and the letters of a post share its rights. A node of an earlier release answers with the id
 //! alone. It sends and gets one post at a time, without causes, and the answer says that the letters are in the mailbox.
 
@@ -120,7 +122,7 @@ fn write_letter(method: &str, message: &[u8], mut bytes: Vec<u8>) -> Vec<u8> {
 }
 
 /// Returns the method and the message of the first letter, and what follows it.
-fn read_letter(bytes: &[u8]) -> Result<([&[u8]; 2], &[u8]), Malformed> {
+pub(super) fn read_letter(bytes: &[u8]) -> Result<([&[u8]; 2], &[u8]), Malformed> {
     postcard::take_from_bytes(bytes).map_err(|_| Malformed)
 }
 
@@ -131,8 +133,8 @@ pub(crate) fn write_letters(letters: &[Letter], mut bytes: Vec<u8>) -> Vec<u8> {
 }
 
 /// Appends the letters of `runs` to `bytes`.
-pub(crate) fn write_runs(runs: &[&LetterRun], mut bytes: Vec<u8>) -> Vec<u8> {
-    bytes.reserve(runs.iter().map(|run| run.bytes + run.count * (run.first.method.len() + 8)).sum());
+pub(crate) fn write_runs<'a>(runs: impl Iterator<Item = &'a LetterRun> + Clone, mut bytes: Vec<u8>) -> Vec<u8> {
+    bytes.reserve(runs.clone().map(|run| run.bytes + run.count * (run.first.method.len() + 8)).sum());
     for LetterRun { first, further, .. } in runs {
         bytes = write_letter(&first.method, first.message.bytes(), bytes);
         bytes.extend_from_slice(further);
@@ -193,11 +195,11 @@ impl Post {
     pub fn pack_before(&self, runs: &[&LetterRun], causes: Option<&Causes>) -> Packed {
         Packed::blob(|mut bytes| {
             if let Some(causes) = causes {
-                let forms = Vec::from_iter(causes.0.iter().map(|(index, cause)| (*index, cause.to_form())));
-                bytes = postcard::to_extend(&(WITH_CAUSES, forms), bytes).unwrap_or_default();
+                bytes.push(WITH_CAUSES);
+                bytes = causes.write(bytes);
             }
             let bytes = postcard::to_extend(&Head(self.stream, self.first, &self.actor), bytes).unwrap_or_default();
-            write_runs(runs, write_letters(&self.letters, bytes))
+            write_runs(runs.iter().copied(), write_letters(&self.letters, bytes))
         })
     }
 
@@ -207,16 +209,7 @@ impl Post {
     /// [`Malformed`] if the bytes are no post.
     pub fn read_with_causes(blob: &Bytes) -> Result<(Post, Option<Causes>), Malformed> {
         let Some(rest) = blob.strip_prefix(&[WITH_CAUSES]) else { return Ok((Post::read(blob)?, None)) };
-        let (count, mut rest): (usize, _) = postcard::take_from_bytes(rest).map_err(|_| Malformed)?;
-        let mut causes = Causes::default();
-        for _ in 0..count {
-            let ((index, form), after) = postcard::take_from_bytes(rest).map_err(|_| Malformed)?;
-            if index >= MOST_LETTERS || causes.0.last().is_some_and(|(last, _)| index <= *last) {
-                return Err(Malformed);
-            }
-            causes.0.push((index, Cause::from_form(form)?));
-            rest = after;
-        }
+        let (causes, rest) = Causes::read(rest)?;
         Ok((Post::read(&blob.slice_ref(rest))?, Some(causes)))
     }
 
@@ -297,6 +290,27 @@ impl Causes {
         causes
     }
 
+    /// Appends the causes to some bytes.
+    pub(super) fn write(&self, bytes: Vec<u8>) -> Vec<u8> {
+        let forms = Vec::from_iter(self.0.iter().map(|(index, cause)| (*index, cause.to_form())));
+        postcard::to_extend(&forms, bytes).unwrap_or_default()
+    }
+
+    /// Returns the causes at the beginning of some bytes, and what follows them.
+    pub(super) fn read(bytes: &[u8]) -> Result<(Causes, &[u8]), Malformed> {
+        let (count, mut rest): (usize, _) = postcard::take_from_bytes(bytes).map_err(|_| Malformed)?;
+        let mut causes = Causes::default();
+        for _ in 0..count {
+            let ((index, form), after) = postcard::take_from_bytes(rest).map_err(|_| Malformed)?;
+            if index >= MOST_LETTERS || causes.0.last().is_some_and(|(last, _)| index <= *last) {
+                return Err(Malformed);
+            }
+            causes.0.push((index, Cause::from_form(form)?));
+            rest = after;
+        }
+        Ok((causes, rest))
+    }
+
     /// Returns the cause of a letter, or `None` if it has the context of its post.
     pub fn of_letter(&self, index: usize) -> Option<&Cause> {
         self.0[..self.0.partition_point(|(first, _)| *first <= index)].last().map(|(_, cause)| cause)
@@ -366,6 +380,12 @@ impl Streams {
         self.uses += 1;
         self.open.insert(id, (ReceiveWindow::default(), self.uses));
         id
+    }
+
+    /// Forgets a stream. Its sender takes that for a restart of this node.
+    #[doc(hidden)]
+    pub fn close(&mut self, id: u32) {
+        self.open.remove(&id);
     }
 
     /// Returns the window of a stream, unless the stream is unknown.

@@ -57,7 +57,7 @@ impl Bundle {
     #[doc(hidden)]
     pub fn message_of(actor: &Text, runs: &[&LetterRun], options: Option<Value>) -> Option<Message> {
         let method = &runs.first()?.first().method;
-        let bytes = write_runs(runs, Vec::new()).into();
+        let bytes = write_runs(runs.iter().copied(), Vec::new()).into();
         if options.is_some() {
             return Some(Bundle { actor: actor.clone(), letters: read_letters(&bytes).ok()?, options }.to_message());
         }

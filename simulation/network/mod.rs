@@ -422,6 +422,10 @@ impl Transport for NodeTransport {
         self.links.as_ref()?.stalled_for(to)
     }
 
+    fn is_congested(&self, to: &NodeAddr, lane: Lane) -> bool {
+        self.links.as_ref().is_some_and(|links| links.is_congested(to, lane))
+    }
+
     fn is_linked(&self, to: &NodeAddr) -> bool {
         self.links.as_ref().is_some_and(|links| links.has(to))
     }

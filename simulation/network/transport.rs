@@ -171,6 +171,10 @@ impl Transport for RealisticTransport {
         self.0.stalled_for(to)
     }
 
+    fn is_congested(&self, to: &NodeAddr, lane: Lane) -> bool {
+        self.0.is_congested(to, lane)
+    }
+
     fn is_linked(&self, to: &NodeAddr) -> bool {
         self.0.has(to)
     }

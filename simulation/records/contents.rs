@@ -8,7 +8,10 @@ use chinwag_protocol::{
     call::CallError,
     envelope,
     identity::Gid,
-    link::posts::{Letter, Post},
+    link::{
+        posts::{Letter, Post},
+        shared::SharedPost,
+    },
     packed::Packed,
     peer::{Answer, Body, Bundle, Gossip, Message, Reply},
     routing::hash_key,
@@ -65,6 +68,11 @@ pub(crate) fn of_typed(Typed { call, message, .. }: &Typed) -> Contents {
             return None;
         }
         match call.method.as_str() {
+            "post" if SharedPost::is_in(&blob) => {
+                let post = SharedPost::read(&blob).ok()?;
+                let of_part = |(_, actor, indices)| of_letters(actor, &post.letters[indices], " (one way)");
+                Contents::one_way(post.parts().flat_map(of_part).collect())
+            }
             "post" => {
                 let (post, _) = Post::read_with_causes(&blob).ok()?;
                 Contents::one_way(of_letters(&post.actor, &post.letters, " (one way)"))

@@ -438,6 +438,10 @@ impl Transport for HttpTransport {
         self.links().stalled_for(to)
     }
 
+    fn is_congested(&self, to: &NodeAddr, lane: Lane) -> bool {
+        self.links().is_congested(to, lane)
+    }
+
     fn is_linked(&self, to: &NodeAddr) -> bool {
         self.links().has(to)
     }

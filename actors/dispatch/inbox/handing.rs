@@ -5,6 +5,7 @@ use std::{
     ops::Range,
     pin::pin,
     rc::Rc,
+    sync::Arc,
     task::{Context, Poll, Waker},
     time::Duration,
 };
@@ -23,13 +24,14 @@ use tokio::time::Instant;
 use super::{Absence, Accepted, Inbox, METHOD_WAIT, Queued};
 use crate::{
     cluster::providers::is_unlisted,
+    delivery::Pace,
     persistence::backlog::Running,
     request::{
         Request, Source,
         letters::{Ended, Letters, Outcomes},
         value,
     },
-    runtime::{pace::Pace, task::spawn},
+    runtime::task::spawn,
     telemetry::{meters::Meter, reports::is_missing},
     wiring::node_wiring::Ingress as _,
 };
@@ -46,7 +48,7 @@ struct Started {
     began: Instant,
     outcomes: Outcomes,
     /// Set if the inbox counts them.
-    meter: Option<Rc<Meter>>,
+    meter: Option<Arc<Meter>>,
     /// One for each that has not ended, on a node with a folder for its state.
     running: Vec<Running>,
 }
@@ -70,7 +72,7 @@ impl Inbox {
         let mut later = None::<FuturesUnordered<_>>;
         let mut alike = queued.first()..queued.first();
         let mut last = value(Value::Null);
-        let mut may_cross = queued.receipt.is_none();
+        let may_cross = queued.receipt.is_none();
         while alike.start < message.count() {
             if alike.is_empty() {
                 alike = message.alike(alike.start);
@@ -107,12 +109,9 @@ impl Inbox {
             alike.start += count;
             if let Some(crossing) = started.outcomes.crossing.take() {
                 alike.start = crossing.await;
-                may_cross = alike.is_empty();
             }
             if started.meter.is_some() {
-                for _ in first..alike.start {
-                    self.pipeline.state.meters.count_served();
-                }
+                self.pipeline.state.meters.count_served(alike.start - first);
             }
             let (ended, is_over) = started.poll(&mut Context::from_waker(Waker::noop()));
             let mut note_taken = |is_taken: bool| {
@@ -204,7 +203,7 @@ impl Inbox {
         call.context = message.call.context.clone();
         let (outcomes, meter) = match &message.letters {
             Some(all) => {
-                let letters = Letters { call: &call, all, indices, crossing, causes: &message.causes, clock };
+                let letters = Letters { call: &call, all, indices, crossing, clock };
                 self.pipeline.run_letters(letters, message.may_ship_code)
             }
             None => {

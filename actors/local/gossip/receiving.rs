@@ -227,7 +227,7 @@ fn result_or(
 
 impl AnswersPeers for Gossip {
     fn answer(&self, request: FromPeer) -> Response<peer::Answer> {
-        self.state.meters.count_served();
+        self.state.meters.count_served(1);
         self.receive(request).unwrap_or_else(|error| Response::Now(Err(error)))
     }
 }

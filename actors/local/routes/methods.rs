@@ -13,7 +13,7 @@ use tokio::sync::Mutex;
 use super::functions::Functions;
 use crate::{
     cluster::{
-        offered::Offers,
+        offers::Offers,
         providers::{is_unlisted, name_in, offer_key, offered_in},
     },
     dispatch::{
@@ -186,9 +186,12 @@ impl RouteMethods {
                 let wiring = self.caller.wiring();
                 if let Some(offered) = wiring.offers.find(&name)
                     && is_unlisted(&name)
-                    && !offered.is_monitored.swap(true, Ordering::Relaxed)
+                    && gid.is_local()
                 {
-                    wiring.tell_monitors(|_| {});
+                    if !offered.is_monitored.swap(true, Ordering::Relaxed) {
+                        wiring.tell_monitors(|_| {});
+                    }
+                    return self.stubs(&gid, &name, offered.methods().map(|method| &method.name));
                 }
                 match self.table.borrow().find(&gid, &name) {
                     Ok(route) => self.describe(&gid, &name, route),
@@ -202,8 +205,8 @@ impl RouteMethods {
             }
             "rem" => {
                 let (gid, name) = service_name("rem", 1, argument(0))?;
+                self.check_free(&gid, &name)?;
                 let mut table = self.table.borrow_mut();
-                table.check_free(&gid, &name)?;
                 if let Some(saving) = &self.state.saving {
                     saving.forget_service(&gid, &name);
                 }
@@ -250,7 +253,7 @@ impl RouteMethods {
             matches!(value, Value::Function(_) | Value::Native(_)).then(|| Text::from(key))
         };
         let methods: Vec<Text> = methods.iter().filter_map(callable).collect();
-        self.table.borrow().check_free(gid, name)?;
+        self.check_free(gid, name)?;
         let before = self.functions.stated_offer(name);
         let stated = offered.then(|| methods.iter().map(|name| Value::from(name.as_str())).collect::<Vec<_>>().into());
         self.state_offer(gid, name, stated)?;
@@ -310,11 +313,24 @@ impl RouteMethods {
 
     /// Returns a service as other nodes see it.
     fn describe(&self, gid: &Gid, name: &str, route: &Route) -> Reply {
-        let stub = |method: &str| Value::Function(stub::function_of(&self.state.me, gid, name, method));
         match &route.kind {
             Kind::Put { service, .. } => value(service.object().clone()),
-            _ => value(route.methods.iter().map(|method| (method.as_str(), stub(method))).collect::<Object>()),
+            _ => self.stubs(gid, name, route.methods.iter()),
         }
+    }
+
+    /// Returns an object of functions that call these methods of a service here.
+    fn stubs<'a>(&self, gid: &Gid, name: &str, methods: impl Iterator<Item = &'a Text>) -> Reply {
+        let stub = |method: &str| Value::Function(stub::function_of(&self.state.me, gid, name, method));
+        value(methods.map(|method| (method.as_str(), stub(method))).collect::<Object>())
+    }
+
+    /// Checks that a name is neither that of a built-in service of the group nor that of an actor.
+    pub(super) fn check_free(&self, gid: &Gid, name: &str) -> Result<(), CallError> {
+        if gid.is_local() && is_unlisted(name) && self.offers.find(name).is_some() {
+            return Err(CallError::new(ErrorKind::Reserved, format!("{name} is the address of an actor of this node")));
+        }
+        self.table.borrow().check_free(gid, name)
     }
 }
 

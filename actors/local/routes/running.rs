@@ -1,13 +1,14 @@
 //! The routes to what the node itself runs: the services of the program and of groups, and offered actors.
 
-use std::{rc::Rc, sync::atomic::Ordering};
+use std::rc::Rc;
 
 use actix::{Context, Handler};
-use chinwag_protocol::{call::CallError, identity::Gid, monitor::Down};
+use chinwag_protocol::{call::CallError, identity::Gid};
 
 use super::{Routes, methods::RouteMethods};
 use crate::{
-    dispatch::route::Kind,
+    cluster::providers::is_unlisted,
+    dispatch::{offered::OfferedService, route::Kind},
     request::Invoke,
     wiring::messages::{AddGroup, AddOffer, Close, Install, RemoveGroup, RemoveOffer},
 };
@@ -24,7 +25,7 @@ impl RouteMethods {
     /// # Errors
     /// [`ErrorKind::Reserved`](chinwag_protocol::call::ErrorKind::Reserved) if a built-in service has the name.
     pub(crate) fn install(&self, Install { name, methods, is_for_readers, start }: Install) -> Result<(), CallError> {
-        self.table.borrow().check_free(&Gid::local(), &name)?;
+        self.check_free(&Gid::local(), &name)?;
         self.end(&name);
         // only nodes may call this service, so a tool must not replace it
         let kind = if name == "keyring" { Kind::BuiltIn } else { Kind::Installed };
@@ -61,9 +62,16 @@ impl Handler<AddOffer> for Routes {
 
     fn handle(&mut self, AddOffer(start): AddOffer, _: &mut Context<Routes>) -> Self::Result {
         let (offered, close) = start();
-        let added = self.routes.table.borrow_mut().offer(offered.clone());
-        added.inspect_err(|_| close())?;
-        self.routes.closers.borrow_mut().insert(offered.name.to_string(), close);
+        let mut table = self.routes.table.borrow_mut();
+        if is_unlisted(&offered.name) {
+            table.add_address(&offered, self.routes.offers.find(&offered.name).is_some())?;
+        } else {
+            let service = OfferedService { offered: offered.clone(), wiring: self.routes.caller.wiring().clone() };
+            let added = table.offer(&offered, Rc::new(service));
+            drop(table);
+            added.inspect_err(|_| close())?;
+            self.routes.closers.borrow_mut().insert(offered.name.to_string(), close);
+        }
         self.routes.offers.add(offered);
         Ok(())
     }
@@ -74,12 +82,15 @@ impl Handler<RemoveOffer> for Routes {
 
     fn handle(&mut self, RemoveOffer(name): RemoveOffer, _: &mut Context<Routes>) {
         self.routes.table.borrow_mut().withdraw(&name);
-        let offered = self.routes.offers.find(&name);
-        self.routes.offers.remove(&name);
-        // not in the sender of this message, which may be dropped before it has the answer
-        if let Some(offered) = offered {
-            let why = if offered.has_stopped.load(Ordering::Relaxed) { Down::Stopped } else { Down::Withdrawn };
-            self.routes.caller.wiring().monitors.note_end(&name, why);
+        if let Some(offered) = self.routes.offers.find(&name) {
+            let wiring = self.routes.caller.wiring();
+            if is_unlisted(&name) {
+                self.routes.table.borrow_mut().remove_address(&name);
+            }
+            wiring.queues.flush(&offered.inlet);
+            self.routes.offers.remove(&name);
+            // not in the sender of this message, which may be dropped before it has the answer
+            wiring.monitors.note_end(&name, offered.end());
         }
         self.routes.end(&name);
     }

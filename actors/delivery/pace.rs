@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use tokio::{task::yield_now, time::Instant};
 
-use super::task::let_woken_tasks_run;
+use crate::runtime::task::let_woken_tasks_run;
 
 /// The most messages that an actor gets at once. glibc keeps seven free blocks of each size at hand, and further ones cost more.
-pub(crate) const MAX_AT_ONCE: usize = 6;
+const MAX_AT_ONCE: usize = 6;
 
 /// How long actors may work on messages before the thread looks at its sockets and timers. A guess.
 const TIME_SLICE: Duration = Duration::from_millis(1);

@@ -1,0 +1,133 @@
+//! Letters for one actor whose outcomes go back to their line of the inbox, which tries a refused one again.
+
+use std::{
+    future::poll_fn,
+    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    task::{Context, Poll, Waker},
+};
+
+use futures_util::FutureExt as _;
+
+use super::{
+    answer::{Completion, Note, SlowMessages, Unanswered},
+    inlet::{Methods, Outcome},
+    letters::{LetterBatch, LetterPart},
+    queue::MIN_CROSSING,
+    queues::Queues,
+};
+use crate::request::letters::{Ended, Letters, Outcomes};
+
+/// Delivers letters for one method. Dropping the result takes back those whose handlers have not begun.
+pub(crate) fn deliver_letters(
+    queues: &Arc<Queues>,
+    actor: Arc<dyn Methods>,
+    method: usize,
+    letters: Letters<'_>,
+) -> Outcomes {
+    let inlet = actor.inlet();
+    let is_behind_others = inlet.has_waiting();
+    let crossing = letters.crossing.filter(|crossing| crossing.len() >= MIN_CROSSING);
+    let queue = if is_behind_others || crossing.is_some() { queues.queue_worth_joining(inlet) } else { None };
+    // the loop of a queue sets the pace itself
+    let indices = crossing.filter(|_| queue.is_some()).unwrap_or(letters.indices);
+    inlet.join_queue(queue.as_ref().is_some_and(|queue| !queue.is_of_node));
+    let line = Arc::new(AttendingLine(Mutex::new(LineState { unended: indices.len(), ..LineState::default() })));
+    let mut batch = LetterBatch {
+        parts: [LetterPart { actor, method, indices: indices.clone(), tag: 0 }].into(),
+        set: letters.all.clone(),
+        context: letters.call.context.clone(),
+        clock: letters.clock,
+        completion: line.clone(),
+    };
+    let crossing = match queue {
+        Some(queue) => {
+            queues.add(&queue, Box::new(batch), indices.len());
+            let line = line.clone();
+            Some(poll_fn(move |task| line.poll_passed(task)).map(move |()| indices.end).boxed_local())
+        }
+        None => {
+            queues.begin_now(&mut batch);
+            None
+        }
+    };
+    let awaited = AwaitedLetters(line);
+    Outcomes { crossing, poll: Box::new(move |task, ended| awaited.poll_ended(task, ended)) }
+}
+
+/// The completion of such letters.
+struct AttendingLine(Mutex<LineState>);
+
+#[derive(Default)]
+struct LineState {
+    unended: usize,
+    /// Those that have ended since the line last looked.
+    ended: Ended,
+    has_passed: bool,
+    task: Option<Waker>,
+    slow: SlowMessages,
+    has_given_up: bool,
+}
+
+impl AttendingLine {
+    fn lock(&self) -> MutexGuard<'_, LineState> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn poll_passed(&self, task: &mut Context<'_>) -> Poll<()> {
+        let mut line = self.lock();
+        if line.has_passed {
+            return Poll::Ready(());
+        }
+        line.task = Some(task.waker().clone());
+        Poll::Pending
+    }
+}
+
+impl Completion for AttendingLine {
+    fn end(&self, note: &Note, outcome: Outcome) -> Option<Waker> {
+        let mut line = self.lock();
+        line.unended -= 1;
+        match outcome {
+            Ok(_) => line.ended.succeeded += 1,
+            Err(why) => line.ended.others.push((note.index, Err(why))),
+        }
+        if line.has_passed { line.task.take() } else { None }
+    }
+
+    fn keep(&self, message: Weak<Unanswered>) -> bool {
+        let mut line = self.lock();
+        line.slow.add(message);
+        !line.has_given_up
+    }
+
+    fn pass(&self) -> Option<Waker> {
+        let mut line = self.lock();
+        line.has_passed = true;
+        line.task.take()
+    }
+}
+
+struct AwaitedLetters(Arc<AttendingLine>);
+
+impl AwaitedLetters {
+    fn poll_ended(&self, task: &mut Context<'_>, ended: &mut Ended) -> Poll<()> {
+        let mut line = self.0.lock();
+        ended.succeeded += std::mem::take(&mut line.ended.succeeded);
+        ended.others.append(&mut line.ended.others);
+        if line.unended == 0 {
+            return Poll::Ready(());
+        }
+        line.task = Some(task.waker().clone());
+        Poll::Pending
+    }
+}
+
+impl Drop for AwaitedLetters {
+    fn drop(&mut self) {
+        let mut line = self.0.lock();
+        line.has_given_up = true;
+        let slow = if line.unended > 0 { std::mem::take(&mut line.slow) } else { SlowMessages::default() };
+        drop(line);
+        slow.take_back();
+    }
+}

@@ -1,0 +1,146 @@
+//! A call, as a batch of one message whose caller waits for the answer.
+
+use std::{
+    pin::Pin,
+    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    task::{Context, Poll, Waker},
+};
+
+use chinwag_protocol::{packed::Packed, value::Value};
+
+use super::{
+    answer::{Completion, Note, Unanswered},
+    inlet::{Body, Methods, Outcome, Unread, Wanted},
+    queues::Queues,
+    step::{Batch, Rest, Step},
+};
+use crate::{request::Request, runtime::errors::stopping};
+
+/// Delivers the message of a call, which is `packed` or else its first argument. Dropping the result takes the message back, unless its handler has begun.
+pub(crate) fn deliver_call(
+    queues: &Arc<Queues>,
+    actor: Arc<dyn Methods>,
+    method: usize,
+    request: Request,
+    packed: Option<Packed>,
+) -> impl Future<Output = Outcome> + Unpin + use<> {
+    let caller = Arc::new(WaitingCaller::default());
+    let inlet = actor.inlet();
+    // the inbox has to know of a refusal before it hands over the next message
+    if request.is_one_way {
+        queues.flush(inlet);
+    }
+    let queue = if request.is_one_way { None } else { queues.queue_worth_joining(inlet) };
+    inlet.join_queue(queue.as_ref().is_some_and(|queue| !queue.is_of_node));
+    let mut call = CallBatch { actor, method, request, packed, is_waiting: true, caller: caller.clone() };
+    match queue {
+        Some(queue) => queues.add(&queue, Box::new(call), 1),
+        None => queues.begin_now(&mut call),
+    }
+    AwaitedCall(caller)
+}
+
+struct CallBatch {
+    actor: Arc<dyn Methods>,
+    method: usize,
+    request: Request,
+    packed: Option<Packed>,
+    /// Whether the message is in a queue.
+    is_waiting: bool,
+    caller: Arc<WaitingCaller>,
+}
+
+impl CallBatch {
+    fn note(&self) -> Note {
+        Note { actor: self.actor.clone(), method: self.method, index: 0, bytes: 0, tag: 0 }
+    }
+}
+
+impl Batch for CallBatch {
+    fn begin(&mut self, step: &mut Step<'_>) -> Rest {
+        self.is_waiting = false;
+        if !self.caller.lock().has_given_up {
+            let missing = Value::default();
+            let (body, wanted) = match &self.packed {
+                Some(message) => (Body::Packed(message), Wanted::Packed),
+                None => (Body::Value(self.request.call.arguments.first().unwrap_or(&missing)), Wanted::Answer),
+            };
+            let origin = || self.request.origin();
+            let mut send = || self.actor.send(self.method, Unread { body, wanted, origin: &origin });
+            step.deliver(self.note(), &(self.caller.clone() as Arc<dyn Completion>), &mut send);
+        }
+        self.actor.inlet().leave_queue();
+        Rest::Nothing
+    }
+}
+
+impl Drop for CallBatch {
+    fn drop(&mut self) {
+        if self.is_waiting {
+            self.actor.inlet().leave_queue();
+            if let Some(task) = self.caller.end(&self.note(), Err(stopping(&self.request.call))) {
+                task.wake();
+            }
+        }
+    }
+}
+
+/// The completion of a call.
+#[derive(Default)]
+struct WaitingCaller(Mutex<CallerState>);
+
+#[derive(Default)]
+struct CallerState {
+    outcome: Option<Outcome>,
+    task: Option<Waker>,
+    message: Option<Weak<Unanswered>>,
+    has_given_up: bool,
+}
+
+impl WaitingCaller {
+    fn lock(&self) -> MutexGuard<'_, CallerState> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Completion for WaitingCaller {
+    fn end(&self, _: &Note, outcome: Outcome) -> Option<Waker> {
+        let mut caller = self.lock();
+        caller.outcome = Some(outcome);
+        caller.message = None;
+        caller.task.take()
+    }
+
+    fn keep(&self, message: Weak<Unanswered>) -> bool {
+        let mut caller = self.lock();
+        caller.message = Some(message);
+        !caller.has_given_up
+    }
+}
+
+struct AwaitedCall(Arc<WaitingCaller>);
+
+impl Future for AwaitedCall {
+    type Output = Outcome;
+
+    fn poll(self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Outcome> {
+        let mut caller = self.0.lock();
+        if let Some(outcome) = caller.outcome.take() {
+            return Poll::Ready(outcome);
+        }
+        caller.task = Some(task.waker().clone());
+        Poll::Pending
+    }
+}
+
+impl Drop for AwaitedCall {
+    fn drop(&mut self) {
+        let mut caller = self.0.lock();
+        caller.has_given_up = true;
+        let message = caller.message.take();
+        drop(caller);
+        if let Some(message) = message.and_then(|message| message.upgrade()) {
+            message.take_back();
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! The messages that have nothing to wait for, and so get no line and no task.
+//!
+//! The letters of a shared stream are for unnamed actors, which nothing replaces. A *lone* rumor is one small typed message with nothing
+//! ahead of it, for an actor on another thread. A process that wakes for one rumor is cold, so its time follows the code that it touches.
+
+use std::{
+    ops::Range,
+    sync::{Arc, Weak},
+};
+
+use chinwag_protocol::{
+    call::{Call, CallError},
+    link::{
+        posts::Letter,
+        shared::{MAX_SHARED_BYTES, SharedPost, Verdict},
+    },
+    value::Text,
+};
+
+use super::{Accepted, Inbox};
+use crate::{
+    cluster::{offered::Offered, providers::is_unlisted},
+    delivery::{LetterPart, Unattended, UnattendedLetters, charge_of},
+    dispatch::rights::{check_rights_of_packed, may_ship_code},
+    limits::limiter::client_of,
+    request::letters::LetterSet,
+    runtime::errors::unknown_method,
+    telemetry::reports::MessageKind,
+};
+
+/// The most lone rumors without an answer, and the most memory of each. Together they are too little to need a share of the inbox.
+const MAX_LONE_RUMORS: usize = 4;
+const MAX_LONE_BYTES: usize = 8 << 10;
+
+/// The letters of a shared post that go on to their actors.
+#[derive(Default)]
+struct SortedPost {
+    parts: Vec<LetterPart>,
+    /// The names of their methods. The tag of a part is an index of these.
+    methods: Vec<Text>,
+    count: usize,
+    bytes: usize,
+}
+
+impl SortedPost {
+    fn add(&mut self, offered: &Arc<Offered>, method: usize, letters: &[Letter], indices: Range<usize>) {
+        let name = &letters[indices.start].method;
+        let tag = self.methods.iter().position(|known| known == name).unwrap_or(self.methods.len());
+        if tag == self.methods.len() {
+            self.methods.push(name.clone());
+        }
+        self.count += indices.len();
+        self.bytes +=
+            letters[indices.clone()].iter().map(|letter| charge_of(letter.message.bytes().len())).sum::<usize>();
+        self.parts.push(LetterPart { actor: offered.clone(), method, indices, tag });
+    }
+}
+
+impl Inbox {
+    /// Puts a rumor into the mailbox of its actor if it is a lone one. Returns whether it has.
+    pub(crate) fn hand_over_if_lone(&self, message: &Accepted) -> bool {
+        let Some(rumor) = self.lone(message) else { return false };
+        self.pipeline.state.meters.count_served(1);
+        self.note_unattended(rumor.deliver_now(&self.pipeline.caller.wiring().queues));
+        true
+    }
+
+    fn lone(&self, message: &Accepted) -> Option<UnattendedLetters> {
+        let state = &self.pipeline.state;
+        let wiring = self.pipeline.caller.wiring();
+        let [letter] = message.letters() else { return None };
+        let is_plain = !message.may_ship_code && message.bytes <= MAX_LONE_BYTES && message.call.arguments.is_empty();
+        let lines = self.lines.borrow();
+        let is_first = lines.is_empty() || !lines.contains_key(&message.line());
+        if !is_plain || !is_first || self.lone_rumors.unfinished() >= MAX_LONE_RUMORS {
+            return None;
+        }
+        let mut names = self.names_of(message);
+        names.method = letter.method.clone();
+        names.context.rights = message.call.context.rights;
+        let (actor, meter) = self.pipeline.actor_for(&names)?;
+        // a handler on the node's thread needs the pace of a line, and a rumor for an actor that has stopped waits in one
+        if !wiring.queues.is_elsewhere(&actor.inlet) || actor.inlet.has_waiting() || !actor.is_connected() {
+            return None;
+        }
+        let (method, _) = actor.method(&letter.method).filter(|(_, method)| method.typed().is_some())?;
+        let turn = state.budgets.performing.try_turn(client_of(message.origin, &message.call.service))?;
+        Some(UnattendedLetters {
+            set: message.letters.clone()?,
+            parts: vec![LetterPart { actor, method, indices: 0..1, tag: 0 }],
+            meters: vec![meter],
+            kind: MessageKind::Rumor,
+            context: message.call.context.clone(),
+            clock: state.clock,
+            permit: Some(turn),
+            work: [wiring.stage.begin_in_inbox(), Some(self.lone_rumors.begin())],
+        })
+    }
+
+    /// Adds the letters of a shared post to the queues of their actors, and returns what their sender has to know of these. `call` has the
+    /// context of the post, and its caller may call actors.
+    pub(crate) fn take_shared(&self, call: Call, post: SharedPost) -> Verdict {
+        let state = &self.pipeline.state;
+        let wiring = self.pipeline.caller.wiring();
+        // Actors that hang must not use up the inbox, because every other one would then wait behind them.
+        let most_bytes = if state.budgets.is_inbox_half_full() { 0 } else { MAX_SHARED_BYTES };
+        let mut verdict = Verdict::default();
+        let mut sorted = SortedPost::default();
+        for (part, name, indices) in post.parts() {
+            match wiring.offers.find(name).filter(|offered| is_unlisted(name) && offered.is_connected()) {
+                Some(offered) => {
+                    if offered.inlet.unattended_bytes() > most_bytes {
+                        verdict.behind.push(part);
+                    }
+                    self.sort_letters(&call, &offered, &post.letters, indices, &mut sorted);
+                }
+                None => verdict.ended.push(part),
+            }
+        }
+        if sorted.parts.is_empty() {
+            return verdict;
+        }
+        state.meters.count_served(sorted.count);
+        let letters = UnattendedLetters {
+            set: Arc::new(LetterSet { letters: post.letters, causes: post.causes }),
+            parts: sorted.parts,
+            meters: sorted.methods.iter().map(|method| self.pipeline.meter_of_unnamed(method)).collect(),
+            kind: MessageKind::OneWay,
+            permit: Some(state.budgets.message_bytes.charge(client_of(call.context.client(), ""), sorted.bytes)),
+            context: call.context,
+            clock: state.clock,
+            work: [wiring.stage.begin_in_inbox(), None],
+        };
+        self.note_unattended(letters.deliver(&wiring.queues));
+        verdict
+    }
+
+    /// Adds the letters for one actor to those that go on, and reports the others.
+    fn sort_letters(
+        &self,
+        call: &Call,
+        offered: &Arc<Offered>,
+        letters: &[Letter],
+        mut indices: Range<usize>,
+        sorted: &mut SortedPost,
+    ) {
+        let is_plain = |letter: &Letter| !may_ship_code(call, &letter.message);
+        for alike in
+            letters[indices.clone()].chunk_by(|one, next| one.method == next.method && is_plain(one) && is_plain(next))
+        {
+            let run = indices.start..indices.start + alike.len();
+            indices.start = run.end;
+            match method_of(call, offered, &alike[0]) {
+                Ok(method) => sorted.add(offered, method, letters, run),
+                Err(why) => {
+                    let name = format!("local.{}.{}", offered.name, alike[0].method);
+                    self.pipeline.caller.wiring().reports.messages_failed(
+                        alike.len(),
+                        MessageKind::OneWay,
+                        &name,
+                        &why,
+                    );
+                }
+            }
+        }
+    }
+
+    fn note_unattended(&self, batch: Weak<Unattended>) {
+        let mut batches = self.unattended.borrow_mut();
+        if batches.len() == batches.capacity() {
+            batches.retain(|batch| batch.strong_count() > 0);
+            let living = batches.len();
+            batches.shrink_to(2 * living + 4);
+            batches.reserve(living);
+        }
+        batches.push(batch);
+    }
+}
+
+/// Returns the index of the method that takes a letter, unless its sender may not send it.
+fn method_of(call: &Call, offered: &Offered, Letter { method, message }: &Letter) -> Result<usize, CallError> {
+    if may_ship_code(call, message) {
+        check_rights_of_packed(
+            &Call { service: offered.name.clone(), method: method.clone(), ..call.clone() },
+            message,
+        )?;
+    }
+    offered.method(method).map(|(index, _)| index).ok_or_else(|| unknown_method(&offered.name, method))
+}

@@ -1,0 +1,50 @@
+//! [`Key`]: the name of an outbox.
+
+use std::fmt;
+
+use chinwag_protocol::{
+    host,
+    identity::{Gid, NodeAddr},
+    value::Text,
+};
+
+/// An actor of one node, or of the members of a group. Unlike the key of a node, this needs no hashing.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct Key {
+    /// `None` for a group.
+    port: Option<u16>,
+    /// The canonical host, or the group.
+    place: Text,
+    pub actor: Text,
+}
+
+impl Key {
+    pub(crate) fn of_node(node: &NodeAddr, actor: Text) -> Key {
+        Key { port: Some(node.port()), place: host::canonical(node.ip()).into(), actor }
+    }
+
+    /// Returns the key that stands for all unnamed actors of this one's node. It comes before theirs.
+    pub(crate) fn of_its_node(&self) -> Key {
+        Key { port: self.port, place: self.place.clone(), actor: Text::default() }
+    }
+
+    pub(super) fn has_node_of(&self, other: &Key) -> bool {
+        self.port == other.port && self.place == other.place
+    }
+
+    pub(crate) fn of_group(gid: &Gid, actor: Text) -> Key {
+        Key { port: None, place: gid.as_str().into(), actor }
+    }
+}
+
+impl fmt::Display for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.port {
+            Some(port) if self.actor.is_empty() => {
+                write!(f, "the unnamed actors of {}", NodeAddr::new(self.place.as_str(), port))
+            }
+            Some(port) => write!(f, "{} of {}", self.actor, NodeAddr::new(self.place.as_str(), port)),
+            None => write!(f, "{} in {}", self.actor, self.place),
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! [`Outbox`]: the queues of the messages to one actor.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use chinwag_protocol::value::Text;
+use tokio::sync::oneshot;
+
+use super::{
+    items::Draft,
+    queue::{CallBounds, Pacing, Queue},
+};
+use crate::{cluster::providers::is_unlisted, platform::transport::Tidy, wiring::closing::Closing};
+
+/// The index of the queue that the node's thread empties.
+pub(crate) const OF_NODE: usize = 0;
+
+/// The queues of the messages to one actor.
+pub(crate) struct Outbox {
+    pub actor: Text,
+    /// Each is made when it is first needed. An unnamed actor, of which there are thousands, has none while it is idle.
+    queues: Mutex<Vec<Queue>>,
+    pub is_of_unnamed: bool,
+    bounds: CallBounds,
+    pub closing: Closing,
+}
+
+/// A message has been added to those that wait.
+pub(crate) struct Appended {
+    /// If many wait, this ends once there is room again.
+    pub room: Option<oneshot::Receiver<()>>,
+}
+
+impl Outbox {
+    pub(super) fn new(actor: Text, bounds: CallBounds) -> Outbox {
+        Outbox {
+            is_of_unnamed: is_unlisted(&actor),
+            actor,
+            queues: Mutex::default(),
+            bounds,
+            closing: Closing::default(),
+        }
+    }
+
+    pub(super) fn lock(&self) -> MutexGuard<'_, Vec<Queue>> {
+        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Works on a queue.
+    pub(crate) fn with<T>(&self, index: usize, work: impl FnOnce(&mut Queue) -> T) -> T {
+        self.work_on(&mut self.lock(), index, work)
+    }
+
+    fn work_on<T>(&self, queues: &mut Vec<Queue>, index: usize, work: impl FnOnce(&mut Queue) -> T) -> T {
+        if queues.len() <= index {
+            queues.reserve_exact(index + 1 - queues.len());
+            queues.resize_with(index + 1, || Queue::new(self.bounds));
+        }
+        let result = work(&mut queues[index]);
+        self.drop_if_blank(queues);
+        result
+    }
+
+    fn drop_if_blank(&self, queues: &mut Vec<Queue>) {
+        if self.is_of_unnamed && queues.iter().all(Queue::is_blank) {
+            *queues = Vec::new();
+        }
+    }
+
+    /// Adds a message to those that wait, unless that needs a new item, or a choice between queues.
+    pub(crate) fn append(&self, draft: &Draft<'_>, pacing: Pacing) -> Option<Appended> {
+        let mut queues = self.lock();
+        let (queue, others) = queues.split_first_mut()?;
+        (others.iter().all(Queue::is_idle) && queue.append(draft)).then(|| Appended { room: queue.room(pacing) })
+    }
+
+    /// Works on the queue that takes the next message of a thread, and on its index. `carrier` is the thread's own transport.
+    pub(crate) fn with_next<T>(
+        &self,
+        carrier: Option<usize>,
+        is_call: bool,
+        work: impl FnOnce(&mut Queue, usize) -> T,
+    ) -> T {
+        let mut queues = self.lock();
+        let own = carrier.and_then(|_| queues.iter().position(|queue| queue.carrier == carrier));
+        let may_call = || is_call && carrier.is_some() && queues.get(OF_NODE).is_none_or(Queue::is_idle);
+        let index = match own {
+            Some(own) if may_call() || !queues[own].is_idle() => own,
+            // threads come and go
+            None if may_call() => {
+                queues.iter().skip(1).position(Queue::is_idle).map_or(queues.len().max(1), |free| free + 1)
+            }
+            _ => OF_NODE,
+        };
+        self.work_on(&mut queues, index, |queue| {
+            if index != OF_NODE {
+                queue.carrier = carrier;
+            }
+            work(queue, index)
+        })
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.lock().iter().all(Queue::is_idle)
+    }
+}
+
+impl Tidy for Outbox {
+    /// Whoever has the lock tidies, too. That may be this thread.
+    fn tidy(&self) {
+        if let Ok(mut queues) = self.queues.try_lock() {
+            self.drop_if_blank(&mut queues);
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! [`Outboxes`]: the outboxes of a node.
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use chinwag_protocol::{identity::NodeAddr, value::Text};
+use tokio::sync::oneshot;
+
+use super::{
+    key::Key,
+    outbox::{OF_NODE, Outbox},
+    queue::{CallBounds, Queue},
+    shared::SharedQueues,
+};
+use crate::limits::limiter::Limiter;
+
+/// How many outboxes a node keeps although nothing uses them. A guess; a new one costs one-way messages a round trip.
+const MAX_UNUSED_OUTBOXES: usize = 1_024;
+
+/// How many streams of single unnamed actors of one node start at a time. A guess: far fewer than a link takes, so that a broadcast to many
+/// sessions is not refused, and leaves room for calls.
+const MAX_STARTS: usize = 1_024;
+
+/// The outboxes of a node.
+pub(crate) struct Outboxes {
+    pub bounds: CallBounds,
+    pub shared: SharedQueues,
+    /// The outboxes, and the number from which on unused ones are dropped.
+    boxes: Mutex<(BTreeMap<Key, Arc<Outbox>>, usize)>,
+    /// The queues whose oldest one-way message has waited for longer than its path explains, each with its index and that time.
+    stuck: Mutex<BTreeMap<(Key, usize), Duration>>,
+    has_stuck: AtomicBool,
+    starts: Mutex<BTreeMap<Key, Arc<Limiter>>>,
+}
+
+impl Outboxes {
+    pub(crate) fn new(bounds: CallBounds) -> Outboxes {
+        Outboxes {
+            bounds,
+            shared: SharedQueues::default(),
+            boxes: Mutex::new((BTreeMap::new(), MAX_UNUSED_OUTBOXES)),
+            stuck: Mutex::default(),
+            has_stuck: false.into(),
+            starts: Mutex::default(),
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, (BTreeMap<Key, Arc<Outbox>>, usize)> {
+        self.boxes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn of(&self, key: &Key) -> Arc<Outbox> {
+        let (boxes, most) = &mut *self.lock();
+        if let Some(outbox) = boxes.get(key) {
+            return outbox.clone();
+        }
+        if boxes.len() >= *most {
+            boxes.retain(|_, outbox| Arc::strong_count(outbox) > 1 || !outbox.is_idle());
+            *most = 2 * boxes.len() + MAX_UNUSED_OUTBOXES;
+        }
+        let outbox = Arc::new(Outbox::new(key.actor.clone(), self.bounds));
+        boxes.entry(key.clone()).or_insert(outbox).clone()
+    }
+
+    /// Closes the addresses of an actor, if there are any.
+    pub(crate) fn close(&self, key: &Key) {
+        let outbox = self.lock().0.get(key).cloned();
+        if let Some(outbox) = outbox {
+            outbox.closing.close();
+        }
+    }
+
+    /// Returns how many one-way messages and rumors have yet to leave or to be acknowledged.
+    pub(crate) fn letters(&self) -> usize {
+        let of_queue = |queue: &Queue| {
+            let under_way =
+                queue.stream.iter().flat_map(|stream| stream.window.batches()).flat_map(|batch| &batch.letters);
+            let shared = queue.sharing.as_ref().map_or(0, |sharing| sharing.letters);
+            queue.letters + shared + under_way.map(|outgoing| outgoing.letters.count()).sum::<usize>()
+        };
+        self.lock().0.values().map(|outbox| outbox.lock().iter().map(of_queue).sum::<usize>()).sum()
+    }
+
+    /// Returns whether a message to an actor waits or has no answer yet.
+    pub(crate) fn is_busy(&self, key: &Key) -> bool {
+        self.lock().0.get(key).is_some_and(|outbox| !outbox.is_idle())
+    }
+
+    /// Returns for how long the oldest batch of one-way messages to an actor has waited for its acknowledgement.
+    pub(crate) fn lag(&self, key: &Key, now: Duration) -> Duration {
+        let lag = |outbox: &Arc<Outbox>| {
+            outbox.lock().iter().filter_map(|queue| Some(queue.stream.as_ref()?.window.lag(now))).max()
+        };
+        self.lock().0.get(key).and_then(lag).unwrap_or_default()
+    }
+
+    /// Notes for how long a queue has been stuck, or that it is not.
+    pub(crate) fn note_stuck(&self, queue: (&Key, usize), time: Option<Duration>) {
+        let mut stuck = self.stuck.lock().unwrap_or_else(PoisonError::into_inner);
+        let queue = (queue.0.clone(), queue.1);
+        match time {
+            Some(time) => stuck.insert(queue, time),
+            None => stuck.remove(&queue),
+        };
+        self.has_stuck.store(!stuck.is_empty(), Ordering::Relaxed);
+    }
+
+    pub(crate) fn has_stuck(&self) -> bool {
+        self.has_stuck.load(Ordering::Relaxed)
+    }
+
+    /// Returns for how long the one-way messages to an actor have been stuck.
+    pub(crate) fn stuck_for(&self, key: &Key) -> Duration {
+        let stuck = self.stuck.lock().unwrap_or_else(PoisonError::into_inner);
+        stuck.range((key.clone(), 0)..=(key.clone(), usize::MAX)).map(|(_, time)| *time).max().unwrap_or_default()
+    }
+
+    /// Returns all actors whose messages are stuck, each with that time.
+    pub(crate) fn stuck(&self) -> BTreeMap<Key, Duration> {
+        let stuck = self.stuck.lock().unwrap_or_else(PoisonError::into_inner);
+        stuck.iter().map(|((key, _), time)| (key.clone(), *time)).collect()
+    }
+
+    /// Returns what ends as the one-way messages arrive that wait for the actors of a node.
+    pub(crate) fn arrivals_at(&self, node: &NodeAddr) -> Vec<oneshot::Receiver<()>> {
+        let mut arrivals = Vec::new();
+        for (_, outbox) in self.of_node(node) {
+            arrivals.extend(outbox.lock().iter_mut().filter_map(Queue::watch));
+        }
+        arrivals
+    }
+
+    /// Returns the outboxes for the actors of a node, each with the actor's name.
+    pub(crate) fn of_node(&self, node: &NodeAddr) -> Vec<(Text, Arc<Outbox>)> {
+        let boxes = self.lock();
+        if boxes.0.is_empty() {
+            return Vec::new();
+        }
+        let first = Key::of_node(node, Text::default());
+        let of_node = boxes.0.range(&first..).take_while(|(key, _)| key.has_node_of(&first));
+        of_node.map(|(key, outbox)| (key.actor.clone(), outbox.clone())).collect()
+    }
+
+    /// Returns the places of the streams to an actor's node whose first messages have no answer yet.
+    pub(crate) fn starts(&self, actor: &Key) -> Arc<Limiter> {
+        let node = actor.of_its_node();
+        let mut starts = self.starts.lock().unwrap_or_else(PoisonError::into_inner);
+        if !starts.contains_key(&node) {
+            starts.retain(|_, places| Arc::strong_count(places) > 1);
+        }
+        starts.entry(node).or_insert_with(|| Arc::new(Limiter::new(MAX_STARTS))).clone()
+    }
+
+    /// Returns the most calls of the node's thread that are under way to one actor, and the most that wait for one.
+    pub(crate) fn fullest(&self) -> (usize, usize) {
+        let held = |outbox: &Arc<Outbox>| {
+            outbox.lock().get(OF_NODE).map(|queue| (queue.calls_under_way(), queue.calls_waiting()))
+        };
+        self.lock().0.values().filter_map(held).fold((0, 0), |most, held| (most.0.max(held.0), most.1.max(held.1)))
+    }
+}
