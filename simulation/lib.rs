@@ -163,6 +163,8 @@ pub struct Simulation {
     is_early: bool,
     /// Whether the nodes have the handlers that a swarm draws.
     has_handlers: bool,
+    /// Whether the actors of the swarm run on pretended threads.
+    has_threads: bool,
     /// Whether nodes can spawn the nodes that run alone.
     has_edits: bool,
     observed: Vec<Gid>,
@@ -205,6 +207,7 @@ impl Simulation {
             latecomers: Vec::new(),
             is_early: false,
             has_handlers: false,
+            has_threads: false,
             has_edits: false,
             observed: Vec::new(),
             tracing: Tracing::Off,
@@ -657,6 +660,7 @@ impl Simulation {
                 views,
                 acquainted: self.acquainted,
                 has_handlers: self.has_handlers,
+                has_threads: self.has_threads,
                 has_edits: self.has_edits,
                 observed: self.observed,
                 sharing: Sharing::default(),

@@ -5,6 +5,7 @@ mod faults;
 mod operating;
 mod rotating;
 mod spawning;
+mod threads;
 mod waiting;
 
 use std::{
@@ -179,6 +180,8 @@ pub(super) struct Inner {
     /// Whether nodes that know each other have heard from each other at the start.
     pub acquainted: bool,
     pub has_handlers: bool,
+    /// Whether those and the swarm's other plain actors run on pretended threads.
+    pub has_threads: bool,
     pub has_edits: bool,
     /// The groups whose views the checks follow over time.
     pub observed: Vec<Gid>,

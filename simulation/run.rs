@@ -39,6 +39,7 @@ use super::{
     workloads::{
         chains,
         clients::{Client, Operation},
+        crowds,
         handlers::{self, BURST, Handler, Sending, Work},
         lies::lie,
         sessions, sharing, singletons,
@@ -225,6 +226,9 @@ impl Scenario {
         }
         if self.has_client(Operation::needs_desk) {
             simulation.setup.on_start(sessions::start);
+        }
+        if self.has_client(|what| what == Operation::Mingle) {
+            simulation.setup.on_start(crowds::start);
         }
         simulation
     }
@@ -540,6 +544,10 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
         Action::Move { node, zone } => drop(net.set_zone(*node, *zone)),
         Action::Rotate {} => net.rotate_secret(),
         Action::Disconnect { node } => net.break_links(*node),
+        Action::Stall { node, lasts, lag } => {
+            net.stall_thread(*node, Duration::from_millis(*lasts));
+            net.lag_thread(*node, Duration::from_millis(*lag));
+        }
         Action::Drain { node } => net.drain(*node),
         Action::Leave { node } => net.leave(*node),
         Action::Rejoin { node } => net.rejoin(*node),

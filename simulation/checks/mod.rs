@@ -4,6 +4,7 @@ pub(crate) mod assumptions;
 pub(crate) mod awaiting;
 mod calls;
 mod chains;
+mod crowds;
 mod deaths;
 mod delays;
 mod edits;
@@ -410,6 +411,30 @@ pub(super) const CLIENTS: &[Check] = &[
         applies: |scenario| scenario.has_client(|what| matches!(what, Operation::Broadcast | Operation::Provoke)),
         is_final: false,
         find: sessions::stalled_addresses,
+    },
+    Check {
+        name: "a session gets its messages in order, whichever stream brings them",
+        applies: |scenario| scenario.has_client(|what| what == Operation::Mingle),
+        is_final: true,
+        find: crowds::disordered_sessions,
+    },
+    Check {
+        name: "each message for a session has run, or was reported",
+        applies: |scenario| scenario.has_client(|what| what == Operation::Mingle),
+        is_final: false,
+        find: crowds::unreported_losses,
+    },
+    Check {
+        name: "the monitor of a session that stops fires",
+        applies: |scenario| scenario.has_client(|what| what == Operation::Mingle),
+        is_final: false,
+        find: crowds::silent_monitors,
+    },
+    Check {
+        name: "no monitor says that a running session has stopped",
+        applies: |scenario| scenario.has_client(|what| what == Operation::Mingle),
+        is_final: true,
+        find: crowds::false_alarms,
     },
 ];
 

@@ -143,6 +143,44 @@ pub(super) fn sessions(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     after_the_day(scenario, events);
 }
 
+/// A client talks to a crowd of sessions through one event of the day, mostly from or to the node that the event concerns.
+pub(super) fn crowds(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
+    let nodes = scenario.nodes;
+    scenario.bandwidth = scenario.bandwidth.map(|_| 100 * MEGABIT);
+    let is_fault = |event: &&ScenarioEvent| !matches!(event.what, Action::Client { .. } | Action::Check {});
+    let Some(event) = Vec::from_iter(scenario.events.iter().filter(is_fault)).choose(rng).copied() else { return };
+    let concerned = event.what.nodes().first().copied().filter(|node| *node < nodes);
+    // the sessions are on the node after that of their client
+    let node = match concerned {
+        Some(node) => (node + pick(&[0, nodes - 1, nodes - 1], rng)) % nodes,
+        None => rng.random_range(0..nodes),
+    };
+    let at = event.at.saturating_sub(rng.random_range(0..3_000));
+    scenario
+        .events
+        .push(ScenarioEvent { at, what: Action::Client { node, what: Operation::Mingle, every: 1, lasts: 0 } });
+    for _ in 0..rng.random_range(0..4) {
+        let node = (node + rng.random_range(0..2)) % nodes;
+        scenario.events.push(ScenarioEvent { at: at + rng.random_range(0..3_000), what: Action::Disconnect { node } });
+    }
+}
+
+/// Threads stall around other events, for less and for more than the time after which the node's thread stands in for them.
+pub(super) fn threads(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
+    let has_actors = |event: &ScenarioEvent| matches!(event.what, Action::Client { .. } | Action::Work { .. });
+    if !scenario.events.iter().any(has_actors) {
+        return;
+    }
+    let times = Vec::from_iter(scenario.events.iter().map(|event| event.at));
+    for _ in 0..rng.random_range(2..=12) {
+        let node = rng.random_range(0..scenario.nodes);
+        let what = Action::Stall { node, lasts: pick(&[0, 10, 30, 100, 300], rng), lag: pick(&[0, 0, 1], rng) };
+        scenario
+            .events
+            .push(ScenarioEvent { at: (pick(&times, rng) + rng.random_range(0..400)).saturating_sub(200), what });
+    }
+}
+
 pub(super) fn lists(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     if !scenario.seeds.is_empty() || scenario.has_joins() {
         scenario.absent_seeds = rng.random_range(20..=60);

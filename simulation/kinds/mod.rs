@@ -126,6 +126,10 @@ pub enum Kind {
     Deaths,
     /// Clients of a singleton and of unnamed actors, during the joins and drains of a day.
     Sessions,
+    /// Unnamed actors that change between fast, slow and hung, while links break and the faults of a day happen.
+    Crowds,
+    /// The actors of the clients run on [pretended threads](crate::Net::on_thread), which lag and stall.
+    Threads,
 }
 
 /// Every kind up to [`Kind::Secrets`].
@@ -187,6 +191,8 @@ impl Kind {
         Kind::Bounds,
         Kind::Deaths,
         Kind::Sessions,
+        Kind::Crowds,
+        Kind::Threads,
     ];
 
     fn recipe(self) -> Recipe {
@@ -241,6 +247,8 @@ impl Kind {
             Kind::Bounds => named("bounds").one_in(3, drawing::bounds).only_if(has_seeds).testing_chinwag(),
             Kind::Deaths => named("deaths").one_in(1, drawing::deaths).only_if(has_seeds).testing_chinwag(),
             Kind::Sessions => named("sessions").one_in(4, drawing::sessions).only_if(has_seeds).testing_chinwag(),
+            Kind::Crowds => named("crowds").one_in(4, drawing::crowds).only_if(has_seeds).testing_chinwag(),
+            Kind::Threads => named("threads").one_in(3, drawing::threads).testing_chinwag(),
         }
     }
 

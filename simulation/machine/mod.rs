@@ -10,3 +10,4 @@ pub(crate) mod server;
 pub(crate) mod shuffle;
 pub(crate) mod slot;
 pub(crate) mod standstill;
+mod thread;

@@ -34,6 +34,7 @@ use super::{
     moment::on_node,
     remains::{Remains, drop_in_isolation},
     shuffle::Shuffle,
+    thread::PretendedThread,
 };
 
 /// How a process ends.
@@ -56,6 +57,8 @@ pub(crate) struct Process {
     readers: Tasks,
     /// The tasks of the application, while it has any. They are borrowed while one of them runs.
     application: RefCell<Option<LocalSet>>,
+    /// Further tasks of the application, which it has put on a thread of their own.
+    thread: PretendedThread,
     remains: Rc<Remains>,
     shuffle: Option<Rc<Shuffle>>,
     stopped: Cell<bool>,
@@ -77,6 +80,7 @@ impl Process {
             tasks: RefCell::new(Some(Rc::default())),
             readers: RefCell::new(shuffle.is_some().then(Rc::default)),
             application: RefCell::default(),
+            thread: PretendedThread::default(),
             remains,
             shuffle,
             stopped: Cell::new(false),
@@ -124,6 +128,39 @@ impl Process {
         guest::within(self.clone(), || on_node(Some(self.node), act))
     }
 
+    /// Runs `act` as code of the pretended thread, to which its tasks then belong. Returns `None` if the process has ended.
+    pub(crate) fn enter_thread<T>(self: &Rc<Self>, act: impl FnOnce() -> T) -> Option<T> {
+        let tasks = self.thread_tasks()?;
+        Some(self.enter(|| {
+            let _entered = tasks.enter();
+            self.thread.run(act)
+        }))
+    }
+
+    /// Returns the tasks of that thread. A task of the node runs them from the first call on.
+    fn thread_tasks(&self) -> Option<Rc<LocalSet>> {
+        if self.thread.tasks.borrow().is_none() {
+            let process = self.this.clone();
+            let mut waking = None;
+            self.spawn(poll_fn(move |context| {
+                let process = process.upgrade().filter(|process| process.ending.get().is_none());
+                process.map_or(Poll::Ready(()), |process| process.thread.poll(&mut waking, context))
+            }))?;
+            self.thread.tasks.replace(Some(Rc::default()));
+        }
+        self.thread.tasks.borrow().clone()
+    }
+
+    /// Makes that thread take `lag` to wake up from now on.
+    pub(crate) fn lag_thread(&self, lag: Duration) {
+        self.thread.lag.set(lag);
+    }
+
+    /// Keeps the tasks of that thread from running for some time.
+    pub(crate) fn stall_thread(&self, time: Duration) {
+        self.thread.stall(time);
+    }
+
     /// Stops all tasks until they are resumed.
     pub(crate) fn stop(&self) {
         self.stopped.set(true);
@@ -160,6 +197,9 @@ impl Process {
                 drop_in_isolation(own);
                 if let Some(application) = self.application.take() {
                     self.discard(Box::new(application));
+                }
+                if let Some(thread) = self.thread.tasks.take() {
+                    self.discard(Box::new(thread));
                 }
             });
         }
@@ -215,6 +255,9 @@ impl SimulatedProcess for Process {
     }
 
     fn enter_application(&self) -> Option<LocalEnterGuard> {
+        if self.thread.is_running() {
+            return None;
+        }
         let mut tasks = self.application.try_borrow_mut().ok()?;
         if !self.is_driven.get() {
             self.wake();
@@ -227,6 +270,16 @@ impl SimulatedProcess for Process {
             Some(Ending::Kill) => self.remains.keep(value),
             Some(Ending::Exit) => drop_in_isolation(value),
             None => drop(value),
+        }
+    }
+
+    fn is_on_thread(&self) -> bool {
+        self.thread.is_running()
+    }
+
+    fn spawn_on_thread(&self, task: LocalBoxFuture<'static, ()>) {
+        if let Some(tasks) = self.thread_tasks() {
+            tasks.spawn_local(task);
         }
     }
 }

@@ -235,7 +235,7 @@ impl Net {
             let mut rng = generator(self.0.seed, handlers::HANDLERS + index as u64, life);
             let late = handlers::LATEST_OFFER * u32::from(rng.random::<u8>()) / 255;
             let record = handlers::Record { recorder: self.0.recorder.clone(), node: index, life };
-            guest::run(|| runtime::spawn(handlers::start(node.clone(), record, late)));
+            guest::run(|| runtime::spawn(handlers::start(self.clone(), node.clone(), record, late)));
         }
         Booted { node, server, clock, incarnation, entered, past }
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use chinwag_protocol::{bounds::Bounded, call::CallError};
+use chinwag_protocol::{bounds::Bounded, call::CallError, monitor::Down};
 use serde_json::{Value, json};
 
 use super::*;
@@ -14,6 +14,7 @@ use crate::{
     workloads::{
         chains::Chains,
         clients::{Entry, Seen},
+        crowds::Crowds,
         sessions::RefusedGoodbyes,
         singletons::{Tenure, Tenures},
     },
@@ -328,6 +329,22 @@ spoiled! {
             net.advance(MINUTE / 2).await;
             invent(net, history, |entry| entry.result = Some(Ok(Seen::Nothing)));
         };
+    a_swap_in_a_session_is_found: "a session gets its messages in order, whichever stream brings them", clients(&["mingle"]),
+        async |net, _| {
+            net.state::<Crowds>().handled.borrow_mut().values_mut().find(|numbers| numbers.len() > 1).unwrap().swap(0, 1);
+        };
+    a_message_that_a_session_lacks_is_found: "each message for a session has run, or was reported", clients(&["mingle"]),
+        async |net, _| {
+            net.state::<Crowds>().accepted.borrow_mut().values_mut().next().unwrap().extend(100_000..110_000);
+        };
+    a_silent_monitor_is_found: "the monitor of a session that stops fires", clients(&["mingle"]), async |net, _| {
+        let crowds = net.state::<Crowds>();
+        let running = *crowds.monitors.borrow().iter().find(|(_, (_, down))| down.is_none()).unwrap().0;
+        crowds.stopped.borrow_mut().insert(running);
+    };
+    a_false_alarm_is_found: "no monitor says that a running session has stopped", clients(&["mingle"]), async |net, _| {
+        net.state::<Crowds>().monitors.borrow_mut().insert((9_999, 0), ((0, 0), Some(Down::Stopped)));
+    };
     a_fault_of_another_node_excuses_no_call: "no call fails because a node drains", clients(&["any"]), async |net, history| {
         net.crash(2);
         invent(net, history, |entry| entry.result = Some(Err(CallError::stopping(format!("{} drains", net.addr(1))))));

@@ -500,6 +500,17 @@ pub enum Action {
         #[serde(default, skip_serializing_if = "is_zero")]
         lasts: u64,
     },
+    /// The [pretended thread](crate::Net::on_thread) of a node stalls. In a scenario with this action, the actors of the clients run on such
+    /// threads.
+    Stall {
+        /// The node.
+        node: usize,
+        /// For how long, in milliseconds.
+        lasts: u64,
+        /// How many milliseconds the thread takes to wake up from then on.
+        #[serde(default)]
+        lag: u64,
+    },
 }
 
 /// A change of a group.
@@ -542,6 +553,7 @@ impl Action {
             | Action::Work { node, .. }
             | Action::Share { node, .. }
             | Action::Disconnect { node }
+            | Action::Stall { node, .. }
             | Action::Lie { node, .. }
             | Action::Crash { node }
             | Action::Vanish { node }
@@ -624,7 +636,12 @@ impl Action {
             Action::Jump { node, offset } => Skew::none(*node).offset(*offset).checked(nodes).map(drop),
             Action::Roll { nodes, .. } if nodes.is_empty() => impossible("a roll has at least one node".to_owned()),
             Action::Slow { each: 1_001.., .. } => impossible("a message takes a slow node at most 1000 ms".to_owned()),
-            Action::Lag { by, .. } | Action::Strike { lasts: by, .. } if *by > LATEST => {
+            Action::Lag { by, .. }
+            | Action::Strike { lasts: by, .. }
+            | Action::Stall { lasts: by, .. }
+            | Action::Stall { lag: by, .. }
+                if *by > LATEST =>
+            {
                 impossible(format!("a time is at most {LATEST} ms, not {by}"))
             }
             Action::Client { every: 0, .. } | Action::Use { every: 0, .. } => {
@@ -830,6 +847,7 @@ impl Scenario {
         let has_handlers = self.works() > 0 || self.has_client(|what| what.handler().is_some());
         Simulation {
             has_handlers,
+            has_threads: self.events.iter().any(|event| matches!(event.what, Action::Stall { .. })),
             has_edits: self.has_edits(),
             observed: self.observed(),
             absent_seeds: self.absent_seeds,

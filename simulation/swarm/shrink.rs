@@ -396,6 +396,7 @@ fn keep(scenario: &mut Scenario, wanted: impl Fn(usize) -> bool) {
             | Action::Work { node, .. }
             | Action::Share { node, .. }
             | Action::Disconnect { node }
+            | Action::Stall { node, .. }
             | Action::Lie { node, .. }
             | Action::Crash { node }
             | Action::Vanish { node }

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use tokio::{task::JoinHandle, time::timeout};
 
 use super::{
+    crowds,
     handlers::{Handler, Work},
     sessions,
     sharing::{self, Ledger, Share},
@@ -94,6 +95,8 @@ pub enum Operation {
     Broadcast,
     /// It sends a batch to the unnamed address of a supervised actor on the next node, and makes that panic between the messages.
     Provoke,
+    /// It sends to unnamed actors on the next node that are fast, slow or hung by turns, in every way and size, and monitors them.
+    Mingle,
 }
 
 impl Operation {
@@ -338,6 +341,7 @@ async fn operate(net: Net, ledger: Rc<RefCell<Ledger>>, entry: Entry) -> Result<
         Operation::Converse => sessions::converse(&net, entry.process.0, message).await?,
         Operation::Broadcast => sessions::broadcast(&net, entry.process.0, &message).await?,
         Operation::Provoke => sessions::provoke(&net, entry.process.0, &message).await?,
+        Operation::Mingle => crowds::mingle(&net, entry.process, entry.number).await?,
         Operation::Poll | Operation::Census => {
             return group.comm().send((message,), &Remote::new(service, method)).await.map(Seen::Replies);
         }

@@ -20,7 +20,7 @@ use chinwag_protocol::{
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-use crate::records::recorder::Recorder;
+use crate::{net::Net, records::recorder::Recorder};
 
 /// The purpose of the random generator of a node's handlers is this much more than the node's number.
 pub(crate) const HANDLERS: u64 = 2 << 32;
@@ -126,7 +126,7 @@ impl Handles<Work> for Worker {
 }
 
 /// Gives a node that has started its handlers. `late` is when it offers the late actor.
-pub(crate) async fn start(node: NodeHandle, record: Record, late: Duration) -> Result<(), CallError> {
+pub(crate) async fn start(net: Net, node: NodeHandle, record: Record, late: Duration) -> Result<(), CallError> {
     let passing_on = |service: &'static str| {
         move |record: &mut Record, scope: Scope, (message,): (String,)| {
             record.write(message);
@@ -143,10 +143,15 @@ pub(crate) async fn start(node: NodeHandle, record: Record, late: Duration) -> R
         .async_method("busy", passing_on("handlers"))
         .async_method("nested", passing_on("nothing"));
     node.install(handlers).await?;
-    node.offer(Offer::new("quick", Worker(record.clone(), Duration::ZERO).start()).handles::<Work>("work")).await?;
-    node.offer(Offer::new("slow", Worker(record.clone(), SLOW).start()).handles::<Work>("work")).await?;
+    let offer = async |name: &str, each: Duration| {
+        let worker = net.start_actor(record.node, Worker(record.clone(), each));
+        let worker = worker.ok_or_else(|| CallError::stopping("the node has ended"))?;
+        node.offer(Offer::new(name, worker).handles::<Work>("work")).await
+    };
+    offer("quick", Duration::ZERO).await?;
+    offer("slow", SLOW).await?;
     sleep(late).await;
-    node.offer(Offer::new("late", Worker(record, Duration::ZERO).start()).handles::<Work>("work")).await
+    offer("late", Duration::ZERO).await
 }
 
 /// Returns the messages of an operation that sends several.

@@ -2,6 +2,7 @@
 
 pub(crate) mod chains;
 pub(crate) mod clients;
+pub(crate) mod crowds;
 pub(crate) mod handlers;
 pub(crate) mod lies;
 pub(crate) mod sessions;

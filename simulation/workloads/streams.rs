@@ -130,7 +130,7 @@ impl Handler<Piece> for Sink {
 
 /// Gives a node that has started its actor.
 pub(crate) async fn start(net: Net, index: usize) {
-    let sink = Sink(Streams::of(&net), (index, net.life(index))).start();
+    let Some(sink) = net.start_actor(index, Sink(Streams::of(&net), (index, net.life(index)))) else { return };
     // an error means that the node stops
     let _ = net.node(index).offer(Offer::new(ACTOR, sink).handles::<Piece>(METHOD)).await;
 }
