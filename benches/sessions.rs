@@ -1,7 +1,7 @@
 //! One message to each of many actors of another process, beside Erlang: `cargo bench --bench sessions`, on Linux.
 //!
 //! The actors have no names, and run on their program's thread. A round lasts until the last one has its message of 100 characters. The
-//! first round opens the streams, and is shown apart from the median of the next five. The memory is the growth of the proportional
+//! first round shows the node their thread, and is shown apart from the median of the next five. The memory is the growth of the proportional
 //! memory for each idle address, without its actor.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 

@@ -10,7 +10,7 @@ use chinwag_protocol::auth::{Challenge, KeyId, KeyRole, Keyring, Refused, Sessio
 use chinwag_protocol::call::{Answer, Call};
 use chinwag_protocol::durable::{self, Change, Memory};
 use chinwag_protocol::identity::{Gid, NodeAddr};
-use chinwag_protocol::link::{self, CallerEnd, Frames, posts::Post};
+use chinwag_protocol::link::{self, CallerEnd, Frames, posts::Post, shared::SharedPost};
 use chinwag_protocol::packed::{Packed, read_result};
 use chinwag_protocol::peer::{self, Body, Method, Outgoing, Request};
 use chinwag_protocol::value::Value;
@@ -254,6 +254,9 @@ fn packed(message: &Packed) {
     if let Some(Ok((post, Some(causes)))) = message.as_blob().as_ref().map(Post::read_with_causes) {
         let again = post.pack_with(&causes).as_blob().as_ref().map(Post::read_with_causes);
         assert_eq!(again, Some(Ok((post, Some(causes)))));
+    }
+    if let Some(Ok(post)) = message.as_blob().as_ref().map(SharedPost::read) {
+        assert_eq!(post.parts().map(|(_, _, letters)| letters.len()).sum::<usize>(), post.letters.len());
     }
     if let Ok(json) = message.read::<serde_json::Value>() {
         let again = Packed::new(&json).and_then(|packed| packed.read::<serde_json::Value>());

@@ -14,6 +14,7 @@ use super::{
     letters::{LetterBatch, LetterPart},
     queue::MIN_CROSSING,
     queues::Queues,
+    step::Aftermath,
 };
 use crate::request::letters::{Ended, Letters, Outcomes};
 
@@ -39,6 +40,7 @@ pub(crate) fn deliver_letters(
         clock: letters.clock,
         completion: line.clone(),
     };
+    let mut aftermath = Aftermath::default();
     let crossing = match queue {
         Some(queue) => {
             queues.add(&queue, Box::new(batch), indices.len());
@@ -46,11 +48,11 @@ pub(crate) fn deliver_letters(
             Some(poll_fn(move |task| line.poll_passed(task)).map(move |()| indices.end).boxed_local())
         }
         None => {
-            queues.begin_now(&mut batch);
+            aftermath = queues.begin_here(&mut batch, indices.len());
             None
         }
     };
-    let awaited = AwaitedLetters(line);
+    let mut awaited = AwaitedLetters { line, aftermath };
     Outcomes { crossing, poll: Box::new(move |task, ended| awaited.poll_ended(task, ended)) }
 }
 
@@ -107,11 +109,17 @@ impl Completion for AttendingLine {
     }
 }
 
-struct AwaitedLetters(Arc<AttendingLine>);
+struct AwaitedLetters {
+    line: Arc<AttendingLine>,
+    /// The letters for an actor of the node's thread, until the line first looks.
+    aftermath: Aftermath,
+}
 
 impl AwaitedLetters {
-    fn poll_ended(&self, task: &mut Context<'_>, ended: &mut Ended) -> Poll<()> {
-        let mut line = self.0.lock();
+    fn poll_ended(&mut self, task: &mut Context<'_>, ended: &mut Ended) -> Poll<()> {
+        // only this task can wait for them
+        std::mem::take(&mut self.aftermath).collect();
+        let mut line = self.line.lock();
         ended.succeeded += std::mem::take(&mut line.ended.succeeded);
         ended.others.append(&mut line.ended.others);
         if line.unended == 0 {
@@ -124,7 +132,7 @@ impl AwaitedLetters {
 
 impl Drop for AwaitedLetters {
     fn drop(&mut self) {
-        let mut line = self.0.lock();
+        let mut line = self.line.lock();
         line.has_given_up = true;
         let slow = if line.unended > 0 { std::mem::take(&mut line.slow) } else { SlowMessages::default() };
         drop(line);

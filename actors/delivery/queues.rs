@@ -150,6 +150,14 @@ impl Queues {
         wake_all(aftermath.woken);
     }
 
+    /// Does the same on the node's thread, for a caller that collects the answers of that thread's actors once these have had a turn.
+    pub(super) fn begin_here(&self, batch: &mut dyn Batch, count: usize) -> Aftermath {
+        let mut aftermath = Aftermath::with_capacity(count);
+        self.reading(|| batch.begin(&mut Step::new(Role::Loop(self.of_node.thread), usize::MAX, &mut aftermath)));
+        wake_all(aftermath.woken.drain(..));
+        aftermath
+    }
+
     /// Puts the messages that wait for an actor into its mailbox, and those before them into theirs.
     pub(crate) fn flush(self: &Arc<Queues>, inlet: &Inlet) {
         if inlet.has_waiting() {

@@ -33,7 +33,7 @@ pub(crate) enum Rest {
 /// Who takes a step.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
-    /// The loop of the queue, on its thread.
+    /// The loop of the queue, or other code of its thread that comes back for the answers.
     Loop(ThreadName),
     /// Any other code, which does not come back for the answers.
     StandIn,
@@ -49,6 +49,10 @@ pub(super) struct Aftermath {
 }
 
 impl Aftermath {
+    pub(super) fn with_capacity(messages: usize) -> Aftermath {
+        Aftermath { begun: Vec::with_capacity(messages), woken: Vec::new() }
+    }
+
     /// Ends the messages that have their answers, and leaves the others to theirs.
     pub(super) fn collect(&mut self) {
         for mut begun in self.begun.drain(..) {

@@ -1,6 +1,6 @@
 //! The messages of a [`RemoteRecipient`] whose results nobody waits for.
 
-use std::{future::poll_fn, sync::Arc, task::Poll};
+use std::{cell::Cell, future::poll_fn, sync::Arc, task::Poll};
 
 #[cfg(doc)]
 use chinwag_protocol::call::ErrorKind;
@@ -40,6 +40,14 @@ use crate::{
 
 /// How much memory the messages to an actor of this node may take until `tell` waits. A guess: some thousands of them.
 const MAX_LOCAL_BACKLOG: usize = 4 << 20;
+
+/// The largest buffer that a thread keeps for its next message. That message may wait in it, and is charged only for its length.
+const MAX_SPARE_BYTES: usize = 256;
+
+thread_local! {
+    /// The memory of the last message, if that was copied into a batch.
+    static SPARE: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
 
 /// What the sender of a one-way message waits for.
 pub(super) enum Pause {
@@ -115,7 +123,8 @@ impl Endpoint {
         let (caller, local) = self.open()?;
         // an actor that is offered with another type of message gets it packed
         let Some((way, address)) = local.as_ref().and_then(|local| local.way::<M>()) else {
-            return self.post(caller, Packed::write(&message).map_err(|why| self.to.unwritable(why))?, pacing);
+            let message = Packed::write_reusing(SPARE.take(), &message).map_err(|why| self.to.unwritable(why))?;
+            return self.post(caller, message, pacing);
         };
         let context = caller.one_way_context()?;
         let wiring = caller.wiring();
@@ -177,6 +186,9 @@ impl Endpoint {
         let wiring = caller.wiring();
         let draft = Draft { method: &self.to.method, message, context: caller.one_way_context()?, options: None };
         if let Some(appended) = self.to.target.outbox(&wiring.traffic.outboxes)?.append(&draft, pacing) {
+            if draft.message.capacity() <= MAX_SPARE_BYTES {
+                SPARE.set(draft.message);
+            }
             return Ok(appended.room.map_or(Pause::None, Pause::Room));
         }
         let bytes = draft.message.len();

@@ -4,8 +4,8 @@
 //! do_send -> the actor's outbox -> the peer's list of outboxes -> a post for many actors -> the link
 //! ```
 //!
-//! The outboxes take turns, and their letters stay in them until the link can take a post. A message to an idle actor thus waits for one
-//! part of each other actor at the most, however much those have queued.
+//! The outboxes take turns, and their letters stay in them until the link can take a post. Those with a backlog have only a share of each
+//! post, so a message to an idle actor passes what others have queued.
 
 use std::{
     collections::VecDeque,
@@ -47,6 +47,9 @@ use crate::{
 
 /// For how long a peer that shares no streams is not asked again. A guess; each question delays one message by a round trip.
 const REFUSAL_TIME: Duration = Duration::from_secs(10);
+
+/// The bytes of a post from which on outboxes with a backlog wait for a later one.
+const BACKLOG_SHARE: usize = MAX_SHARED_BYTES / 2;
 
 /// Lets an outbox wait for its turn in the shared stream of its actor's node, from any thread.
 pub(super) fn list(to: Destination<'_>) {
@@ -173,9 +176,17 @@ impl SharedStream {
         batch.letters.reserve_exact(turns.len());
         let mut count = 0;
         let mut bytes = 0;
-        while bytes < MAX_SHARED_BYTES
+        let mut of_backlogs = 0;
+        let mut passed_over = Vec::new();
+        let mut served = Vec::new();
+        while bytes - of_backlogs < MAX_SHARED_BYTES
             && let Some(outbox) = turns.pop_front()
         {
+            let has_backlog = outbox.with(OF_NODE, |queue| queue.has_backlog());
+            if has_backlog && of_backlogs >= BACKLOG_SHARE {
+                passed_over.push(outbox);
+                continue;
+            }
             let taken = outbox.with(OF_NODE, |queue| match queue.shared_turn(now) {
                 SharedTurn::Part => Some((Some(queue.take_part(&mut batch.letters, count)?), queue.shared_turn(now))),
                 turn => Some((None, turn)),
@@ -186,18 +197,23 @@ impl SharedStream {
             };
             if let Some(part) = part {
                 count += part.letters;
-                bytes += outbox.actor.len() + bytes_of(&batch.letters[batch.letters.len() - part.runs..]);
+                let length = outbox.actor.len() + bytes_of(&batch.letters[batch.letters.len() - part.runs..]);
+                bytes += length;
+                of_backlogs += if has_backlog { length } else { 0 };
                 batch.parts.push((outbox.clone(), part));
             }
-            if turn == SharedTurn::Call { calling.push_back(outbox) } else { self.go_on(outbox, turn) }
+            match turn {
+                SharedTurn::Call => calling.push_back(outbox),
+                SharedTurn::Part => served.push(outbox),
+                turn => self.go_on(outbox, turn),
+            }
         }
-        if !turns.is_empty() {
-            self.with_list(|shared| {
-                for outbox in turns.into_iter().rev() {
-                    shared.listed.push_front(outbox);
-                }
-            });
-        }
+        self.with_list(|shared| {
+            for outbox in turns.into_iter().rev() {
+                shared.listed.push_front(outbox);
+            }
+            shared.listed.extend(passed_over.into_iter().chain(served));
+        });
         (!batch.parts.is_empty()).then_some((batch, 1, bytes))
     }
 

@@ -21,6 +21,7 @@ use futures_util::Stream;
 use serde::de::DeserializeOwned;
 
 use super::place::{InTopic, NameInGroup, event};
+use crate::wiring::{caller::Caller, reading::reading_with};
 
 /// The name of a subscriber, and whether publishers wait for it.
 pub(super) type Subscriber = (Text, WhenSlow);
@@ -63,8 +64,18 @@ impl Gap {
 /// [`Settings::stall_time`](crate::settings::Settings::stall_time). It gets a [`Gap`] then, or at once if it has
 /// [asked for that](super::Topic::when_slow).
 #[must_use = "the subscription ends when this is dropped"]
-#[derive(Debug)]
-pub struct Messages<M>(pub(super) InTopic, PhantomData<fn() -> M>);
+pub struct Messages<M> {
+    pub(super) subscriber: InTopic,
+    /// Reads the messages, from the first one on.
+    reader: Option<Caller>,
+    message: PhantomData<fn() -> M>,
+}
+
+impl<M> fmt::Debug for Messages<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Messages").field(&self.subscriber).finish()
+    }
+}
 
 impl<M: DeserializeOwned> Messages<M> {
     pub(super) async fn subscribe(
@@ -75,7 +86,7 @@ impl<M: DeserializeOwned> Messages<M> {
         let (id, version) = hub.with(|topics| {
             topics.subscribe(hub.now(), &place.name).inspect(|(id, _)| topics.describe(*id, name, when_slow))
         })?;
-        let messages = Messages(InTopic { place: place.clone(), id }, PhantomData);
+        let messages = Messages::of(InTopic { place: place.clone(), id });
         hub.work.notify_one();
         hub.until(|topics, now| Ok(topics.establish(now, &place.name, version).then_some(()))).await?;
         Ok(messages)
@@ -89,8 +100,8 @@ impl<M: DeserializeOwned> Messages<M> {
     /// Says whether the reader is away for now, as a client that may connect again. Publishers do not wait for it meanwhile, and it gets
     /// a gap if it falls too far behind.
     pub fn set_away(&self, is_away: bool) {
-        if let Ok(hub) = self.0.place.hub() {
-            hub.with(|topics| topics.set_away(self.0.id, is_away));
+        if let Ok(hub) = self.subscriber.place.hub() {
+            hub.with(|topics| topics.set_away(self.subscriber.id, is_away));
         }
     }
 }
@@ -103,9 +114,13 @@ impl Messages<Value> {
 }
 
 impl<M> Messages<M> {
+    fn of(subscriber: InTopic) -> Messages<M> {
+        Messages { subscriber, reader: None, message: PhantomData }
+    }
+
     /// Returns the same subscription, for a reader that brings its own way to read each message.
     pub(super) fn untyped(self) -> Messages<()> {
-        Messages(self.0, PhantomData)
+        Messages::of(self.subscriber)
     }
 
     /// Polls for the next message, which `read` gets as it has arrived. All subscribers on a node get the same bytes, so they can share
@@ -115,7 +130,7 @@ impl<M> Messages<M> {
         task: &mut Context<'_>,
         read: impl FnOnce(&Packed) -> Result<T, CallError>,
     ) -> Poll<Option<Result<T, Gap>>> {
-        let InTopic { place, id } = &self.0;
+        let InTopic { place, id } = &self.subscriber;
         let Ok(hub) = place.hub() else { return Poll::Ready(None) };
         hub.poll(*id, task, |topics| topics.take(*id)).map(|delivery| Some(self.item_of(delivery?, read)))
     }
@@ -127,7 +142,7 @@ impl<M> Messages<M> {
         most: usize,
         deliveries: &mut VecDeque<Delivery>,
     ) -> Poll<bool> {
-        let InTopic { place, id } = &self.0;
+        let InTopic { place, id } = &self.subscriber;
         let Ok(hub) = place.hub() else { return Poll::Ready(false) };
         let take = |topics: &mut Topics| {
             deliveries.extend(std::iter::from_fn(|| topics.take(*id)).take(most));
@@ -147,7 +162,7 @@ impl<M> Messages<M> {
             }
             Delivery::Gap(gap) => Err(Gap { publisher: gap.publisher, missed: gap.missed, unreadable: None }),
         };
-        item.inspect_err(|gap| self.0.place.caller.wiring().reports.gap(&self.0.place, gap))
+        item.inspect_err(|gap| self.subscriber.place.caller.wiring().reports.gap(&self.subscriber.place, gap))
     }
 }
 
@@ -155,6 +170,12 @@ impl<M: DeserializeOwned> Stream for Messages<M> {
     type Item = Result<M, Gap>;
 
     fn poll_next(self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Option<Result<M, Gap>>> {
-        self.poll_with(task, |message| self.0.place.read(message))
+        let messages = self.get_mut();
+        let place = &messages.subscriber.place;
+        let mut reader = messages.reader.take().or_else(|| Some(place.caller.on_its_own()));
+        let read = |message: &Packed| reading_with(&mut reader, || message.read()).map_err(|why| place.unreadable(why));
+        let polled = messages.poll_with(task, read);
+        messages.reader = reader;
+        polled
     }
 }

@@ -84,7 +84,7 @@ impl Subscription {
     where
         M: Message<Result: Send> + DeserializeOwned + Send + 'static,
     {
-        let place = messages.0.place.clone();
+        let place = messages.subscriber.place.clone();
         // this starts the loop of the node's thread, and fails if the node has ended
         place.caller.wiring().post(Box::pin(std::future::ready(())))?;
         let source = Source {

@@ -2,7 +2,7 @@
 //!
 //! serde passes no context to a type, so the node says which it is for the thread that reads.
 
-use std::{cell::RefCell, sync::Arc};
+use std::{cell::RefCell, mem::swap, sync::Arc};
 
 use super::{caller::Caller, node_wiring::NodeWiring};
 use crate::delivery::Reader;
@@ -19,14 +19,20 @@ pub(crate) fn reading<T>(caller: &Caller, read: impl FnOnce() -> T) -> T {
 
 /// Reads a message whose addresses make their calls as `caller`, which acts on its own.
 pub(crate) fn reading_as<T>(caller: Caller, read: impl FnOnce() -> T) -> T {
-    /// Puts back what was there before, even if a type panics while it is read.
-    struct Before(Option<Caller>);
-    impl Drop for Before {
+    reading_with(&mut Some(caller), read)
+}
+
+/// Does the same with a caller that it only borrows, so that a reader of many messages need not clone one for each.
+pub(crate) fn reading_with<T>(caller: &mut Option<Caller>, read: impl FnOnce() -> T) -> T {
+    /// Swaps the two callers back, even if a type panics while it is read.
+    struct Loan<'a>(&'a mut Option<Caller>);
+    impl Drop for Loan<'_> {
         fn drop(&mut self) {
-            READING.set(self.0.take());
+            READING.with_borrow_mut(|reading| swap(reading, self.0));
         }
     }
-    let _before = Before(READING.replace(Some(caller)));
+    READING.with_borrow_mut(|reading| swap(reading, caller));
+    let _loan = Loan(caller);
     read()
 }
 

@@ -175,8 +175,16 @@ impl Feed {
         self.filled.is_some_and(|since| now >= since + THIN_LINE_AFTER)
     }
 
-    /// Queues a message that is published now. `shared` returns the copy of it that all feeds have in common.
-    pub(super) fn publish(&mut self, now: Duration, topic: &Text, message: &[u8], shared: impl FnOnce() -> Packed) {
+    /// Queues a message that is published now. `shared` returns the copy of it that all feeds have in common. Returns whether the feed
+    /// may have become due, which a message behind others does not make it.
+    pub(super) fn publish(
+        &mut self,
+        now: Duration,
+        topic: &Text,
+        message: &[u8],
+        shared: impl FnOnce() -> Packed,
+    ) -> bool {
+        let is_first = self.queue.is_empty();
         if self.bytes >= MAX_QUEUED {
             self.lose(topic.clone(), Some(1));
         } else if let Some(Item::Messages(last, run)) = self.queue.back_mut()
@@ -190,6 +198,7 @@ impl Feed {
         if self.bytes >= MAX_QUEUED {
             self.filled.get_or_insert(now);
         }
+        is_first
     }
 
     /// Queues an item. A message or a gap for which there is no room is counted, and becomes a gap once the member answers.

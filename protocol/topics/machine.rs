@@ -555,10 +555,11 @@ impl Topics {
             }
             let shared = LazyCell::new(|| Packed::from(Bytes::copy_from_slice(message)));
             for (member, introduction) in &mut topic.audience {
-                if let Some(peer) = self.peers.get_mut(member) {
-                    peer.feed.publish(now, name, message, || shared.clone());
+                if let Some(peer) = self.peers.get_mut(member)
+                    && peer.feed.publish(now, name, message, || shared.clone())
+                {
+                    self.busy.0.insert(*member);
                 }
-                self.busy.0.insert(*member);
                 if *introduction != Introduction::Taken {
                     *introduction = Introduction::Sent;
                     is_first = true;

@@ -169,7 +169,38 @@ fn messages_and_rumors_take_few_system_calls_and_allocations() {
     for size in [4, 8] {
         Simulation::realistic(1).nodes(size).with_membership().run(in_the_simulator).unwrap();
     }
+    for sessions in [500, sized(1_000, 5_000)] {
+        Simulation::realistic(1).nodes(2).with_membership().run(async |net| among_many(net, sessions).await).unwrap();
+    }
     actix::System::new().block_on(on_real_nodes());
+}
+
+/// A message to one of many unnamed actors on another thread costs as much among more of them.
+async fn among_many(net: Net, count: u64) {
+    net.advance(Duration::from_secs(30)).await;
+    let mut sessions = Vec::new();
+    for _ in 0..count {
+        let session = net.on_thread(1, || Sink.start()).unwrap();
+        sessions.push(net.node(1).address_of::<Note>(session).await.unwrap().through(net.node(0)));
+    }
+    let broadcast = async |messages: u64| {
+        for _ in 0..messages / count {
+            let heard = HEARD.load(Relaxed) + count;
+            for session in &sessions {
+                session.do_send(note()).unwrap();
+            }
+            until(async || HEARD.load(Relaxed) >= heard).await;
+        }
+    };
+    check_exactly(&net, &format!("a one-way message to one of {count}"), count, [11.0, 0.1], broadcast).await;
+    let calls = async |messages: u64| {
+        for _ in 0..messages / count {
+            for sessions in sessions.chunks(64) {
+                join_all(sessions.iter().map(|session| send_each(session, 1))).await;
+            }
+        }
+    };
+    check_exactly(&net, &format!("a request to one of {count}"), count, [30.0, 0.3], calls).await;
 }
 
 async fn in_the_simulator(net: Net) {

@@ -98,7 +98,12 @@ async fn a_blocked_thread_of_the_actor_keeps_no_message_from_its_mailbox() {
     }
     pair.address.send(Number(1_000)).await.unwrap().unwrap();
     let (release, blocked) = mpsc::channel::<()>();
-    pair.thread.spawn_fn(move || _ = blocked.recv());
+    let (note_block, has_blocked) = tokio::sync::oneshot::channel();
+    pair.thread.spawn_fn(move || {
+        note_block.send(()).unwrap();
+        _ = blocked.recv();
+    });
+    has_blocked.await.unwrap();
     (1_001..1_600).for_each(|number| pair.address.do_send(Number(number)).unwrap());
     // a drain waits until the messages of the node are in their mailboxes
     pair.sender.drain().await;

@@ -280,3 +280,25 @@ async fn a_node_of_the_last_release_gets_one_way_messages_in_order_and_its_topic
     assert_eq!(heard.next().await.unwrap().map_err(drop), Ok((7, "old".to_owned())));
     node.stop().await;
 }
+
+#[actix::test]
+async fn a_node_of_the_last_release_shares_no_stream_and_says_that_an_unnamed_actor_has_ended() {
+    #[derive(actix::Message, serde::Serialize, serde::Deserialize)]
+    #[rtype(result = "()")]
+    struct Note;
+
+    let Some(released) = released() else { return };
+    let old = free();
+    let _process = Process::up(Command::new(released).args(["--json", "--port", &old.port().to_string()]));
+    let node = chinwag::Node::builder().port(0).join(old.to_string()).start().await.unwrap();
+    let sessions = ["@one", "@two"].map(|name| node.recipient::<Note>(&old, name, "tell"));
+    for session in &sessions {
+        session.do_send(Note).unwrap();
+    }
+    // only the stream of each actor can bring that answer
+    until("the addresses are closed", async || sessions.iter().all(|session| !session.connected())).await;
+    let metrics: chinwag::actors::metrics::Metrics = node.status().get("metrics").await.unwrap().deserialize().unwrap();
+    let failures = Vec::from_iter(metrics.message_failures.iter().map(|of| (of.reason.to_string(), of.count)));
+    assert_eq!(failures, [("missing".to_owned(), 2)]);
+    node.stop().await;
+}

@@ -48,6 +48,7 @@ mod rumor_restarts;
 mod saved;
 mod seeds;
 mod sessions;
+mod shared_streams;
 mod sharing;
 mod shipping;
 mod simulate;

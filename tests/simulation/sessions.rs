@@ -1,7 +1,6 @@
 //! The actors of a server with sessions: through deploys, by each kind of address, and in large numbers.
 
 use std::{
-    collections::BTreeSet,
     panic::resume_unwind,
     sync::{Arc, Mutex},
     time::Duration,
@@ -10,7 +9,7 @@ use std::{
 use actix::{Actor, AsyncContext as _, Context, Handler, Message, WrapFuture as _};
 use chinwag::{Down, ErrorKind, GroupAddr, Node, NodeHandle, Offer, RemoteAddr, takes};
 use chinwag_simulation::{Net, Simulation};
-use futures_util::future::{join, join_all};
+use futures_util::future::join;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
@@ -403,28 +402,4 @@ fn sessions_that_hang_delay_no_other_actor() {
         players(&net, 1, "healthy").gossip(Turn::Work(0, 0)).await.unwrap();
         assert!(net.until(SECOND, |_| healthy.numbers().len() == 3).await);
     });
-}
-
-#[test]
-#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
-fn a_broadcast_takes_one_request_for_each_session_however_many_there_are() {
-    for count in [200, crate::support::form::sized(2_000, 20_000)] {
-        on_nodes(2, async |net| {
-            let player = Player::default();
-            #[expect(clippy::mutable_key_type, reason = "the order of addresses does not change")]
-            let sessions = BTreeSet::from_iter(join_all((0..count).map(|_| player.session(&net))).await);
-            for round in 1..=2 {
-                let before = net.counts().requests;
-                for session in &sessions {
-                    session.do_send(Turn::Work(0, 0)).unwrap();
-                }
-                assert!(net.until(10 * SECOND, |_| player.numbers.lock().unwrap().len() == round * count).await);
-                net.advance(SECOND).await;
-                // the first round also opens the streams, and the nodes probe each other
-                let least = (3 - round) * count;
-                let requests = (net.counts().requests - before) as usize;
-                assert!((least..least + 50).contains(&requests), "{requests} requests for {count} sessions");
-            }
-        });
-    }
 }

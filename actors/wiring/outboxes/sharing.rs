@@ -24,6 +24,9 @@ use super::{
 /// How long an actor keeps to its own stream once it has needed one. Each change of streams costs it a round trip. A guess.
 const ALONE_TIME: Duration = Duration::from_secs(2);
 
+/// The memory of waiting letters from which on a queue has a backlog. A guess: more than a few lines of a chat.
+const BACKLOG_BYTES: usize = 4 << 10;
+
 /// What the shared stream has to do with a queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SharedTurn {
@@ -84,6 +87,10 @@ impl Queue {
     /// Notes that letters have arrived in a stream of their own.
     pub(crate) fn note_own_stream(&mut self, now: Duration) {
         self.alone_until.take_if(|until| *until <= now);
+    }
+
+    pub(crate) fn has_backlog(&self) -> bool {
+        self.bytes > BACKLOG_BYTES
     }
 
     fn has_letter_to_share(&self, unacknowledged: usize) -> bool {
