@@ -88,7 +88,7 @@ impl Endpoint {
             if let Some((way, address)) = local.as_ref().and_then(|local| local.way::<M>()) {
                 let wait = LocalWait::new(caller.wiring(), &self.to, Some(caller.time_limit()));
                 let sent = match way {
-                    LocalAddress::Plain(send) => send(address, message),
+                    LocalAddress::Plain(send, _) => send(address, message),
                     LocalAddress::Scoped(send, _) => send(address, message, nested_handle(caller)?),
                 };
                 return Ok(Calling::Here(sent.ok_or_else(|| has_stopped(&self.to))?, wait));

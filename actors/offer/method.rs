@@ -33,19 +33,25 @@ use crate::{
 
 /// How messages of one type get into the mailbox behind an address. Each way returns `None` if the actor has stopped.
 pub(crate) enum LocalAddress<M: RemoteMessage> {
-    /// The handler takes the message alone.
-    Plain(Box<SendPlain<M>>),
+    /// The handler takes the message alone. A second way is a shortcut for a sender that wants the result written.
+    Plain(Box<SendPlain<M>>, Option<Box<SendWriting<M>>>),
     /// The handler takes the message with a scope, whose calls the handle makes. The method does not keep its node alive.
     Scoped(Box<SendScoped<M>>, Weak<NodeWiring>),
 }
 
 type SendPlain<M> = dyn Fn(&dyn Any, M) -> Option<Sent<<M as actix::Message>::Result>> + Send + Sync;
+type SendWriting<M> = dyn Fn(&dyn Any, M, Wanted) -> Option<Handling> + Send + Sync;
 type SendScoped<M> = dyn Fn(&dyn Any, M, NodeHandle) -> Option<Sent<<M as actix::Message>::Result>> + Send + Sync;
 
 impl<M: RemoteMessage> LocalAddress<M> {
     /// Returns the way to a handler that takes the message alone, behind addresses of the type `I`.
     pub(super) fn plain<I: Accepts<M>>() -> LocalAddress<M> {
-        LocalAddress::Plain(Box::new(|address, message| Erased::<I>::address_in(address)?.send_to_mailbox(message)))
+        LocalAddress::Plain(
+            Box::new(|address, message| Erased::<I>::address_in(address)?.send_to_mailbox(message)),
+            Some(Box::new(|address, message, wanted| {
+                Erased::<I>::address_in(address)?.send_converting(message, move |result| write(&result, wanted))
+            })),
+        )
     }
 
     /// Returns the way to a handler that takes it with a scope in the group of `scope`.
@@ -69,13 +75,14 @@ impl<M: RemoteMessage> TypedMethod for LocalAddress<M> {
             Body::Packed(message) => message.read()?,
             Body::Value(message) => message.clone().deserialize()?,
         };
-        let sent = match self {
-            LocalAddress::Plain(send) => send(address, message),
-            LocalAddress::Scoped(send, node) => {
-                node.upgrade().and_then(|node| send(address, message, NodeHandle::new(node).on_behalf_of(origin())))
-            }
-        };
-        Ok(sent.map(|sent| writing(sent, wanted)))
+        Ok(match self {
+            LocalAddress::Plain(_, Some(send)) => send(address, message, wanted),
+            LocalAddress::Plain(send, None) => send(address, message).map(|sent| writing(sent, wanted)),
+            LocalAddress::Scoped(send, node) => node
+                .upgrade()
+                .and_then(|node| send(address, message, NodeHandle::new(node).on_behalf_of(origin())))
+                .map(|sent| writing(sent, wanted)),
+        })
     }
 }
 

@@ -140,7 +140,7 @@ impl Endpoint {
         };
         let mut wait = LocalWait::new(wiring, &self.to, None);
         let sent = match way {
-            LocalAddress::Plain(send) => send(address, message),
+            LocalAddress::Plain(send, _) => send(address, message),
             LocalAddress::Scoped(send, _) => {
                 let origin = Origin::one_way(context, wiring.time.clock);
                 send(address, message, NodeHandle::new(wiring.clone()).on_behalf_of(origin))

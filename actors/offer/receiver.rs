@@ -3,11 +3,12 @@
 use std::{any::Any, fmt, pin::Pin, sync::Arc};
 
 use actix::{Actor, Addr, Handler, Message, Recipient, WeakAddr, WeakRecipient, dev::ToEnvelope};
+use futures_util::{FutureExt as _, future::BoxFuture};
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
     cluster::offered::AnyAddress,
-    delivery::Sent,
+    delivery::{Sent, enqueued},
     runtime::{mailbox_identity::mailbox_of, supervise::Supervised, work::Work},
     service::Scope,
 };
@@ -148,6 +149,16 @@ pub trait Accepts<M: Message<Result: Send> + Send + 'static>: Instance {
     /// Puts a message into the mailbox, however full that is. Returns `None` if the actor has stopped.
     #[doc(hidden)]
     fn send_to_mailbox(&self, message: M) -> Option<Sent<M::Result>>;
+
+    /// Does the same, and converts the result. A request of actix thus needs one box instead of two.
+    #[doc(hidden)]
+    fn send_converting<T: Send + 'static>(
+        &self,
+        message: M,
+        convert: impl FnOnce(M::Result) -> T + Send + 'static,
+    ) -> Option<BoxFuture<'static, Option<T>>> {
+        Some(Box::pin(self.send_to_mailbox(message)?.map(|result| result.map(convert))))
+    }
 }
 
 /// The address of an actor of this program: an `Addr` or a `Recipient`, which keep their actor alive, or a weak form of these.
@@ -196,6 +207,14 @@ where
     fn send_to_mailbox(&self, message: M) -> Option<Sent<M::Result>> {
         self.connected().then(|| Sent::of_request(self.send(message)))
     }
+
+    fn send_converting<T: Send + 'static>(
+        &self,
+        message: M,
+        convert: impl FnOnce(M::Result) -> T + Send + 'static,
+    ) -> Option<BoxFuture<'static, Option<T>>> {
+        self.connected().then(|| enqueued(Box::pin(self.send(message).map(|result| result.ok().map(convert)))))
+    }
 }
 
 impl<M: Message<Result: Send> + Send + 'static> Instance for Recipient<M> {
@@ -211,6 +230,14 @@ impl<M: Message<Result: Send> + Send + 'static> Instance for Recipient<M> {
 impl<M: Message<Result: Send> + Send + 'static> Accepts<M> for Recipient<M> {
     fn send_to_mailbox(&self, message: M) -> Option<Sent<M::Result>> {
         self.connected().then(|| Sent::of_request(self.send(message)))
+    }
+
+    fn send_converting<T: Send + 'static>(
+        &self,
+        message: M,
+        convert: impl FnOnce(M::Result) -> T + Send + 'static,
+    ) -> Option<BoxFuture<'static, Option<T>>> {
+        self.connected().then(|| enqueued(Box::pin(self.send(message).map(|result| result.ok().map(convert)))))
     }
 }
 
@@ -237,6 +264,14 @@ where
     fn send_to_mailbox(&self, message: M) -> Option<Sent<M::Result>> {
         self.upgrade()?.send_to_mailbox(message)
     }
+
+    fn send_converting<T: Send + 'static>(
+        &self,
+        message: M,
+        convert: impl FnOnce(M::Result) -> T + Send + 'static,
+    ) -> Option<BoxFuture<'static, Option<T>>> {
+        self.upgrade()?.send_converting(message, convert)
+    }
 }
 
 impl<M: Message<Result: Send> + Send + 'static> Instance for WeakRecipient<M> {
@@ -256,6 +291,14 @@ impl<M: Message<Result: Send> + Send + 'static> Instance for WeakRecipient<M> {
 impl<M: Message<Result: Send> + Send + 'static> Accepts<M> for WeakRecipient<M> {
     fn send_to_mailbox(&self, message: M) -> Option<Sent<M::Result>> {
         self.upgrade()?.send_to_mailbox(message)
+    }
+
+    fn send_converting<T: Send + 'static>(
+        &self,
+        message: M,
+        convert: impl FnOnce(M::Result) -> T + Send + 'static,
+    ) -> Option<BoxFuture<'static, Option<T>>> {
+        self.upgrade()?.send_converting(message, convert)
     }
 }
 

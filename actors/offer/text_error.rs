@@ -171,6 +171,6 @@ impl<I: Instance> Offer<I> {
             // the code that describes an error is the application's, and may panic
             Some(Sent::of_future(Box::pin(AssertUnwindSafe(result).catch_unwind().map(|result| result.ok()?))))
         };
-        self.add(method, move |_, name| LocalAddress::<WithTextError<M>>::Plain(Box::new(send)).into_method(name))
+        self.add(method, move |_, name| LocalAddress::<WithTextError<M>>::Plain(Box::new(send), None).into_method(name))
     }
 }
