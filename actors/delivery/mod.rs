@@ -17,7 +17,7 @@
 //! The node's thread takes the steps itself:
 //!
 //! - for its own actors, and for those whose thread is unknown or runs no tasks;
-//! - for fewer than four messages, while the actor's thread sleeps;
+//! - for fewer than four small messages, while the actor's thread sleeps;
 //! - for what another thread has left in its queue for 20 ms.
 //!
 //! # Why order holds
