@@ -4,13 +4,13 @@ pub use chinwag_protocol::prelude::*;
 
 pub use crate::{
     self as actors,
-    handle::{Answers, Group, Health, Lasting, Member, NodeHandle, TagMap, Tags},
+    handle::{Answers, DrainNotice, Draining, Group, Health, Lasting, Member, NodeHandle, TagMap, Tags},
     lifecycle::{Part, PartReport, Phase, Progress},
     local::membership::{self, Event, Events},
     offer::{
         AllMembers, AllMembersAddr, AnyOffer, GroupActor, GroupAddr, Idempotent, Incoming, Named, Offer, OfferChanges,
-        OneMember, OneMemberAddr, Provider, Reducible, RemoteAddr, RemoteMessage, RemoteRecipient, Scoped, Singleton,
-        Term, TextError, WithTextError,
+        OneMember, OneMemberAddr, PerKey, Provider, Reducible, RemoteAddr, RemoteMessage, RemoteRecipient, Scoped,
+        Singleton, Term, TextError, Tie, TieEnd, WithTextError,
     },
     script::Script,
     service::{Scope, Service},

@@ -290,6 +290,7 @@ pub(super) fn configuration(mut args: NodeArgs) -> Result<Config, StartError> {
         return Err(chinwag::ConfigError::MinMembers { least, most }.into());
     }
     set(&mut config.settings.drain_delay, args.drain_delay);
+    set(&mut config.settings.drain_timeout, args.drain_timeout);
     if let Some(name) = &args.cluster {
         config.cluster(name)?;
     }

@@ -127,7 +127,11 @@ impl<E: Entity> EntityRef<E> {
         let sender = self.sender.clone();
         let deadline = self.deadline;
         let trace = self.trace.clone();
-        async move { answer::read(&sender?.call(Envelope { trace, ..call? }, deadline).await?) }
+        async move {
+            let sender = sender?;
+            let answer = sender.clone().call(Envelope { trace, ..call? }, deadline).await?;
+            sender.node.reading(|| answer::read(&answer))
+        }
     }
 }
 

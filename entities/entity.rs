@@ -228,7 +228,8 @@ impl<E: Entity> Other<E> {
     {
         let call = Envelope::new(&self.key, M::NAME, &message)?;
         let sorted = sorted_json(&message).unwrap_or_else(|_| call.body.clone());
-        answer::read(&self.effects.send(E::KIND, call, &sorted).await?)
+        let answer = self.effects.send(E::KIND, call, &sorted).await?;
+        self.effects.sender.node.reading(|| answer::read(&answer))
     }
 }
 

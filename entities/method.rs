@@ -31,7 +31,7 @@ pub(crate) type Handling = LocalBoxFuture<'static, Result<Handled, CallError>>;
 pub(crate) type Method = fn(Option<State>, Rc<Effects>) -> Handling;
 
 pub(crate) fn handle<E: Handle<M>, M: Message>(state: Option<State>, effects: Rc<Effects>) -> Handling {
-    match effects.call.message::<M>() {
+    match effects.sender.node.reading(|| effects.call.message::<M>()) {
         Ok(message) => run(state, effects, async |entity: &mut E, context| entity.handle(message, context).await),
         Err(why) => Box::pin(async move { Err(why) }),
     }
@@ -53,7 +53,7 @@ fn run<E: Entity, R: Serialize + DeserializeOwned>(
 ) -> Handling {
     Box::pin(async move {
         let is_migrated = state.as_ref().is_some_and(|state| state.version < E::STATE_VERSION);
-        let entity = state.as_ref().map(read::<E>).transpose();
+        let entity = effects.sender.node.reading(|| state.as_ref().map(read::<E>).transpose());
         let mut entity = entity.map_err(|why| unreadable(E::KIND, &effects.call.key, &why))?.unwrap_or_default();
         // The stored text can differ from this, for example by fields of a later version. A read must leave it alone.
         let before = write_state(&entity)?;

@@ -116,6 +116,8 @@ pub mod group;
 pub mod host;
 pub mod identity;
 pub mod join;
+#[doc(hidden)]
+pub mod keys;
 pub mod life;
 pub mod lifecycle;
 pub mod link;

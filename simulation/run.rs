@@ -42,7 +42,7 @@ use super::{
         crowds,
         handlers::{self, BURST, Handler, Sending, Work},
         lies::lie,
-        sessions, sharing, singletons,
+        rooms, sessions, sharing, singletons,
         streams::{self, Streams},
     },
 };
@@ -229,6 +229,9 @@ impl Scenario {
         }
         if self.has_client(|what| what == Operation::Mingle) {
             simulation.setup.on_start(crowds::start);
+        }
+        if self.has_client(|what| what == Operation::Chat) {
+            simulation.setup.on_start(rooms::start);
         }
         simulation
     }

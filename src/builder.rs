@@ -13,7 +13,7 @@ use chinwag_actors::{
     lifecycle::Part,
     local::membership,
     node::blueprint::StartSingleton,
-    offer::{AnyOffer, Singleton},
+    offer::{AnyOffer, PerKey, Singleton},
     service::AnyService,
     settings::Settings,
 };
@@ -302,6 +302,16 @@ impl Builder {
         self
     }
 
+    /// Makes the node host an actor [for each key](crate::Group::per_key) from its start. The node has to start in that
+    /// [group](Builder::group), and is ready only once the members know it as a host.
+    pub fn per_key<A: actix::Actor<Context = actix::Context<A>>>(
+        mut self,
+        describe: impl FnOnce(NodeHandle) -> PerKey<A> + Send + Sync + 'static,
+    ) -> Builder {
+        self.singletons.push(Box::new(|node| Box::pin(describe(node.clone()).start())));
+        self
+    }
+
     /// Sets the folder in which the node keeps its state. After a restart at the same address it joins again through the members
     /// that it knew, has its groups, its tags and the services that were put permanently, and performs the gossip that it missed,
     /// but nothing that it performed before. Each node needs a folder of its own. Default: the node writes no files, and begins as a
@@ -415,6 +425,17 @@ impl Builder {
     /// ```
     pub fn drain_delay(mut self, delay: std::time::Duration) -> Builder {
         self.config.settings.drain_delay = delay;
+        self
+    }
+
+    /// Lets a [drain](Node::drain) take up to this long after its delay, for handlers and sessions that need more than the default of 8.5 s.
+    /// They get all but the last 1.5 s. A shorter time has no effect. Later [`settings`](Builder::settings) replace it.
+    ///
+    /// ```
+    /// let builder = chinwag::Node::builder().drain_timeout(std::time::Duration::from_secs(25));
+    /// ```
+    pub fn drain_timeout(mut self, time: std::time::Duration) -> Builder {
+        self.config.settings.drain_timeout = time;
         self
     }
 

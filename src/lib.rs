@@ -40,6 +40,7 @@
 //! | run it in your own server | [`WorkerNode`] | [`ServerHandle`] |
 //! | call other nodes | [`NodeHandle`], [`Group`] | [`Remote`], [`GroupReply`], [`CallError`], [`Performed`] |
 //! | offer an actor | [`Named`], [`Offer`] | [`Singleton`], [`Scoped`] |
+//! | run an actor for each key | [`PerKey`] | [`Tie`], [`Draining`], [`DrainNotice`] |
 //! | send to an actor | [`GroupActor`] | [`OneMember`], [`AllMembers`], [`RemoteRecipient`], [`Down`] |
 //! | write a service without an actor | [`Service`] | [`Scope`] |
 //! | publish and subscribe | [`Topic`] | [`Subscription`], [`WhenSlow`], [`Tracked`] |
@@ -227,6 +228,7 @@ struct Readme;
 /// The programs of the book. A test compares the guide's other code with the example `shop`.
 #[cfg(doctest)]
 #[doc = include_str!("../docs/guide.md")]
+#[doc = include_str!("../docs/keys.md")]
 #[doc = include_str!("../docs/topics.md")]
 #[doc = include_str!("../docs/values.md")]
 #[doc = include_str!("../docs/lifecycle.md")]

@@ -125,7 +125,10 @@ impl Mount {
         let served = Served { crossing: Crossing::new(&node), node, state: self.0.state.clone(), _held: held };
         let service = hosted::service(served, self.0.guest.clone());
         match self.0.guest.prefix.as_str() {
-            "" => config.default_service(service),
+            "" => {
+                let of_members = web::scope("/local").guard(hosted::of_members(self.0.state.clone()));
+                config.service(of_members.default_service(service.clone())).default_service(service)
+            }
             prefix => config.service(web::scope(prefix).default_service(service)),
         };
     }

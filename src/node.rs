@@ -106,9 +106,10 @@ impl Node {
     ///
     /// A node without a prefix is the application's default service: it gets every `POST` and `PUT` for which the application has no
     /// route, whatever was registered first. A `POST` that names no service of the node is answered with status 404.
-    /// An application that has a default service of its own mounts the node under a prefix (see
-    /// [`Builder::mounted`](crate::Builder::mounted)), because the default service that is registered last replaces the others.
-    /// So does one with a route for all paths, such as a directory of files at `/`, and it registers the node first.
+    /// The default service that is registered last replaces the others. If that is the application's, the node still gets the requests of
+    /// members for its own services under `/local`, but no other calls by plain HTTP. Such an application can mount the node under a prefix
+    /// (see [`Builder::mounted`](crate::Builder::mounted)). So can one with a route for all paths, such as a directory of files at `/`, and
+    /// it registers the node first.
     ///
     /// The node checks `Host`, `Origin` and signatures as it does on a server of its own. It answers other machines only if it has a
     /// [secret](crate::Builder::secret_file) or TLS, or was built with [`insecure`](crate::Builder::insecure). The server's TLS and the

@@ -12,6 +12,7 @@
 //! | `monitors` | the epoch in which members have registered their monitors of unnamed actors |
 //! | `zone` | where the node [is](chinwag_protocol::zone) |
 //! | `draining` | the node is about to stop |
+//! | `keys/GID/NAME` | the node hosts an actor for each [key](chinwag_protocol::keys) |
 //! | `singleton/GID/NAME` | the fencing term of an actor that runs once in a group |
 //! | `incumbency/GID/NAME` | whether the node keeps that actor; earlier releases do not state this |
 

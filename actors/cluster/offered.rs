@@ -22,7 +22,10 @@ use tokio::{sync::Notify, task::coop::cooperative};
 use crate::{
     delivery::{Addressee, Handling, Inlet, Methods, Name, Unread},
     request::{Request, Response},
-    runtime::{errors::has_stopped, work::Work},
+    runtime::{
+        errors::has_stopped,
+        work::{Work, WorkToken},
+    },
 };
 
 /// The most messages in a row that an actor can leave unanswered until their callers give up. Then it gets one message at a time,
@@ -50,6 +53,22 @@ pub(crate) struct Offered {
     abandoned: AtomicUsize,
     /// The batches of one-way messages that the inbox has for an actor of one group, such as a singleton.
     pub in_inbox: OnceLock<Work>,
+    /// Set for the instance of a key.
+    pub door: Option<Box<Door>>,
+}
+
+/// Lets an actor refuse all further messages, while those that the node has taken still reach its mailbox. Only the node's thread uses it.
+#[derive(Default)]
+pub(crate) struct Door {
+    is_closed: AtomicBool,
+    /// The messages that have passed it, and are in no queue of `delivery/` yet.
+    pub admitted: Work,
+}
+
+impl Door {
+    pub(crate) fn close(&self) {
+        self.is_closed.store(true, Ordering::Relaxed);
+    }
 }
 
 /// An address of the actor, and the methods that send to it. The node's thread can add further ones while others read them.
@@ -135,6 +154,7 @@ impl Offered {
             under_way: AtomicUsize::new(0),
             abandoned: AtomicUsize::new(0),
             in_inbox: OnceLock::new(),
+            door: None,
         }
     }
 
@@ -187,6 +207,21 @@ impl Offered {
     /// Whether the actor runs.
     pub(crate) fn is_connected(&self) -> bool {
         self.bindings.address.is_connected()
+    }
+
+    /// Whether its [`Door`] is closed.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.door.as_ref().is_some_and(|door| door.is_closed.load(Ordering::Relaxed))
+    }
+
+    /// Whether the node takes further messages for the actor.
+    pub(crate) fn takes_messages(&self) -> bool {
+        !self.is_closed() && self.is_connected()
+    }
+
+    /// Lets messages pass its door, if it has an open one.
+    pub(crate) fn admit(&self) -> Option<WorkToken> {
+        self.door.as_ref().filter(|_| !self.is_closed()).map(|door| door.admitted.begin())
     }
 
     /// Lets an actor that the node has created answer the messages in its mailbox, and then stops it.

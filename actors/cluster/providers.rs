@@ -19,6 +19,7 @@ use chinwag_protocol::{
     call::{CallError, ErrorKind, Remote},
     group::Group,
     identity::{Gid, Nid, NodeAddr, Sid},
+    keys::fact_key,
     routing::{DRAINING, Filters, is_tagged},
     value::{Text, Value},
     zone::Zone,
@@ -199,15 +200,23 @@ pub(crate) fn offered_in(known: &KnownFacts, members: &Group, gid: &Gid) -> BTre
     offered
 }
 
-/// Whether any node says that it offers an actor of this name, everywhere or in this group, or that it can run it as a singleton.
+/// Whether any node says that it offers an actor of this name, everywhere or in this group, or that it can run it as a singleton or
+/// for each key.
 pub(crate) fn is_offered(known: &KnownFacts, gid: &Gid, name: &str) -> bool {
     let keys = [
         offer_key(name),
         offer_key(&name_in(gid, name)),
         candidate_key(gid, name).into(),
         incumbency_key(gid, name).into(),
+        fact_key(gid, name),
     ];
     known.members.values().any(|member| keys.iter().any(|key| member.entries.contains_key(key)))
+}
+
+/// Whether any node says that it hosts the keys of this name.
+pub(crate) fn is_per_key(known: &KnownFacts, gid: &Gid, name: &str) -> bool {
+    let key = fact_key(gid, name);
+    known.members.values().any(|member| member.entries.contains_key(&key))
 }
 
 /// Whether any node has had a [keyed](crate::offer::AnyOffer::keyed) offer of this name, everywhere or in this group.

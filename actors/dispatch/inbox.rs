@@ -275,7 +275,7 @@ impl Inbox {
         if is_unlisted(&call.service) {
             // The sender closes its address after this error, so a missing method is only counted here.
             let offered = self.pipeline.caller.wiring().offers.find(&call.service);
-            let runs = offered.is_some_and(|offered| offered.is_connected());
+            let runs = offered.is_some_and(|offered| offered.takes_messages());
             return if runs { Ok(()) } else { Err(has_stopped(&call.service)) };
         }
         self.lacks_all(call.clone(), letters).map_or(Ok(()), |why| Err(CallError::new(ErrorKind::NoOffer, why.message)))

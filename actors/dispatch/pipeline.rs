@@ -35,7 +35,7 @@ use crate::{
         letters::{Letters, Outcomes},
     },
     runtime::{
-        errors::{crashed, deadline_exceeded, unknown_method},
+        errors::{crashed, deadline_exceeded, has_stopped, unknown_method},
         owner::Published,
         time_limit::{TimeLimit, wait},
     },
@@ -118,7 +118,8 @@ impl Pipeline {
             log::debug!(target: "chinwag::routes", request:% = id; "{id}: {}", request.call);
         }
         let state = self.state.clone();
-        self.answer(request, form, move || {
+        let has_passed_door = source == Source::Inbox;
+        self.answer(request, form, has_passed_door, move || {
             if let Some(permit) = permit
                 && source == Source::Server
             {
@@ -201,9 +202,13 @@ impl Pipeline {
         self: Rc<Pipeline>,
         request: Request,
         form: F,
+        has_passed_door: bool,
         answered: impl FnOnce() + 'static,
     ) -> Response<F::Answer> {
-        let routed = self.route(&request.call);
+        let routed = match self.route(&request.call) {
+            Ok(Routed::Unnamed(offered)) if offered.is_closed() && !has_passed_door => Err(has_stopped(&offered.name)),
+            routed => routed,
+        };
         let awaits_members = self.awaits_members(&request.call);
         if awaits_members || matches!(routed, Ok(Routed::Unstarted)) {
             return Response::Later(Box::pin(async move {
@@ -331,10 +336,15 @@ impl Pipeline {
     }
 
     /// Runs a typed call that came inside another one, which has been admitted.
-    pub(crate) fn run_admitted(self: Rc<Pipeline>, request: Request, message: Packed) -> Response<Packed> {
+    pub(crate) fn run_admitted(
+        self: Rc<Pipeline>,
+        request: Request,
+        message: Packed,
+        has_passed_door: bool,
+    ) -> Response<Packed> {
         match check_rights_of_packed(&request.call, &message) {
             Err(why) => refuse(why),
-            Ok(()) => self.answer(request, message, || ()),
+            Ok(()) => self.answer(request, message, has_passed_door, || ()),
         }
     }
 

@@ -6,6 +6,7 @@
 
 mod answers;
 pub mod crossing;
+mod drain_notice;
 #[doc(hidden)]
 pub mod ending;
 mod group;
@@ -20,6 +21,7 @@ mod surroundings;
 
 pub use self::{
     answers::Answers,
+    drain_notice::{DrainNotice, Draining},
     group::Group,
     group_services::{GroupComm, GroupGossip, GroupGroups, GroupRoutes, GroupStatus},
     health::Health,

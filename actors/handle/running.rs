@@ -135,6 +135,12 @@ impl NodeHandle {
         self.wiring().stage.refuse_calls();
     }
 
+    /// Runs code that reads a value. The addresses in that value make their calls from this node.
+    #[doc(hidden)]
+    pub fn reading<T>(&self, read: impl FnOnce() -> T) -> T {
+        crate::wiring::reading::reading(self.caller(), read)
+    }
+
     /// Returns how many messages have failed since the node started. Unlike `status.get`, this still answers after its end.
     #[doc(hidden)]
     pub fn message_failures(&self) -> Vec<crate::telemetry::metrics::MessageFailures> {

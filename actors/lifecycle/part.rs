@@ -6,7 +6,7 @@ use chinwag_protocol::{call::CallError, value::Text};
 use futures_util::future::LocalBoxFuture;
 
 use super::report::PartReport;
-use crate::runtime::guest;
+use crate::runtime::{guest, last_words::as_last_words};
 
 /// Something that holds state on a node. The node is ready only when each part has caught up, and a drain waits until each has handed over.
 /// Gossip, topics and shared values are parts, and [`NodeHandle::add_part`](crate::handle::NodeHandle::add_part) adds one of yours.
@@ -47,7 +47,7 @@ pub trait Part: 'static {
     }
 
     /// Ends once nothing is lost if the node ends. A drain calls this while the node still takes calls, and again after the
-    /// [last](Progress::is_last) one. A stop and a leave call it once.
+    /// [last](Progress::is_last) one. A stop and a leave call it once. It can call other members and their actors each time.
     ///
     /// # Errors
     /// What cannot be handed over. The error of the last call is logged, and is in the result of the drain.
@@ -119,7 +119,7 @@ impl AnyPart for GuestPart {
     fn hand_over<'a>(&'a self, progress: &'a Progress) -> LocalBoxFuture<'a, Result<(), CallError>> {
         let part = self.0.clone();
         let progress = progress.share();
-        guest::future(Box::pin(async move { part.hand_over(&progress).await }))
+        guest::future(Box::pin(async move { as_last_words(part.hand_over(&progress)).await }))
     }
 
     fn report(&self) -> PartReport {

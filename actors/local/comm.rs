@@ -8,11 +8,14 @@
 //! | `relay`, `deliver` | used between chinwag nodes, see [`tree`](chinwag_protocol::tree) | |
 //! | `feed`, `merge`, `compare` | used between chinwag nodes, see [`topics`](chinwag_protocol::topics) and [`values`](chinwag_protocol::values) | |
 //! | `monitor`, `down` | used between chinwag nodes, see [`monitor`](chinwag_protocol::monitor) | |
+//! | `keys` | used between chinwag nodes, see [`keys`](chinwag_protocol::keys) | |
 
 use std::{rc::Rc, sync::Arc, time::Duration};
 
+use bytes::Bytes;
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind},
+    envelope,
     identity::NodeAddr,
     packed::Packed,
 };
@@ -26,14 +29,14 @@ use super::{
 };
 use crate::{
     dispatch::inbox::Inbox,
-    outbound::lanes::Lanes,
+    outbound::{keys, lanes::Lanes},
     request::{Invoke, Request, Response, arguments::message_and_remote, value},
     wiring::{caller::Caller, node_wiring::NodeWiring, state::NodeState},
 };
 
 /// The methods that peers can call.
-pub(crate) const METHODS: [&str; 11] =
-    ["compare", "deliver", "down", "drain", "feed", "follow", "merge", "monitor", "post", "relay", "send"];
+pub(crate) const METHODS: [&str; 12] =
+    ["compare", "deliver", "down", "drain", "feed", "follow", "keys", "merge", "monitor", "post", "relay", "send"];
 
 struct Comm {
     lanes: Rc<Lanes>,
@@ -66,6 +69,10 @@ impl Invoke for Comm {
                 self.sharing.wiring.clone(),
                 blob().unwrap_or_default(),
             )));
+        }
+        if request.call.method == "keys" {
+            let answering = answer_about_keys(self.sharing.wiring.clone(), blob().unwrap_or_default());
+            return Response::Later(Box::pin(async move { value(answering.await?) }));
         }
         if matches!(request.call.method.as_str(), "relay" | "deliver") {
             let caller = Caller::new(self.sharing.wiring.clone()).on_behalf_of(request.origin());
@@ -106,12 +113,21 @@ impl Invoke for Comm {
         if request.call.method == "follow" {
             return self.posts.follow(request, message.as_blob()).unwrap_or_else(|why| Response::Now(Err(why)));
         }
+        if request.call.method == "keys" {
+            let answering = answer_about_keys(self.sharing.wiring.clone(), message.as_blob().unwrap_or_default());
+            return Response::Later(Box::pin(async move { Packed::of_result(&answering.await?) }));
+        }
         if request.call.method != "post" {
             return request.with_value(&message, |request| self.invoke(request));
         }
         let receiving = self.posts.clone().receive(request, message.as_blob());
         Response::Later(Box::pin(async move { Packed::of_result(&receiving.await?) }))
     }
+}
+
+async fn answer_about_keys(wiring: Arc<NodeWiring>, request: Bytes) -> Result<String, CallError> {
+    let (gid, from, request) = envelope::open(&request)?;
+    Ok(envelope::write_answer(&keys::answer(&wiring, &gid, from, request).await))
 }
 
 /// Reads the arguments of `comm.send(args, remote)`.

@@ -35,6 +35,7 @@ use crate::{
     },
     limits::limiter::client_of,
     request::{Request, Response},
+    runtime::work::WorkToken,
     wiring::state::NodeState,
 };
 
@@ -64,6 +65,8 @@ struct Follower {
     request: Request,
     message: Packed,
     begun: oneshot::Sender<Response<Packed>>,
+    /// Set once the instance of a key has taken the letters before it. It may take later ones, too, and so must not refuse the call.
+    admission: Option<WorkToken>,
 }
 
 /// Takes a follower back when its caller no longer waits.
@@ -194,13 +197,16 @@ impl Posts {
         request.call.service = post.actor;
         request.call.method = method;
         if self.window(stream)?.passed() >= post.first {
-            return Ok(self.inbox.pipeline.clone().run_admitted(request, message));
+            let has_passed_door = false;
+            return Ok(self.inbox.pipeline.clone().run_admitted(request, message, has_passed_door));
         }
         // the caller learns in time that the call was not performed
         let due = self.state.clock.after(request.origin().time_for_a_call());
         let position = (stream, post.first, self.arrivals.replace(self.arrivals.get() + 1));
         let (begun, beginning) = oneshot::channel();
-        self.followers.borrow_mut().insert(position, Follower { request, message, begun });
+        let admission =
+            if self.window(stream)?.taken() >= post.first { self.admit(&request.call.service) } else { None };
+        self.followers.borrow_mut().insert(position, Follower { request, message, begun, admission });
         let withdrawal = Withdrawal(self.clone(), position);
         Ok(Response::Later(Box::pin(async move {
             let response = timeout_at(due, beginning).await.ok().and_then(Result::ok);
@@ -218,9 +224,14 @@ impl Posts {
         let due = Vec::from_iter(self.followers.borrow().range(positions).map(|(position, _)| *position));
         for position in due {
             let follower = self.followers.borrow_mut().remove(&position);
-            let Some(Follower { request, message, begun }) = follower else { continue };
-            drop(begun.send(self.inbox.pipeline.clone().run_admitted(request, message).polled()));
+            let Some(Follower { request, message, begun, admission }) = follower else { continue };
+            drop(begun.send(self.inbox.pipeline.clone().run_admitted(request, message, admission.is_some()).polled()));
         }
+    }
+
+    /// Lets messages pass the door of a key's instance.
+    fn admit(&self, actor: &str) -> Option<WorkToken> {
+        self.inbox.pipeline.caller.wiring().offers.find(actor)?.admit()
     }
 
     fn window(&self, stream: u32) -> Result<ReceiveWindow, CallError> {
@@ -275,11 +286,18 @@ impl Posts {
         let bytes = accepted.bytes;
         let posts = Rc::downgrade(self);
         let end = post.first.saturating_add(count as u64);
+        let admission = offered.and_then(|offered| offered.admit());
+        if admission.is_some() {
+            for (_, follower) in self.followers.borrow_mut().range_mut((stream, 0, 0)..=(stream, end, u64::MAX)) {
+                follower.admission = follower.admission.take().or_else(|| self.admit(&post.actor));
+            }
+        }
         // the inbox reports what becomes of each message
         self.inbox.add(accepted, None, move |_| {
             if let Some(posts) = &posts.upgrade() {
                 posts.note_passed(stream, end, bytes);
             }
+            drop(admission);
         });
         Ok(())
     }

@@ -29,6 +29,7 @@ use actix::{Actor, Context, Handler};
 use chinwag_protocol::{
     call::{CallError, ErrorKind, Reply},
     identity::NodeAddr,
+    lifecycle::DRAIN_TIME,
     lifecycle::{Input, Lifecycle, Phase},
     value::{Function, Object, Value},
 };
@@ -46,6 +47,7 @@ use crate::{
     platform::launcher::{Heap, Launched},
     request::{ReplyFuture, Request, Response, stub, value},
     runtime::errors::unknown_method,
+    settings::Settings,
     wiring::{
         addresses::Addresses,
         caller::Caller,
@@ -126,9 +128,12 @@ impl Status {
     fn lifecycle(&self) -> Object {
         let machine = self.caller.wiring().stage.borrow();
         let waits_for: Object = machine.waits_for().collect();
-        let delay = Some(self.state.settings.drain_delay.as_millis() as u64).filter(|delay| *delay > 0);
+        let Settings { drain_delay, drain_timeout, .. } = self.state.settings;
+        let delay = (!drain_delay.is_zero()).then_some(("drainDelay", drain_delay));
+        let timeout = (drain_timeout > DRAIN_TIME).then_some(("drainTimeout", drain_timeout));
+        let times = delay.into_iter().chain(timeout).map(|(name, time)| (name, (time.as_millis() as u64).into()));
         let fields = [("phase", Value::from(machine.phase().to_string())), ("waitsFor", waits_for.into())];
-        fields.into_iter().chain(delay.map(|delay| ("drainDelay", delay.into()))).collect()
+        fields.into_iter().chain(times).collect()
     }
 
     fn spawn(&self, request: Request) -> ReplyFuture {

@@ -26,6 +26,7 @@ use chinwag_protocol::{
     packed::Packed,
     path::Outcome,
     routing::DRAINING,
+    value::Text,
 };
 use futures_util::{StreamExt as _, future::join, stream};
 use tokio::time::timeout_at;
@@ -65,7 +66,10 @@ pub(super) async fn announce(
     progress: &Progress,
 ) {
     let facts = wiring.cluster.facts.known();
-    if !facts.members.get(&state.nid).is_some_and(|own| own.entries.keys().any(|key| key.starts_with("offer/"))) {
+    let is_routed_to = |key: &Text| key.starts_with("offer/") || key.starts_with("keys/");
+    let has_offers = facts.members.get(&state.nid).is_some_and(|own| own.entries.keys().any(is_routed_to));
+    // unnamed actors have no fact
+    if !has_offers && wiring.offers.is_empty() {
         return;
     }
     if let Err(why) = wiring.set_fact(DRAINING, Some(true.into())).await {

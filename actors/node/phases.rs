@@ -83,7 +83,9 @@ impl Phases {
     ) -> Rc<Phases> {
         let names = parts.borrow().iter().map(|(name, _)| name.clone()).collect();
         stage.change(|machine| {
-            *machine = Lifecycle::new(names).with_delay(state.settings.drain_delay.min(MAX_DEADLINE))
+            *machine = Lifecycle::new(names)
+                .with_delay(state.settings.drain_delay.min(MAX_DEADLINE))
+                .with_drain_time(state.settings.drain_timeout.min(MAX_DEADLINE))
         });
         Rc::new(Phases {
             state,
@@ -239,6 +241,10 @@ impl Phases {
             Task::HandOver(name) | Task::HandOverLast(name) => {
                 if let Some(part) = part(name) {
                     part.hand_over(progress).await?;
+                }
+                if progress.is_last() && self.wiring.stage.has_had_last_words() {
+                    progress.waits_for("the messages that were sent during the hand-over");
+                    self.wiring.budgets.posted.until_empty().await;
                 }
             }
             _ => {}

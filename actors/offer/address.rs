@@ -14,6 +14,10 @@ use std::{
     time::Duration,
 };
 
+use actix::{
+    Actor, Message,
+    dev::{MessageResponse, OneshotSender},
+};
 #[cfg(doc)]
 use chinwag_protocol::call::ErrorKind;
 use chinwag_protocol::{call::CallError, identity::NodeAddr};
@@ -182,6 +186,16 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// ```
     pub fn send(&self, message: M) -> impl Future<Output = Result<M::Result, CallError>> + Send + use<M> {
         self.0.call(&mut Payload::once(message))
+    }
+}
+
+/// Lets a handler have `type Result = RemoteRecipient<…>`.
+impl<A: Actor, M: Message<Result = RemoteRecipient<N>>, N: RemoteMessage> MessageResponse<A, M> for RemoteRecipient<N> {
+    fn handle(self, _: &mut A::Context, caller: Option<OneshotSender<RemoteRecipient<N>>>) {
+        if let Some(caller) = caller {
+            // an error means that the caller no longer waits
+            let _ = caller.send(self);
+        }
     }
 }
 

@@ -113,7 +113,10 @@ impl Endpoint {
             context: caller.context()?,
         };
         let message = message.ok_or_else(|| has_stopped(&self.to))?;
-        let answer = typed::send(caller.wiring(), &self.to.target, call, message, caller.delay_drain());
+        let answer = match &self.to.key {
+            Some(key) => key.call(caller.wiring(), call, message, caller.delay_drain())?,
+            None => typed::send(caller.wiring(), &self.to.target, call, message, caller.delay_drain()),
+        };
         Ok(PackedCall { answer, to: self.to.clone(), caller: caller.on_its_own() })
     }
 }

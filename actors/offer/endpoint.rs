@@ -15,6 +15,7 @@ use std::{
 use chinwag_protocol::{
     call::{CallError, ErrorKind, Performed},
     identity::{Gid, Nid, NodeAddr},
+    keys::KeyName,
     value::{ConversionError, Text},
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
@@ -25,6 +26,7 @@ use crate::{
         offered::Offered,
         providers::{is_unlisted, name_in, offer_key},
     },
+    outbound::keys::KeyAddress,
     runtime::{errors::has_stopped, forwarding::wait_for_earlier},
     wiring::{
         caller::Caller, closing::Closing, node_wiring::NodeWiring, outboxes::Target, peers::PeerTraffic,
@@ -51,6 +53,8 @@ pub(super) struct Destination {
     pub has_lost_node: AtomicBool,
     /// Set if the address was made in a group, before its member was known to offer the actor.
     early: Option<Arc<EarlyName>>,
+    /// Set if it leads to a key. The target then only names it.
+    pub key: Option<Arc<KeyAddress>>,
 }
 
 /// The name of an actor that its member may come to offer everywhere, or in the address's group alone, as a singleton.
@@ -99,8 +103,12 @@ impl Endpoint {
 
     /// Returns the address of a target. With a group, an actor of its name in that group comes first.
     fn of_target(caller: Option<Caller>, target: Target, method: Text, gid: Option<Gid>) -> Endpoint {
+        if let Some(key) = KeyAddress::of_service(&target.key.actor) {
+            let target = Arc::new(Target::of_key(target.node, &key.name.gid, target.key.actor));
+            return Endpoint { caller, to: Destination::new(target, method, None, Some(Arc::new(key))) };
+        }
         let early = gid.map(|gid| Arc::new(EarlyName { gid, member: target.node.key(), in_group: OnceLock::new() }));
-        let to = Destination::new(Arc::new(target), method, early);
+        let to = Destination::new(Arc::new(target), method, early, None);
         // The node has to know an address to close it when the actor's node stops.
         if let Some(wiring) = caller.as_ref().map(Caller::wiring)
             && is_unlisted(to.service())
@@ -116,7 +124,7 @@ impl Endpoint {
         let early = self.to.early.as_ref().zip(self.caller.as_ref());
         match early.and_then(|(early, caller)| early.in_group(caller.wiring(), &self.to.target)) {
             Some(target) => {
-                let to = Destination::new(target.clone(), self.to.method.clone(), None);
+                let to = Destination::new(target.clone(), self.to.method.clone(), None, None);
                 Cow::Owned(Endpoint { caller: self.caller.clone(), to })
             }
             None => Cow::Borrowed(self),
@@ -132,6 +140,23 @@ impl Endpoint {
         method: Text,
     ) -> Endpoint {
         Endpoint::of_target(Some(caller.clone()), Target::new(member.bare(), name.clone()), method, gid.cloned())
+    }
+
+    /// Returns an address that no node calls.
+    pub(super) fn of_nobody() -> Endpoint {
+        Endpoint::new(None, &NodeAddr::new("127.0.0.1", 0), Text::default(), Text::default())
+    }
+
+    /// Returns the address of a key.
+    pub(super) fn of_key(caller: &Caller, key: &KeyName, may_start: bool, method: Text) -> Endpoint {
+        Endpoint::new(Some(caller.clone()), &caller.wiring().me, key.service(may_start), method)
+    }
+
+    /// Returns the same address, whose messages do not start its key.
+    pub(super) fn if_running(&self) -> Endpoint {
+        let Some(key) = &self.to.key else { return self.clone() };
+        let may_start = false;
+        Endpoint::new(self.caller.clone(), self.to.node(), key.name.service(may_start), self.to.method.clone())
     }
 
     /// Returns the address for another node, which has to find out by itself whether the actor is gone.
@@ -151,7 +176,7 @@ impl Endpoint {
     pub(super) fn with_method(&self, method: &str) -> Endpoint {
         Endpoint {
             caller: self.caller.clone(),
-            to: Destination::new(self.to.target.clone(), method.into(), self.to.early.clone()),
+            to: Destination::new(self.to.target.clone(), method.into(), self.to.early.clone(), self.to.key.clone()),
         }
     }
 
@@ -167,7 +192,7 @@ impl Endpoint {
     pub(super) fn open(&self) -> Result<(&Caller, Option<Cow<'_, Local>>), CallError> {
         let caller = self.caller()?;
         wait_for_earlier();
-        caller.refuse_new_message()?;
+        caller.refuse_new_work()?;
         let local = self.to.local(caller.wiring())?;
         if local.is_none() && self.to.closing(&caller.wiring().traffic).is_some_and(Closing::is_closed) {
             return Err(has_stopped(&self.to));
@@ -177,8 +202,13 @@ impl Endpoint {
 }
 
 impl Destination {
-    fn new(target: Arc<Target>, method: Text, early: Option<Arc<EarlyName>>) -> Arc<Destination> {
-        Arc::new(Destination { target, method, local: OnceLock::new(), has_lost_node: false.into(), early })
+    fn new(
+        target: Arc<Target>,
+        method: Text,
+        early: Option<Arc<EarlyName>>,
+        key: Option<Arc<KeyAddress>>,
+    ) -> Arc<Destination> {
+        Arc::new(Destination { target, method, local: OnceLock::new(), has_lost_node: false.into(), early, key })
     }
 
     /// Returns the group in which the actor may yet be offered.
@@ -261,6 +291,10 @@ impl Destination {
 impl fmt::Display for Destination {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let dot = if self.method.is_empty() { "" } else { "." };
+        if let Some(key) = &self.key {
+            let KeyName { gid, name, key } = &key.name;
+            return write!(f, "{name}[{:?}]{dot}{} of {gid}", key.as_str(), self.method);
+        }
         write!(f, "{}{dot}{} of {}", self.service(), self.method, self.node())
     }
 }

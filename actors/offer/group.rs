@@ -457,7 +457,7 @@ impl<M: RemoteMessage> GroupActor<M> {
         let mut groups = wiring.cluster.group_changes.subscribe();
         loop {
             let offering = self.0.offering()?;
-            if !offering.members.is_empty() {
+            if !offering.members.is_empty() || offering.is_per_key {
                 return Ok(());
             }
             let change = async {

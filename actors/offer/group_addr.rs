@@ -126,6 +126,14 @@ impl<A> GroupAddr<A> {
         OneMemberAddr { actor: self.clone(), chooser: Chooser::by_key(key) }
     }
 
+    /// The actor of a key, if the members host [one for each](Group::per_key). Its first message starts it.
+    ///
+    /// The address follows the key from host to host. It can travel in messages, and is equal to every other address of the key.
+    #[must_use]
+    pub fn key(&self, key: impl Into<Text>) -> RemoteAddr<A> {
+        self.0.group.key_addr(&self.0.name, key.into())
+    }
+
     /// Every member that offers the actor.
     #[must_use]
     pub fn all(&self) -> AllMembersAddr<A> {

@@ -35,6 +35,7 @@ mod group;
 mod group_addr;
 mod idempotent;
 mod keeper;
+mod keys;
 mod method;
 mod monitor;
 mod one_member;
@@ -45,6 +46,7 @@ mod singleton;
 mod starting;
 mod supervision;
 mod text_error;
+mod tie;
 mod unnamed;
 mod whole_actor;
 
@@ -64,12 +66,14 @@ pub use self::{
     group::GroupActor,
     group_addr::{AllMembersAddr, GroupAddr, OneMemberAddr},
     idempotent::Idempotent,
+    keys::{KeyInstance, PerKey},
     method::Incoming,
     one_member::OneMember,
     receiver::{Accepts, Created, Instance, Named, RemoteMessage, Scoped},
     reduce::Reducible,
     singleton::{Singleton, Term},
     text_error::{FallibleMessage, TextError, WithTextError},
+    tie::{Tie, TieEnd},
     whole_actor::{ActorAddress, RemoteActor, RemoteAddr, Takes},
 };
 pub(crate) use self::{candidate::SingletonsPart, dismissing::ResidentsPart, keeper::keep};

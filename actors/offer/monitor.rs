@@ -1,6 +1,7 @@
 //! Whether the actor behind a [`RemoteRecipient`] still runs.
 
 use std::{
+    future::ready,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -11,7 +12,10 @@ use chinwag_protocol::{
     monitor::{Down, Endings, News, registry::EPOCH},
     value::{Text, Value},
 };
-use futures_util::future::OptionFuture;
+use futures_util::{
+    FutureExt as _,
+    future::{BoxFuture, OptionFuture},
+};
 use tokio::sync::oneshot;
 
 use super::{
@@ -26,8 +30,11 @@ use crate::{
         offered::Offered,
         providers::{is_unlisted, offer_key},
     },
-    outbound::monitors::Interest,
-    wiring::caller::Caller,
+    outbound::{
+        keys::{KeyAddress, begin_tending, locate},
+        monitors::Interest,
+    },
+    wiring::{caller::Caller, keys::Hosts, outboxes::Target},
 };
 
 /// How often a node is asked whether it still has an actor, if it would not tell: it is no member, or runs an earlier release. A guess.
@@ -103,6 +110,9 @@ impl Endpoint {
         let Ok(caller) = self.caller() else { return false };
         let wiring = caller.wiring();
         let to = &self.resolved().to;
+        if let Some(key) = &to.key {
+            return Hosts::read(&wiring.cluster, &key.name.gid, &key.name.name).has_holder();
+        }
         match to.local(wiring) {
             Err(_) => false,
             Ok(Some(_)) => true,
@@ -114,12 +124,45 @@ impl Endpoint {
     }
 
     pub(super) fn monitor(&self) -> impl Future<Output = Down> + Send + use<> {
-        let watch = self.caller().ok().map(|caller| Watch::new(caller.clone(), self.resolved().to.clone()));
-        async move {
-            match watch {
-                Some(watch) => Box::pin(watch.until_down()).await,
-                None => Down::Absent,
-            }
+        match (self.caller(), &self.to.key) {
+            (Ok(caller), Some(key)) => monitor_key(caller.clone(), key.clone()),
+            (Ok(caller), None) => Watch::new(caller.clone(), self.resolved().to.clone()).until_down().boxed(),
+            (Err(_), _) => ready(Down::Absent).boxed(),
+        }
+    }
+}
+
+/// Monitors the state of a key, from now on. The node's thread follows it from instance to instance.
+fn monitor_key(caller: Caller, key: Arc<KeyAddress>) -> BoxFuture<'static, Down> {
+    let (mut tell, told) = oneshot::channel();
+    let wiring = caller.wiring().clone();
+    let following = async move {
+        tokio::select! {
+            biased;
+            () = tell.closed() => {}
+            why = Box::pin(follow_state(&caller, &key)) => drop(tell.send(why)),
+        }
+    };
+    // a node that has ended drops the sender
+    let _ = begin_tending(&wiring).and_then(|()| wiring.post(Box::pin(following)));
+    told.map(|why| why.unwrap_or(Down::NodeGone)).boxed()
+}
+
+/// Waits until the state that a key has now has ended or is lost.
+async fn follow_state(caller: &Caller, key: &KeyAddress) -> Down {
+    let wiring = caller.wiring();
+    let Ok(Some(mut instance)) = locate(wiring, &key.name, key.may_start).await else { return Down::Absent };
+    loop {
+        let Target { node, key: name, .. } = &*instance.target;
+        let address = Endpoint::new(Some(caller.clone()), node, name.actor.clone(), Text::default());
+        let why = Watch::new(caller.clone(), address.to).until_down().await;
+        if why == Down::Stopped {
+            return why;
+        }
+        let may_start = false;
+        match locate(wiring, &key.name, may_start).await {
+            Ok(Some(next)) if next.birth == instance.birth => instance = next,
+            _ => return why,
         }
     }
 }

@@ -5,8 +5,10 @@ use std::{fmt, sync::Arc, time::Duration};
 use actix::Recipient;
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
+    keys::{KeyName, text_of},
     link::posts::Letter,
     routing::hash_key,
+    value::Text,
 };
 use serde::Serialize;
 
@@ -50,6 +52,8 @@ pub struct OneMember<M: RemoteMessage> {
 #[derive(Clone)]
 pub(super) struct Chooser {
     choice: Result<Choice, Arc<CallError>>,
+    /// The key as the actors for each key have it.
+    key: Option<Text>,
     deadline: Option<Duration>,
 }
 
@@ -74,11 +78,21 @@ impl Chooser {
         if matches!(self.choice, Ok(Choice::Owner(_))) { Needs::AllMembers } else { Needs::AnyMember }
     }
 
-    pub(super) const ANY: Chooser = Chooser { choice: Ok(Choice::Any), deadline: None };
+    pub(super) const ANY: Chooser = Chooser { choice: Ok(Choice::Any), key: None, deadline: None };
 
     pub(super) fn by_key<K: Serialize + ?Sized>(key: &K) -> Chooser {
         let refused = |why| CallError::new(ErrorKind::BadArgument, format!("the key of a message: {why}"));
-        Chooser { choice: hash_key(key).map(Choice::Owner).map_err(refused).map_err(Arc::new), deadline: None }
+        let choice = hash_key(key).map(Choice::Owner).map_err(refused).map_err(Arc::new);
+        Chooser { choice, key: text_of(key), deadline: None }
+    }
+
+    /// Returns the address of the key, if the members host an actor for each.
+    fn key_address(&self, actor: &ActorInGroup, offering: &Offering<Endpoint>) -> Option<Endpoint> {
+        let key = self.key.clone().filter(|_| offering.is_per_key)?;
+        let key = KeyName { gid: actor.gid().ok()?.clone(), name: actor.name.clone(), key };
+        let may_start = true;
+        let address = Endpoint::of_key(&actor.caller, &key, may_start, actor.method.clone());
+        Some(self.deadline.map_or_else(|| address.clone(), |deadline| address.with_deadline(deadline)))
     }
 
     pub(super) fn with_deadline(&self, deadline: Duration) -> Chooser {
@@ -116,6 +130,9 @@ impl Chooser {
     /// Sends a one-way message to the member that is chosen for it, or to the next instance of a singleton.
     fn tell<M: RemoteMessage>(&self, actor: &ActorInGroup, message: M, pacing: Pacing) -> Result<Pause, CallError> {
         let offering = actor.offering()?;
+        if let Some(address) = self.key_address(actor, &offering) {
+            return address.tell(message, pacing);
+        }
         if let Some(vacancy) = offering.vacancy(actor.caller.wiring()) {
             let letter = Letter { method: actor.method.clone(), message: pack(&message)? };
             return hold(&actor.caller, *vacancy, letter, pacing);
@@ -182,6 +199,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     }
 
     /// Returns the member that [`by_key`](GroupActor::by_key) chooses for a key now. While members come and go, two nodes can differ on it.
+    /// For a singleton, this waits for the next instance as a call does.
     ///
     /// # Errors
     /// [`ErrorKind::NoOffer`] if nobody offers the actor, [`ErrorKind::Busy`] if this node is still joining at the deadline, and
@@ -192,8 +210,8 @@ impl<M: RemoteMessage> GroupActor<M> {
     ) -> impl Future<Output = Result<Provider, CallError>> + Send + use<M, K> {
         let OneMember { actor, chooser } = self.by_key(key);
         async move {
-            chooser.until_known(&actor.0).await?;
-            Ok(actor.0.offering()?.one(Gauges::of(actor.0.caller.wiring()), chooser.choice()?, &[])?.provider.clone())
+            let offering = actor.0.offering_for(chooser.needs(), &mut chooser.search(&actor.0)).await?;
+            Ok(offering.one(Gauges::of(actor.0.caller.wiring()), chooser.choice()?, &[])?.provider.clone())
         }
     }
 }
@@ -233,6 +251,9 @@ impl<M: RemoteMessage> OneMember<M> {
             let mut search = chooser.search(&actor.0);
             loop {
                 let offering = actor.0.offering_for(chooser.needs(), &mut search).await?;
+                if let Some(address) = chooser.key_address(&actor.0, &offering) {
+                    return Box::pin(address.call(&mut payload)).await;
+                }
                 let mut attempts = chooser.attempts(&actor.0, &offering, Retry::IfRefused, &search)?;
                 let result = loop {
                     let attempt = match attempts.next() {

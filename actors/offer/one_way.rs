@@ -185,7 +185,11 @@ impl Endpoint {
     fn post(&self, caller: &Caller, message: Vec<u8>, pacing: Pacing) -> Result<Pause, CallError> {
         let wiring = caller.wiring();
         let draft = Draft { method: &self.to.method, message, context: caller.one_way_context()?, options: None };
-        if let Some(appended) = self.to.target.outbox(&wiring.traffic.outboxes)?.append(&draft, pacing) {
+        let appended = match &self.to.key {
+            Some(key) => key.append(&draft, pacing),
+            None => self.to.target.outbox(&wiring.traffic.outboxes)?.append(&draft, pacing),
+        };
+        if let Some(appended) = appended {
             if draft.message.capacity() <= MAX_SPARE_BYTES {
                 SPARE.set(draft.message);
             }
@@ -194,8 +198,13 @@ impl Endpoint {
         let bytes = draft.message.len();
         let (letter, context, options) = draft.into_parts();
         let accept = move |to: &Endpoint, permit| {
-            let outgoing = Outgoing { letters: letter.into(), context, options, outcome: None, permit };
-            Ok(post(to.caller()?.wiring(), &to.to.target, outgoing, pacing)?.map_or(Pause::None, Pause::Room))
+            let outgoing = Outgoing { letters: letter.into(), context, options, outcome: None, permit, place: None };
+            let wiring = to.caller()?.wiring();
+            let room = match &to.to.key {
+                Some(key) => key.post(wiring, outgoing, pacing)?,
+                None => post(wiring, &to.to.target, outgoing, pacing)?,
+            };
+            Ok(room.map_or(Pause::None, Pause::Room))
         };
         match reserve(&wiring.budgets, self.destination(), bytes) {
             Ok(permit) => accept(self, permit),
@@ -211,12 +220,12 @@ impl Endpoint {
 /// Lets a message wait for the next instance of a singleton.
 pub(super) fn hold(caller: &Caller, vacancy: Vacancy, letter: Letter, pacing: Pacing) -> Result<Pause, CallError> {
     wait_for_earlier();
-    caller.refuse_new_message()?;
+    caller.refuse_new_work()?;
     let context = caller.one_way_context()?;
     let bytes = letter.message.bytes().len();
     let destination = vacancy.destination();
     let accept = move |permit| {
-        let outgoing = Outgoing { letters: letter.into(), context, options: None, outcome: None, permit };
+        let outgoing = Outgoing { letters: letter.into(), context, options: None, outcome: None, permit, place: None };
         Ok(vacancy.hold(outgoing, pacing)?.map_or(Pause::None, Pause::Room))
     };
     match reserve(&caller.wiring().budgets, destination, bytes) {

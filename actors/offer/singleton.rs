@@ -8,6 +8,8 @@ use actix::Actor;
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     identity::{Gid, Nid},
+    keys::fact_key,
+    lifecycle::Phase,
     singleton,
     value::Text,
 };
@@ -17,6 +19,7 @@ use super::{
     candidate::{Candidate, ReportedTerms, TermSlot},
     definition::{AnyOffer, Offer},
     each_group::withdraw_all,
+    keys::Hostings,
     receiver::{Accepts, Created, RemoteMessage},
     whole_actor::RemoteActor,
 };
@@ -137,8 +140,10 @@ impl Group {
     /// Makes this node run no instance of a singleton any more. Returns once its instance has ended. Another member that can run
     /// the actor starts one.
     ///
+    /// For an actor [for each key](Group::per_key), the node gives up its keys as in a drain.
+    ///
     /// # Errors
-    /// [`ErrorKind::NoOffer`] if this node has not called [`Singleton::start`].
+    /// [`ErrorKind::NoOffer`] if this node has called neither [`Singleton::start`] nor [`PerKey::start`](super::PerKey::start).
     ///
     /// ```
     /// # use chinwag_actors::example::*;
@@ -152,6 +157,14 @@ impl Group {
     pub async fn resign(&self, name: &str) -> Result<(), CallError> {
         let gid = self.gid()?;
         let wiring = self.caller().wiring();
+        if let Some(hosting) = Hostings::of(wiring).find(&fact_key(gid, name)) {
+            tokio::select! {
+                biased;
+                () = hosting.resign() => {}
+                () = wiring.stage.until(|lifecycle| lifecycle.phase() == Phase::Ended) => {}
+            }
+            return Ok(());
+        }
         let candidacy = wiring.offers.find(&candidacy(gid, name)).ok_or_else(|| no_candidate(gid, name))?;
         withdraw_all(&wiring.offers, &candidacy).await;
         Ok(())

@@ -8,8 +8,18 @@ use std::{
     time::Duration,
 };
 
-use actix::{Actor, ActorFutureExt as _, Addr, AsyncContext, Message, Recipient, WeakAddr, fut::wrap_future};
-use chinwag_protocol::{call::CallError, identity::NodeAddr, monitor::Down, value::Text};
+use actix::{
+    Actor, ActorFutureExt as _, Addr, AsyncContext, Message, Recipient, WeakAddr,
+    dev::{MessageResponse, OneshotSender},
+    fut::wrap_future,
+};
+use chinwag_protocol::{
+    call::CallError,
+    identity::{Gid, NodeAddr},
+    keys::KeyName,
+    monitor::Down,
+    value::Text,
+};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{
@@ -279,6 +289,41 @@ impl Group {
             Endpoint::of_member(self.caller(), self.gid().ok(), member, &name.into(), Text::default()),
             PhantomData,
         )
+    }
+}
+
+impl Group {
+    pub(super) fn key_addr<A>(&self, name: &Text, key: Text) -> RemoteAddr<A> {
+        // the messages for a group without a valid name fail as those for any unknown one do
+        let gid = self.gid().cloned().unwrap_or_else(|_| Gid::local());
+        let may_start = true;
+        let address =
+            Endpoint::of_key(self.caller(), &KeyName { gid, name: name.clone(), key }, may_start, Text::default());
+        RemoteAddr(address, PhantomData)
+    }
+}
+
+impl<A> RemoteAddr<A> {
+    /// Returns the key, if this is the address of [one](super::GroupAddr::key).
+    pub fn key(&self) -> Option<&str> {
+        self.0.to.key.as_ref().map(|key| key.name.key.as_str())
+    }
+
+    /// Returns an address of the same key whose messages and monitors do not start it. If the key does not run, a call fails with
+    /// [`NoOffer`](chinwag_protocol::call::ErrorKind::NoOffer), and a one-way message is counted as lost. Any other address is returned as it is.
+    #[must_use]
+    pub fn if_running(&self) -> RemoteAddr<A> {
+        RemoteAddr(self.0.if_running(), PhantomData)
+    }
+}
+
+/// Lets a handler have `type Result = RemoteAddr<…>`.
+impl<A: Actor, M: Message<Result = RemoteAddr<B>>, B: 'static> MessageResponse<A, M> for RemoteAddr<B> {
+    fn handle(self, _: &mut A::Context, caller: Option<OneshotSender<RemoteAddr<B>>>) {
+        if let Some(caller) = caller {
+            // an error means that the caller no longer waits
+            let _ = caller.send(self);
+        }
     }
 }
 

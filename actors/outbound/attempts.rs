@@ -16,12 +16,13 @@ use super::{
     choice::{Choice, Offering},
     gauges::Gauges,
     keyed,
+    keys::call_plainly,
     vacancy::InstanceSearch,
 };
 use crate::{
     cluster::{
         calls::UnderWay,
-        providers::{Provider, was_keyed},
+        providers::{Provider, is_per_key, was_keyed},
     },
     request::options::Options,
     telemetry::reports::is_missing,
@@ -165,6 +166,9 @@ impl<'a, A> Attempts<'a, A> {
 /// Performs a call on a service of a group that this node does not run, on a member that offers an actor of that name. `unknown` is the
 /// error if no member does. A keyed offer outlasts its members, so a call on one waits for the next.
 pub(crate) async fn call_one_member(caller: Caller, call: Call, unknown: CallError) -> Reply {
+    if is_per_key(&caller.wiring().cluster.facts.known(), &call.gid, &call.service) {
+        return Box::pin(call_plainly(&caller, &call)).await;
+    }
     let Options { with, key } = Options::read(&format!("{}.{}", call.service, call.method), call.arguments.get(1))?;
     let choice = key.map_or(Ok(Choice::Any), |key| hash_key(&key).map(Choice::Owner))?;
     let remote = Remote::new(call.service.clone(), call.method.clone()).of(call.gid.clone());

@@ -143,8 +143,14 @@ async fn accept(
         return Err(stopping(&"this message"));
     }
     let pacing = if outcome.is_none() { Pacing::UntilRoom } else { Pacing::None };
-    let letter =
-        Item::Letter(Outgoing { letters: letter.into(), context: context_of(caller), options, outcome, permit });
+    let letter = Item::Letter(Outgoing {
+        letters: letter.into(),
+        context: context_of(caller),
+        options,
+        outcome,
+        permit,
+        place: None,
+    });
     let outbox = wiring.traffic.outboxes.of(&Key::of_group(gid, actor.clone()));
     let (room, needs_task) = outbox.with(OF_NODE, |queue| (queue.room(pacing), queue.push(letter)));
     if needs_task {

@@ -23,7 +23,7 @@ use super::{
 use crate::{
     cluster::{
         calls::{CallsOn, UnderWay},
-        providers::{BUNDLES, Provider, check_for_many, has_candidate, name_in, providers},
+        providers::{BUNDLES, Provider, check_for_many, has_candidate, is_per_key, name_in, providers},
     },
     runtime::{errors::unknown_method, supervise::not_running},
     wiring::{
@@ -56,6 +56,8 @@ pub(crate) struct Offering<A> {
     method: Text,
     is_filtered: bool,
     is_keyed: bool,
+    /// Whether members host an actor of this name for each key, and none offers it.
+    pub is_per_key: bool,
     /// Whether all members that offer the actor perform bundles, and whether this node knows no facts of some member.
     takes_bundles: bool,
     lacks_facts: bool,
@@ -132,6 +134,7 @@ impl<A> Offering<A> {
         });
         Ok(Offering {
             succession,
+            is_per_key: members.is_empty() && is_per_key(&known, &gid, &name),
             is_keyed: members.iter().any(|member| member.provider.is_keyed),
             balancer: Balancer::new(Gauges::of(wiring), [name.clone(), method.clone()]),
             members,
@@ -177,6 +180,11 @@ impl<A> Offering<A> {
         let Offering { gid, name, method, .. } = self;
         if !self.members.is_empty() {
             return unknown_method(name, method);
+        }
+        if self.is_per_key {
+            let why =
+                format!("{name} of {gid} has an actor for each key, so a message needs a key: use `key` or `by_key`");
+            return CallError::new(ErrorKind::Unsupported, why);
         }
         let tagged = if self.is_filtered { " with these tags" } else { "" };
         let doubt = if self.unknown.is_empty() {

@@ -11,6 +11,7 @@ mod following;
 pub(crate) mod gauges;
 pub(crate) mod hubs;
 mod keyed;
+pub(crate) mod keys;
 mod lag;
 pub(crate) mod lanes;
 pub(crate) mod leavers;

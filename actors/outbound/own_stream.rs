@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use chinwag_protocol::{
     call::{Call, CallContext, CallError, ErrorKind},
-    identity::{Gid, NodeAddr},
+    identity::Gid,
     link::{
         posts::{Causes, Letter, MOST_LETTERS, Post, WINDOWED},
         shared::Verdict,
@@ -23,16 +23,14 @@ use super::{
 use crate::{
     telemetry::reports::{MessageKind, Reports},
     wiring::{
-        node_time::NodeTime,
+        node_wiring::NodeWiring,
         outboxes::{Batch, Outbox, Outgoing, Queue, Stream, Target, bytes_of, can_follow, runs_of},
     },
 };
 
 /// A queue, and the actor that its letters are for.
 pub(super) struct OwnStream<'a> {
-    pub me: &'a NodeAddr,
-    pub time: &'a NodeTime,
-    pub reports: &'a Reports,
+    pub wiring: &'a NodeWiring,
     pub target: &'a Target,
     pub outbox: &'a Outbox,
     /// The index of the queue.
@@ -80,12 +78,12 @@ impl Mailbag for OwnStream<'_> {
 
     fn note_acknowledged(&self, batches: Vec<Batch>, _: Option<Verdict>) {
         if self.outbox.is_of_unnamed && !batches.is_empty() {
-            self.with(|queue| queue.note_own_stream(self.time.now()));
+            self.with(|queue| queue.note_own_stream(self.wiring.time.now()));
         }
     }
 
     fn report(&self, batch: &mut Batch, why: &CallError) {
-        report(self.reports, self.target, &std::mem::take(&mut batch.letters), why);
+        self.give_up_letters(std::mem::take(&mut batch.letters), why);
     }
 
     fn put_back(&self, batches: Vec<Batch>) {
@@ -103,9 +101,9 @@ impl Mailbag for OwnStream<'_> {
             self.outbox.closing.close();
         }
         if has_ended || is_node_gone(why) {
-            report(self.reports, self.target, &self.with(Queue::take_all_letters), why);
+            self.give_up_letters(self.with(Queue::take_all_letters), why);
         } else if !had_stream {
-            report(self.reports, self.target, &self.with(|queue| queue.take_letters(Outgoing::is_like)), why);
+            self.give_up_letters(self.with(|queue| queue.take_letters(Outgoing::is_like)), why);
         }
     }
 }
@@ -115,9 +113,13 @@ impl OwnStream<'_> {
         self.outbox.with(self.index, work)
     }
 
+    fn give_up_letters(&self, letters: Vec<Outgoing>, why: &CallError) {
+        give_up(self.wiring, self.target, self.outbox, letters, why);
+    }
+
     fn next_of(&self, queue: &mut Queue, &mut Stream { id, is_windowed, ref mut window }: &mut Stream<Batch>) -> Next {
         // Only within this node does a context also say who the client is. A post for `comm` is refused as a whole if it is too deep.
-        let has_causes = is_windowed && !self.target.is_of(self.me) && self.target.key.actor != "comm";
+        let has_causes = is_windowed && !self.target.is_of(&self.wiring.me) && self.target.key.actor != "comm";
         let shares = |first: &Outgoing, next: &Outgoing| {
             if has_causes { first.context.rights == next.context.rights } else { first.is_like(next) }
         };
@@ -144,7 +146,7 @@ impl OwnStream<'_> {
                 batch.iter().flat_map(|outgoing| std::iter::repeat_n(&outgoing.context, outgoing.letters.count()));
             Next::Send(ticket, call, post.pack_before(&runs, Some(&Causes::of(contexts))))
         };
-        let now = self.time.now();
+        let now = self.wiring.time.now();
         if let Some((ticket, batch)) = window.send_sized(now, size, fill) {
             write(ticket, &batch.letters, &batch.letters[0].context)
         } else if let Some(follow) =
@@ -162,7 +164,7 @@ impl OwnStream<'_> {
     fn follow(&self, queue: &mut Queue, stream: u32, window: &mut SendWindow<Batch>) -> Option<Next> {
         let (batch, first) = window.last_mut()?;
         let (follower, following, call, post) =
-            Following::new(queue.take_call(can_follow)?, stream, first, self.time.clock);
+            Following::new(queue.take_call(can_follow)?, stream, first, self.wiring.time.clock);
         batch.followers.push(follower);
         Some(Next::Follow(following, call, post))
     }
@@ -181,7 +183,7 @@ impl OwnStream<'_> {
                 Call::new(Gid::local(), self.target.key.actor.clone(), method.clone(), Vec::new()).within(context);
             call.context.time_left = PATIENCE;
             match exchange(call, message).await {
-                Err(why) if why.is_refused_as(&ErrorKind::Busy) => self.time.clock.sleep(RETRY_PAUSE).await,
+                Err(why) if why.is_refused_as(&ErrorKind::Busy) => self.wiring.time.clock.sleep(RETRY_PAUSE).await,
                 Err(why) if why.is_refusal() => {
                     let had_stream = false;
                     return self.give_up(&why, had_stream);
@@ -189,7 +191,7 @@ impl OwnStream<'_> {
                 reply => {
                     self.with(Queue::drop_letter);
                     if let Err(why) = reply {
-                        report_lost(self.reports, self.target, 1, &method, &why);
+                        report_lost(&self.wiring.reports, self.target, 1, &method, &why);
                     }
                 }
             }
@@ -197,10 +199,10 @@ impl OwnStream<'_> {
     }
 }
 
-/// Reports letters for an actor as lost.
-pub(super) fn report(reports: &Reports, target: &Target, lost: &[Outgoing], why: &CallError) {
-    for Outgoing { letters, .. } in lost {
-        report_lost(reports, target, letters.count(), &letters.first().method, why);
+/// Reports letters for an actor as lost, unless they can go to the next instance of their key.
+pub(super) fn give_up(wiring: &NodeWiring, target: &Target, outbox: &Outbox, letters: Vec<Outgoing>, why: &CallError) {
+    for Outgoing { letters, .. } in wiring.keys.take_back(outbox, letters, why) {
+        report_lost(&wiring.reports, target, letters.count(), &letters.first().method, why);
     }
 }
 

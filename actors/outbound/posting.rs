@@ -272,8 +272,10 @@ where
         };
         let mut undelivered = Vec::new();
         let batches = self.bag.take_stream().into_iter().flat_map(|stream| stream.window.into_batches());
+        // An actor's refusal shows that the receiver has taken none of these, whatever became of earlier copies.
+        let is_refused = first == FirstBatch::ReportLost && why.is_refused_as(&ErrorKind::NoOffer);
         for (index, (mut batch, fate)) in batches.enumerate() {
-            if fate != Fate::Undelivered {
+            if fate == Fate::Taken || fate == Fate::Unknown && !is_refused {
                 self.bag.report(&mut batch, &unknown);
                 continue;
             }

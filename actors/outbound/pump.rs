@@ -46,6 +46,28 @@ pub(super) fn to_itself(wiring: &NodeWiring, call: Call, message: Packed) -> Del
     wiring.actors.routes.deliver(DispatchPacked(Source::Nested, Request::new(call, wiring.time.clock), message))
 }
 
+/// Makes a call past the queues, on the node of a target.
+pub(super) fn send_now(
+    wiring: &NodeWiring,
+    transport: Option<Rc<dyn Transport>>,
+    target: &Target,
+    typed: Typed,
+    replier: Replier,
+) {
+    if replier.is_gone() {
+        return;
+    }
+    if target.is_of(&wiring.me) {
+        let reply = to_itself(wiring, typed.call, typed.message);
+        drop(spawn(reply.map(|reply| replier.reply(reply.and_then(|reply| reply).map(Into::into)))));
+        return;
+    }
+    // without a transport the node has ended, which the end of the replier says
+    if let Some(transport) = transport {
+        transport.send(&target.node, typed, replier);
+    }
+}
+
 /// Returns what takes the answer to a post or a follower, and the future of that answer.
 pub(super) fn await_answer(
     wiring: &Arc<NodeWiring>,
@@ -187,8 +209,8 @@ impl Pump {
             let node = &self.target.node;
             node.is_same_node(&self.wiring.me) || self.transport().is_some_and(|transport| transport.is_linked(node))
         };
-        let NodeWiring { me, time, reports, .. } = &*self.wiring;
-        let stream = OwnStream { me, time, reports, target: &self.target, outbox: &self.outbox, index: self.index };
+        let time = &self.wiring.time;
+        let stream = OwnStream { wiring: &self.wiring, target: &self.target, outbox: &self.outbox, index: self.index };
         let sending = async {
             if (Posting { time, bag: &stream, exchange, keeps_order }).send(start).await == FlowEnd::Unsupported {
                 stream.send_calls(exchange).await;
@@ -213,18 +235,7 @@ impl Pump {
     }
 
     fn send_now(&self, typed: Typed, replier: Replier) {
-        if replier.is_gone() {
-            return;
-        }
-        if self.target.is_of(&self.wiring.me) {
-            let reply = to_itself(&self.wiring, typed.call, typed.message);
-            drop(spawn(reply.map(|reply| replier.reply(reply.and_then(|reply| reply).map(Into::into)))));
-            return;
-        }
-        // without a transport the node has ended, which the end of the replier says
-        if let Some(transport) = self.transport() {
-            transport.send(&self.target.node, typed, replier);
-        }
+        send_now(&self.wiring, self.transport(), &self.target, typed, replier);
     }
 
     /// Waits for something, and meanwhile ends the calls of the queue whose time is over, and calls `look` from time to time.

@@ -29,9 +29,9 @@ use tokio::time::timeout;
 use super::{
     following::Following,
     lag::Lag,
-    own_stream::report,
+    own_stream::give_up,
     posting::{FlowEnd, Mailbag, Next, Posting, call_for, is_node_gone},
-    pump::{Destination, Pump, RAREST_CHECK, await_answer},
+    pump::{Destination, Pump, RAREST_CHECK, await_answer, send_now},
 };
 use crate::{
     cluster::calls::locked,
@@ -113,13 +113,11 @@ impl SharedStream {
         let transport = || wiring.shortcuts.transport.get();
         let exchange = |call, message| {
             let (replier, answer) = await_answer(wiring, peer);
-            // without a transport the node has ended, which the end of the replier says
-            if let Some(transport) = transport() {
-                transport.send(&peer.node, Typed { call, message, lane: peer.lane }, replier);
-            }
+            send_now(wiring, transport(), peer, Typed { call, message, lane: peer.lane }, replier);
             answer
         };
-        let keeps_order = || transport().is_some_and(|transport| transport.is_linked(&peer.node));
+        let keeps_order =
+            || peer.is_of(&wiring.me) || transport().is_some_and(|transport| transport.is_linked(&peer.node));
         let posting = Posting { time: &wiring.time, bag: self, exchange, keeps_order };
         let mut sending = pin!(posting.send(None));
         let mut lag = Lag::new(wiring, peer, OF_NODE);
@@ -261,13 +259,11 @@ impl SharedStream {
         self.go_on(outbox, turn);
     }
 
-    /// Closes the addresses of an actor that has ended, and reports the letters that it has refused and those that wait.
-    fn note_end(&self, outbox: &Outbox, refused: &[Outgoing]) {
+    /// Closes the addresses of an actor that has ended, and gives up the letters that it has refused and those that wait.
+    fn note_end(&self, outbox: &Outbox, mut refused: Vec<Outgoing>) {
         outbox.closing.close();
-        let target = self.target_of(outbox);
-        let why = has_stopped(&outbox.actor);
-        report(&self.wiring.reports, &target, refused, &why);
-        report(&self.wiring.reports, &target, &outbox.with(OF_NODE, Queue::take_all_letters), &why);
+        refused.extend(outbox.with(OF_NODE, Queue::take_all_letters));
+        give_up(&self.wiring, &self.target_of(outbox), outbox, refused, &has_stopped(&outbox.actor));
     }
 }
 
@@ -330,12 +326,13 @@ impl Mailbag for SharedStream {
         let Verdict { ended, behind } = verdict.unwrap_or_default();
         let now = self.wiring.time.now();
         for SharedBatch { parts, letters, .. } in batches {
-            let mut letters = &letters[..];
+            let mut letters = letters.into_iter();
             for (index, (outbox, part)) in (0..=u8::MAX).zip(parts) {
-                let of_part;
-                (of_part, letters) = letters.split_at(part.runs);
+                let of_part = letters.by_ref().take(part.runs);
                 if ended.contains(&index) {
-                    self.note_end(&outbox, of_part);
+                    self.note_end(&outbox, of_part.collect());
+                } else {
+                    of_part.for_each(drop);
                 }
                 if behind.contains(&index) {
                     outbox.with(OF_NODE, |queue| queue.keep_alone(now));
@@ -350,7 +347,7 @@ impl Mailbag for SharedStream {
         let mut letters = std::mem::take(&mut batch.letters).into_iter();
         for (outbox, part) in std::mem::take(&mut batch.parts) {
             let lost = Vec::from_iter(letters.by_ref().take(part.runs));
-            report(&self.wiring.reports, &self.target_of(&outbox), &lost, why);
+            give_up(&self.wiring, &self.target_of(&outbox), &outbox, lost, why);
             self.settle(outbox, part, None, now);
         }
     }
@@ -376,7 +373,7 @@ impl Mailbag for SharedStream {
         }
         for outbox in self.take_listed() {
             let (lost, turn) = outbox.with(OF_NODE, |queue| (queue.take_all_letters(), queue.end_sharing()));
-            report(&self.wiring.reports, &self.target_of(&outbox), &lost, why);
+            give_up(&self.wiring, &self.target_of(&outbox), &outbox, lost, why);
             self.go_on(outbox, turn);
         }
     }

@@ -132,7 +132,7 @@ struct Summons {
 }
 
 impl Summons {
-    /// Adds an item to the queue with an index. A letter for an unnamed actor of another node `may_share`.
+    /// Adds an item to the queue with an index. A letter for a key, or for an unnamed actor of another node, `may_share`.
     fn after_push(queue: &mut Queue, index: usize, item: Item, may_share: bool) -> Summons {
         let is_call = matches!(item, Item::Call(_));
         let is_first = queue.push(item);
@@ -158,7 +158,7 @@ impl Summons {
     }
 }
 
-fn enqueue_call(to: Destination<'_>, typed: Typed, mut replier: Replier) {
+pub(super) fn enqueue_call(to: Destination<'_>, typed: Typed, mut replier: Replier) {
     let (wiring, target, outbox) = to;
     let client = typed.call.context.client();
     let here = Here::of(wiring, target);
@@ -171,7 +171,8 @@ fn enqueue_call(to: Destination<'_>, typed: Typed, mut replier: Replier) {
             queue.note_long_call();
         }
         // the sender may be a task that cannot start the task of a link
-        let linked = here.carrying(index).filter(|transport| !queue.is_pumped && transport.is_linked(&target.node));
+        let is_next_to_leave = !queue.is_pumped && !target.is_of(&wiring.me);
+        let linked = here.carrying(index).filter(|transport| is_next_to_leave && transport.is_linked(&target.node));
         if let Some((transport, permit)) =
             linked.and_then(|transport| Some((transport, queue.under_way().try_turn(client)?)))
         {
@@ -215,7 +216,7 @@ pub(crate) fn post(
     }
     let outbox = target.outbox(&wiring.traffic.outboxes)?;
     let here = Here::of(wiring, target);
-    let may_share = outbox.is_of_unnamed && !target.is_of(&wiring.me);
+    let may_share = outbox.is_of_unnamed && (outgoing.place.is_some() || !target.is_of(&wiring.me));
     let (room, summons) = outbox.with_next(here.carrier(), false, |queue, index| {
         (queue.room(pacing), Summons::after_push(queue, index, Item::Letter(outgoing), may_share))
     });

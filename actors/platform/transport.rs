@@ -238,6 +238,12 @@ pub struct Replier {
     pub(crate) tidying: Option<Tidying>,
     /// Makes a drain wait for the answer.
     pub(crate) work: Option<WorkToken>,
+    pub(crate) second_chance: Option<Box<dyn SecondChance>>,
+}
+
+/// Gets a call that has failed, and either makes it again or passes the error on.
+pub(crate) trait SecondChance: std::fmt::Debug + Send + Sync {
+    fn take(self: Box<Self>, replier: Replier, why: CallError);
 }
 
 impl Replier {
@@ -248,7 +254,10 @@ impl Replier {
 
     pub(crate) fn with_answer() -> (Replier, Awaited) {
         let (sender, answer) = oneshot::channel();
-        (Replier { sender, observer: None, permit: None, tidying: None, work: None }, Awaited(answer))
+        (
+            Replier { sender, observer: None, permit: None, tidying: None, work: None, second_chance: None },
+            Awaited(answer),
+        )
     }
 
     /// Shows the answer to an observer, too.
@@ -258,14 +267,17 @@ impl Replier {
     }
 
     /// Passes the answer on.
-    pub fn reply(self, answer: Result<Bytes, CallError>) {
-        drop(self.permit);
-        drop(self.tidying);
-        if let Some(observer) = self.observer {
+    pub fn reply(mut self, answer: Result<Bytes, CallError>) {
+        self.permit = None;
+        self.tidying = None;
+        if let Some(observer) = self.observer.take() {
             observer.see(&answer);
         }
-        // an error means that the caller no longer waits
-        let _ = self.sender.send(answer);
+        match (self.second_chance.take(), answer) {
+            (Some(second_chance), Err(why)) => second_chance.take(self, why),
+            // an error means that the caller no longer waits
+            (_, answer) => drop(self.sender.send(answer)),
+        }
     }
 
     /// Returns whether the caller no longer waits.

@@ -5,6 +5,7 @@
 
 use std::{
     cell::{Cell, RefCell},
+    future::poll_fn,
     panic::{AssertUnwindSafe, catch_unwind},
     pin::{Pin, pin},
     rc::{Rc, Weak},
@@ -13,7 +14,7 @@ use std::{
 
 use actix::{
     Actor, ActorContext as _, ActorFuture, AsyncContext as _, Context,
-    dev::{AsyncContextParts as _, ContextFut, ContextParts, EnvelopeProxy as _},
+    dev::{AsyncContextParts as _, ContextFut, ContextParts, Envelope, EnvelopeProxy},
 };
 use futures_util::FutureExt as _;
 use tokio::task::yield_now;
@@ -44,9 +45,23 @@ impl<A: Actor> LentMailbox<A> {
 
 /// How an instance has ended.
 pub(crate) enum InstanceEnd<A: Actor> {
-    Stopped,
+    /// It has stopped by itself. Its mailbox closes when this is dropped.
+    Stopped(Option<LastingMailbox<A>>),
     Dismissed,
     Panicked(LastingMailbox<A>),
+}
+
+/// Code that runs in the place of a handler.
+type Step<A> = dyn FnOnce(&mut A, &mut Context<A>) + Send;
+
+struct StepInMailbox<A: Actor<Context = Context<A>>>(Option<Box<Step<A>>>);
+
+impl<A: Actor<Context = Context<A>>> EnvelopeProxy<A> for StepInMailbox<A> {
+    fn handle(&mut self, actor: &mut A, context: &mut Context<A>) {
+        if let Some(step) = self.0.take() {
+            step(actor, context);
+        }
+    }
 }
 
 /// The instance has panicked.
@@ -76,6 +91,27 @@ impl<A: Actor<Context = Context<A>>> ActorInstance<A> {
         ActorInstance { actor, mailbox: Some(mailbox) }
     }
 
+    /// Returns how many messages the actor has taken.
+    pub(crate) fn taken(&self) -> u64 {
+        self.mailbox.as_ref().map_or(0, |mailbox| mailbox.messages.borrow().queue.taken)
+    }
+
+    /// Lets the actor take a step after the messages that it has now. It needs a turn afterwards.
+    pub(crate) async fn enqueue(&mut self, step: Box<Step<A>>) {
+        let mut step = Some(step);
+        let enqueue = |task: &mut task::Context<'_>| {
+            if let Some(mailbox) = &self.mailbox {
+                mailbox
+                    .messages
+                    .borrow_mut()
+                    .queue
+                    .push(task, Envelope::with_proxy(Box::new(StepInMailbox(step.take()))));
+            }
+            Poll::Ready(())
+        };
+        poll_fn(enqueue).await;
+    }
+
     /// Gives the actor a turn.
     fn run(&mut self, task: &mut task::Context<'_>) -> Poll<Result<InstanceEnd<A>, Panic>> {
         let (actor, mailbox) = self.actor.as_mut().zip(self.mailbox.as_ref()).ok_or(Panic)?;
@@ -95,7 +131,7 @@ impl<A: Actor<Context = Context<A>>> ActorInstance<A> {
             mailbox.note_start(task);
             let mut messages = mailbox.messages.borrow_mut();
             match polled {
-                Ok(Poll::Ready(())) => return Poll::Ready(Ok(InstanceEnd::Stopped)),
+                Ok(Poll::Ready(())) => return Poll::Ready(Ok(InstanceEnd::Stopped(None))),
                 Ok(Poll::Pending) if Rc::weak_count(mailbox) == 0 && !messages.queue.is_abandoned(task) => continue,
                 Ok(Poll::Pending) => {}
                 Err(_) => {
@@ -147,7 +183,8 @@ impl<A: Actor<Context = Context<A>>> Future for ActorInstance<A> {
     fn poll(mut self: Pin<&mut Self>, task: &mut task::Context<'_>) -> Poll<InstanceEnd<A>> {
         self.run(task).map(|ending| match (ending, self.end()) {
             (Err(Panic), Some(lent)) => InstanceEnd::Panicked(lent.messages.into_inner()),
-            (ending, _) => ending.unwrap_or(InstanceEnd::Stopped),
+            (Ok(InstanceEnd::Dismissed), _) => InstanceEnd::Dismissed,
+            (_, lent) => InstanceEnd::Stopped(lent.map(|lent| lent.messages.into_inner())),
         })
     }
 }

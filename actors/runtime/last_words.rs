@@ -1,6 +1,6 @@
-//! Tells the sends of an actor that is ending from all others of the program. A node that drains still takes them.
+//! Tells the sends of an actor that is ending, and of a part that hands over, from all others of the program. A node that drains still takes them.
 
-use std::cell::Cell;
+use std::{cell::Cell, future::poll_fn, pin::pin};
 
 thread_local! {
     /// Whether the code that runs at the moment is that of an actor that is ending.
@@ -24,7 +24,17 @@ impl Drop for LastWords {
     }
 }
 
-/// Returns whether a message that is sent now comes from an actor that is ending.
+/// Marks the sends of a future.
+pub(crate) async fn as_last_words<T>(future: impl Future<Output = T>) -> T {
+    let mut future = pin!(future);
+    poll_fn(|task| {
+        let _last_words = LastWords::begin();
+        future.as_mut().poll(task)
+    })
+    .await
+}
+
+/// Returns whether a message that is sent now is marked.
 pub(crate) fn are_last_words() -> bool {
     IS_ENDING.get()
 }

@@ -4,6 +4,7 @@
 
 use std::{
     collections::VecDeque,
+    future::poll_fn,
     task::{Context, Poll},
 };
 
@@ -56,6 +57,12 @@ impl<A: Actor> MessageQueue<A> {
         self.taken + self.gathered.len() as u64
     }
 
+    /// Adds a message behind all that have come so far.
+    pub(super) fn push(&mut self, task: &mut Context<'_>, envelope: Envelope<A>) {
+        self.gather(task);
+        self.gathered.push_back(Gathered { envelope, is_echo: false });
+    }
+
     /// Gathers the messages, and notes that the actor may have sent the last `most` of the new ones to itself.
     pub(super) fn gather_echoes(&mut self, task: &mut Context<'_>, most: usize) {
         let known = self.gathered.len();
@@ -100,6 +107,17 @@ impl<A: Actor> LastingMailbox<A> {
                 Box::new(Occupation { resident, busy: None, before_drain: None, before_dismissal: None })
             }),
         }
+    }
+
+    /// Begins with the messages that another mailbox has left.
+    pub(crate) fn inherit(&mut self, messages: Vec<Envelope<A>>) {
+        self.queue.gathered.extend(messages.into_iter().map(|envelope| Gathered { envelope, is_echo: false }));
+    }
+
+    /// Closes the mailbox. Returns how many messages have been taken, and the others.
+    pub(crate) async fn into_rest(mut self) -> (u64, Vec<Envelope<A>>) {
+        poll_fn(|task| Poll::Ready(self.queue.gather(task))).await;
+        (self.queue.taken, self.queue.gathered.drain(..).map(|message| message.envelope).collect())
     }
 
     /// Returns whether the actor has been dismissed, and wakes the task when it is.

@@ -19,5 +19,6 @@ pub mod task;
 pub(crate) mod thread;
 pub(crate) mod thread_bound;
 pub mod time_limit;
+pub(crate) mod turn;
 pub mod watch;
 pub(crate) mod work;

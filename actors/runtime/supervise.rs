@@ -296,7 +296,7 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
             mailbox = match ActorInstance::new(&make, mailbox).await {
                 InstanceEnd::Panicked(mailbox) => mailbox,
                 InstanceEnd::Dismissed => return,
-                InstanceEnd::Stopped => break,
+                InstanceEnd::Stopped(_) => break,
             };
             let sent = self.instance().map_or(0, |instance| instance.sent);
             let taken = mailbox.queue.taken - before;

@@ -19,7 +19,6 @@ use crate::{
     request::{Origin, Sender, Source, stub},
     runtime::{
         errors::{crashed, stopping},
-        last_words::are_last_words,
         time_limit::TimeLimit,
         work::WorkToken,
     },
@@ -260,16 +259,14 @@ impl Caller {
     }
 
     /// Refuses work that no call under way has asked for, on a node that stops, or that drains and whose handlers have finished. One that
-    /// has ended refuses all work.
+    /// has ended refuses all work. Until then, it takes that of an actor that is ending, and of a part.
     pub(crate) fn refuse_new_work(&self) -> Result<(), CallError> {
         let stage = &self.wiring.stage;
-        if stage.refuses_sends() { self.refuse_new_offer().inspect_err(|_| stage.note_refused_send()) } else { Ok(()) }
-    }
-
-    /// Refuses a message to an actor as other new work, unless it comes from an actor that is ending.
-    pub(crate) fn refuse_new_message(&self) -> Result<(), CallError> {
-        let stage = &self.wiring.stage;
-        if stage.refuses_sends() && !stage.has_ended() && are_last_words() { Ok(()) } else { self.refuse_new_work() }
+        if stage.refuses_sends() && !stage.takes_last_words() {
+            self.refuse_new_offer().inspect_err(|_| stage.note_refused_send())
+        } else {
+            Ok(())
+        }
     }
 
     /// Refuses an offer that no call under way has asked for, from the moment at which the node refuses the calls of others.

@@ -4,6 +4,7 @@ pub(crate) mod addresses;
 pub(crate) mod caller;
 pub(crate) mod closing;
 pub(crate) mod group_changes;
+pub(crate) mod keys;
 pub(crate) mod messages;
 pub(crate) mod node_time;
 pub(crate) mod node_wiring;

@@ -14,7 +14,7 @@ use chinwag_protocol::{
     monitor::Endings,
     packed::Packed,
     peer,
-    value::Value,
+    value::{Text, Value},
 };
 use tokio::{
     sync::{mpsc, oneshot},
@@ -24,13 +24,14 @@ use uuid::Uuid;
 
 use super::{
     addresses::Addresses,
+    keys::Keys,
     messages::{Dispatch, Keep, Posted, SendCall},
     node_time::NodeTime,
     peers::{ClusterView, PeerTraffic},
     stage::Stage,
 };
 use crate::{
-    cluster::{hub::Hubs, monitors::Monitors, offers::Offers},
+    cluster::{hub::Hubs, monitors::Monitors, offers::Offers, providers::unlisted_name},
     delivery::Queues,
     limits::{budgets::Budgets, load::Fill},
     platform::transport::Transport,
@@ -60,6 +61,7 @@ pub(crate) struct NodeWiring {
     /// The topics and the shared values of the groups.
     pub hubs: Arc<Hubs>,
     pub monitors: Monitors,
+    pub keys: Keys,
     pub budgets: Arc<Budgets>,
     pub reports: Arc<Reports>,
     /// Messages that the program sends without waiting for their results.
@@ -137,6 +139,11 @@ impl NodeWiring {
             }
         }))?;
         Ok(outcome.await.map_err(|_| stopping(&"this call"))?.is_ok())
+    }
+
+    /// Returns a new name for an unnamed actor. A process with the seed of its predecessor draws other ones.
+    pub(crate) fn draw_name(&self) -> Text {
+        unlisted_name(&format!("{:016x}{:016x}", self.random.draw(), self.random.draw() ^ self.time.time_of_day()))
     }
 
     /// Whether the membership has a node in the cluster.

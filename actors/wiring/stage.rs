@@ -14,6 +14,7 @@ use crate::{
     request::Source,
     runtime::{
         errors::stopping,
+        last_words::are_last_words,
         owner::Owner,
         residents::Residents,
         watch,
@@ -38,6 +39,7 @@ pub(crate) struct Stage {
     /// Whether handlers still had work when a drain began to refuse the program's sends, and how many it has refused.
     is_cut_short: AtomicBool,
     refused_sends: AtomicU64,
+    has_had_last_words: AtomicBool,
 }
 
 impl Stage {
@@ -55,6 +57,7 @@ impl Stage {
             earlier_in_inbox: Work::default(),
             is_cut_short: false.into(),
             refused_sends: 0.into(),
+            has_had_last_words: false.into(),
         }
     }
 
@@ -93,6 +96,17 @@ impl Stage {
 
     pub(crate) fn refuses_sends(&self) -> bool {
         self.refuses_sends.load(Ordering::Acquire)
+    }
+
+    /// Returns whether the node takes a send although it refuses others, because it comes from an actor that is ending or from a part.
+    pub(crate) fn takes_last_words(&self) -> bool {
+        let takes = are_last_words() && !self.has_ended();
+        self.has_had_last_words.fetch_or(takes, Ordering::Relaxed);
+        takes
+    }
+
+    pub(crate) fn has_had_last_words(&self) -> bool {
+        self.has_had_last_words.load(Ordering::Relaxed)
     }
 
     pub(crate) fn note_cut_short(&self) {
@@ -136,7 +150,7 @@ impl Stage {
     pub(crate) fn check_admits(&self, source: Source, call: &Call) -> Result<(), CallError> {
         let is_new = || match source {
             Source::Server => !call.outlasts_calls(),
-            Source::Handle => !call.outlasts_calls() && self.refuses_sends(),
+            Source::Handle => !call.outlasts_calls() && self.refuses_sends() && !self.takes_last_words(),
             Source::Nested | Source::Inbox => false,
         };
         if self.refuses(is_new) { Err(stopping(call)) } else { Ok(()) }

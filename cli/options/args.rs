@@ -69,6 +69,9 @@ pub(crate) struct NodeArgs {
     /// At SIGTERM or a drain, first be not ready and serve on for this long, so that a load balancer can notice [default: 0s]
     #[arg(long, value_name = "TIME", value_parser = drain_delay)]
     pub(crate) drain_delay: Option<Duration>,
+    /// Let a drain take up to this long after its delay, for calls that need more time [default: 8.5s]
+    #[arg(long, value_name = "TIME", value_parser = drain_timeout)]
+    pub(crate) drain_timeout: Option<Duration>,
     /// Tag that the node has from the start, such as rack=b; the value is JSON or else text; may be repeated
     #[arg(long, value_name = "NAME=VALUE", value_parser = values::tags)]
     pub(crate) tag: Vec<List<(String, Value)>>,
@@ -194,6 +197,12 @@ fn memory(text: &str) -> Result<usize, String> {
 fn drain_delay(text: &str) -> Result<Duration, String> {
     let delay = values::duration(text, Some(Duration::from_secs(1)))?;
     (delay <= Duration::from_secs(600)).then_some(delay).ok_or_else(|| "expected at most 10 minutes".to_owned())
+}
+
+fn drain_timeout(text: &str) -> Result<Duration, String> {
+    let time = values::duration(text, Some(Duration::from_secs(1)))?;
+    let is_valid = (chinwag::Settings::default().drain_timeout..=Duration::from_secs(600)).contains(&time);
+    is_valid.then_some(time).ok_or_else(|| "expected 8.5s to 10 minutes".to_owned())
 }
 
 fn probe_interval(text: &str) -> Result<Duration, String> {

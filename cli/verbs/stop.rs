@@ -108,10 +108,11 @@ async fn has_ended(client: &Client) -> bool {
     }
 }
 
-/// Returns for how long the node serves on before it drains. If it does not say, the drain finds out why.
+/// Returns how much longer than by default the node may take for its drain. If it does not say, the drain finds out why.
 async fn delay(client: &Client) -> Duration {
     let asked =
         client.try_call(Call::new(Gid::local(), "status", "get", vec!["lifecycle".into()]), client.timeout).await;
-    let delay = asked.ok().and_then(|answer| answer.into_value().get("drainDelay")?.as_f64());
-    Duration::from_millis(delay.unwrap_or_default() as u64)
+    let lifecycle = asked.map(|answer| answer.into_value()).unwrap_or_default();
+    let time = |name| Duration::from_millis(lifecycle.get(name).and_then(Value::as_f64).unwrap_or_default() as u64);
+    time("drainDelay") + time("drainTimeout").saturating_sub(chinwag::Settings::default().drain_timeout)
 }

@@ -45,13 +45,15 @@ impl Call {
         self.is_protocol()
             || self.gid.is_local()
                 && self.service == "comm"
-                && matches!(&*self.method, "compare" | "down" | "drain" | "monitor")
+                && matches!(&*self.method, "compare" | "down" | "drain" | "keys" | "monitor")
     }
 
     /// Returns whether nodes make this call to move their own data. On a link, its time begins again whenever the link makes progress.
     pub(crate) fn is_transfer(&self) -> bool {
         self.is_protocol()
-            || self.gid.is_local() && self.service == "comm" && matches!(&*self.method, "compare" | "feed" | "post")
+            || self.gid.is_local()
+                && self.service == "comm"
+                && matches!(&*self.method, "compare" | "feed" | "keys" | "post")
     }
 
     /// Returns the limits on this call and its answer as a plain request, on a node that has these `limits`.
@@ -85,7 +87,7 @@ impl Call {
     /// ```
     pub fn needs(&self) -> Rights {
         match (self.service.as_str(), self.method.as_str()) {
-            ("keyring", _) | ("comm", "compare" | "down" | "drain" | "feed" | "merge" | "monitor")
+            ("keyring", _) | ("comm", "compare" | "down" | "drain" | "feed" | "keys" | "merge" | "monitor")
                 if self.gid.is_local() =>
             {
                 Rights::PROTOCOL

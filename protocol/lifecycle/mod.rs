@@ -31,7 +31,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::value::Text;
 
-/// How long a drain takes at most. With the farewell, the process then ends within the ten seconds after which container runtimes kill it.
+/// How long a drain takes at most by default. With the farewell, the process then ends within the ten seconds after which container runtimes kill it.
 pub const DRAIN_TIME: Duration = Duration::from_millis(8_500);
 
 /// The part of it for members that do not acknowledge the announcement. A call that arrives at its end still has its default deadline.
@@ -41,8 +41,8 @@ const ANNOUNCING: Duration = Duration::from_millis(2_500);
 #[doc(hidden)]
 pub const DELIVERY_TIME: Duration = Duration::from_millis(1_500);
 
-/// When a drain stops waiting for calls, so that the parts have a second for what these have written.
-const FINISHING: Duration = Duration::from_millis(7_500);
+/// The last part of a drain, in which it waits for no calls, so that the parts can hand over what these have written.
+const HANDING_OVER: Duration = Duration::from_secs(1);
 
 /// How long the parts may take to hand over when the node leaves. With the farewell, this fits into the default deadline of a call.
 pub const LEAVE_TIME: Duration = Duration::from_secs(3);
@@ -192,6 +192,7 @@ pub struct Lifecycle {
     /// When the time of a drain or a stop began.
     told: Option<Duration>,
     delay: Duration,
+    drain_time: Duration,
 }
 
 impl Lifecycle {
@@ -208,6 +209,7 @@ impl Lifecycle {
             is_outside: false,
             told: None,
             delay: Duration::ZERO,
+            drain_time: DRAIN_TIME,
         }
     }
 
@@ -215,6 +217,17 @@ impl Lifecycle {
     #[must_use]
     pub fn with_delay(self, delay: Duration) -> Lifecycle {
         Lifecycle { delay, ..self }
+    }
+
+    /// Gives a drain more than [`DRAIN_TIME`]. Calls and handlers get the additional time.
+    #[must_use]
+    pub fn with_drain_time(self, time: Duration) -> Lifecycle {
+        Lifecycle { drain_time: time.max(DRAIN_TIME), ..self }
+    }
+
+    /// Returns whether the node drains and its delay has passed, or it stops, or has ended.
+    pub fn has_begun_to_end(&self) -> bool {
+        matches!(self.phase, Phase::Draining | Phase::Ended) && !self.running.contains_key(&Task::Delay)
     }
 
     /// Returns the phase.
@@ -258,9 +271,9 @@ impl Lifecycle {
             }
     }
 
-    /// Returns how much of [`DRAIN_TIME`] is left for work that outlasts the farewell.
+    /// Returns how much of the time of a drain is left for work that outlasts the farewell.
     pub fn time_left(&self, now: Duration) -> Duration {
-        (self.told.unwrap_or(now) + DRAIN_TIME).saturating_sub(now)
+        (self.told.unwrap_or(now) + self.drain_time).saturating_sub(now)
     }
 
     /// Iterates over the names of the parts that keep the node in its phase, each with what it waits for.
@@ -309,11 +322,11 @@ impl Lifecycle {
                 self.run_parts(Task::HandOverLast, &mut out);
             }
             (CatchingUp | Ready, Input::Drain) if !self.delay.is_zero() => {
-                self.depart(Draining, now + self.delay, DRAIN_TIME, &mut out);
+                self.depart(Draining, now + self.delay, self.drain_time, &mut out);
                 self.run(Task::Delay, &mut out);
             }
             (Starting | CatchingUp | Ready | Left, Input::Drain) => {
-                self.depart(Draining, now, DRAIN_TIME, &mut out);
+                self.depart(Draining, now, self.drain_time, &mut out);
                 self.begin_drain(&mut out);
             }
             (phase, Input::Stop) if phase != Draining || self.is_serving() => {
@@ -414,7 +427,7 @@ impl Lifecycle {
         Some(ends.min(match task {
             Task::Delay => began,
             Task::Announce => began + ANNOUNCING,
-            Task::FinishCalls | Task::HandOver(_) => began + FINISHING,
+            Task::FinishCalls | Task::HandOver(_) => began + self.drain_time - HANDING_OVER,
             _ => ends,
         }))
     }

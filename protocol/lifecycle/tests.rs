@@ -106,7 +106,7 @@ fn a_drain_whose_tasks_never_end_keeps_its_budget_and_reports_each() {
         node.wait();
         times.push(node.now);
     }
-    assert_eq!((times, node.running.len()), (vec![ANNOUNCING, FINISHING, DRAIN_TIME], 0));
+    assert_eq!((times, node.running.len()), (vec![ANNOUNCING, DRAIN_TIME - HANDING_OVER, DRAIN_TIME], 0));
     assert_eq!(node.machine.time_left(node.now), ms(0));
     assert_eq!(node.machine.kept().keys().collect::<Vec<_>>(), ["a", "announcement", "b", "calls"]);
     assert_eq!(node.machine.kept()["announcement"], "still waited for a silent member");

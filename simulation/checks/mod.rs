@@ -19,6 +19,7 @@ mod load;
 mod losses;
 mod messages;
 mod reports;
+mod rooms;
 mod rumors;
 mod sessions;
 mod sharing;
@@ -435,6 +436,30 @@ pub(super) const CLIENTS: &[Check] = &[
         applies: |scenario| scenario.has_client(|what| what == Operation::Mingle),
         is_final: true,
         find: crowds::false_alarms,
+    },
+    Check {
+        name: "a key has one instance",
+        applies: |scenario| scenario.has_client(|what| what == Operation::Chat),
+        is_final: true,
+        find: rooms::overlaps,
+    },
+    Check {
+        name: "a key runs each line once, and in order",
+        applies: |scenario| scenario.has_client(|what| what == Operation::Chat),
+        is_final: true,
+        find: rooms::disordered_lines,
+    },
+    Check {
+        name: "each line for a key has run, or was reported",
+        applies: |scenario| scenario.has_client(|what| what == Operation::Chat),
+        is_final: false,
+        find: rooms::unreported_losses,
+    },
+    Check {
+        name: "drains lose no line for a key",
+        applies: |scenario| scenario.has_client(|what| what == Operation::Chat),
+        is_final: false,
+        find: rooms::losses_in_drains,
     },
 ];
 

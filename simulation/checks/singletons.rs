@@ -19,9 +19,12 @@ use crate::{
     },
 };
 
-/// Returns the instances. One that was killed has ended with its process.
 fn tenures(net: &Net) -> Vec<Tenure> {
-    let mut tenures = net.state::<Tenures>().lock().clone();
+    with_ends(net, net.state::<Tenures>().lock().clone())
+}
+
+/// Completes the records of instances. One that was killed has ended with its process.
+pub(super) fn with_ends(net: &Net, mut tenures: Vec<Tenure>) -> Vec<Tenure> {
     for tenure in &mut tenures {
         tenure.to = tenure.to.min(net.timeline().lives[&tenure.process].ended);
     }
@@ -30,7 +33,10 @@ fn tenures(net: &Net) -> Vec<Tenure> {
 
 /// Two instances run only while their hosts may not hear of each other, and until they have had time to meet again.
 pub(super) fn overlaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
-    let tenures = tenures(net);
+    Box::pin(ready(find_overlap(net, history, &tenures(net))))
+}
+
+pub(super) fn find_overlap(net: &Net, history: &History, tenures: &[Tenure]) -> Option<String> {
     let timeline = net.timeline();
     for (index, later) in tenures.iter().enumerate() {
         for earlier in tenures[..index].iter().filter(|earlier| earlier.to > later.from) {
@@ -39,29 +45,36 @@ pub(super) fn overlaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a
             let is_exempt = history.exempts(Exemption::OverlapWhileForming, end <= met)
                 || history.exempts(Exemption::OverlapDuringFault, end <= apart_until(net, history, earlier, later));
             if !is_exempt {
-                return Box::pin(ready(Some(format!("{later:?} began beside {earlier:?}"))));
+                return Some(format!("{later:?} began beside {earlier:?}"));
             }
         }
     }
-    Box::pin(ready(None))
+    None
+}
+
+/// Returns whether a fault can keep two running nodes from hearing of each other.
+pub(super) fn separates(span: &Span) -> bool {
+    match span.fault {
+        Fault::Drain(_) | Fault::Down(_) | Fault::Reset(_) => false,
+        // a short delay costs no verdict, and a candidate waits for the answers to its claim
+        Fault::Lag(..) | Fault::Pause(_) => span.to - span.from >= STEADY,
+        Fault::Partition | Fault::Loss(_) | Fault::Cut(..) | Fault::Left(_) | Fault::Clock(_) | Fault::NoSeed => true,
+    }
 }
 
 /// Returns until when faults can have kept the hosts of two instances from hearing of each other, without a break since the later began.
 fn apart_until(net: &Net, history: &History, earlier: &Tenure, later: &Tenure) -> Duration {
     let hosts = [earlier.process.0, later.process.0];
     let timeline = net.timeline();
-    let separates = |span: &&Span| match span.fault {
-        Fault::Drain(_) | Fault::Down(_) | Fault::Reset(_) => false,
-        // a short delay costs no verdict, and a candidate waits for the answers to its claim
-        Fault::Lag(..) | Fault::Pause(_) => span.to - span.from >= STEADY,
-        Fault::Partition | Fault::Loss(_) | Fault::Cut(..) | Fault::Left(_) | Fault::Clock(_) | Fault::NoSeed => true,
-    };
     let meeting = SPREAD + history.trips();
     let mut until = Duration::ZERO;
     let mut at = later.from;
     while at < Duration::MAX
-        && let Some(over) =
-            timeline.faults_among(&hosts, at.saturating_sub(meeting), at).filter(separates).map(Span::over).max()
+        && let Some(over) = timeline
+            .faults_among(&hosts, at.saturating_sub(meeting), at)
+            .filter(|span| separates(span))
+            .map(Span::over)
+            .max()
         && over.saturating_add(meeting) > until
     {
         until = over.saturating_add(meeting);

@@ -165,6 +165,19 @@ pub(super) fn crowds(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     }
 }
 
+/// Clients talk in rooms through some events of the day.
+pub(super) fn rooms(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
+    scenario.bandwidth = scenario.bandwidth.map(|_| 100 * MEGABIT);
+    let is_fault = |event: &&ScenarioEvent| !matches!(event.what, Action::Client { .. } | Action::Check {});
+    let times = Vec::from_iter(scenario.events.iter().filter(is_fault).map(|event| event.at));
+    for _ in 0..rng.random_range(1..=3) {
+        let Some(at) = times.choose(rng).map(|at| at.saturating_sub(rng.random_range(0..3_000))) else { return };
+        let what =
+            Action::Client { node: rng.random_range(0..scenario.nodes), what: Operation::Chat, every: 1, lasts: 0 };
+        scenario.events.push(ScenarioEvent { at, what });
+    }
+}
+
 /// Threads stall around other events, for less and for more than the time after which the node's thread stands in for them.
 pub(super) fn threads(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     let has_actors = |event: &ScenarioEvent| matches!(event.what, Action::Client { .. } | Action::Work { .. });

@@ -130,6 +130,8 @@ pub enum Kind {
     Crowds,
     /// The actors of the clients run on [pretended threads](crate::Net::on_thread), which lag and stall.
     Threads,
+    /// Clients talk to actors for each key, which idle, stop and move while the faults of a day happen.
+    Rooms,
 }
 
 /// Every kind up to [`Kind::Secrets`].
@@ -193,6 +195,7 @@ impl Kind {
         Kind::Sessions,
         Kind::Crowds,
         Kind::Threads,
+        Kind::Rooms,
     ];
 
     fn recipe(self) -> Recipe {
@@ -248,6 +251,7 @@ impl Kind {
             Kind::Deaths => named("deaths").one_in(1, drawing::deaths).only_if(has_seeds).testing_chinwag(),
             Kind::Sessions => named("sessions").one_in(4, drawing::sessions).only_if(has_seeds).testing_chinwag(),
             Kind::Crowds => named("crowds").one_in(4, drawing::crowds).only_if(has_seeds).testing_chinwag(),
+            Kind::Rooms => named("rooms").one_in(4, drawing::rooms).only_if(has_seeds).testing_chinwag(),
             Kind::Threads => named("threads").one_in(3, drawing::threads).testing_chinwag(),
         }
     }

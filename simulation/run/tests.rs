@@ -15,6 +15,7 @@ use crate::{
         chains::Chains,
         clients::{Entry, Seen},
         crowds::Crowds,
+        rooms::Rooms,
         sessions::RefusedGoodbyes,
         singletons::{Tenure, Tenures},
     },
@@ -344,6 +345,22 @@ spoiled! {
     };
     a_false_alarm_is_found: "no monitor says that a running session has stopped", clients(&["mingle"]), async |net, _| {
         net.state::<Crowds>().monitors.borrow_mut().insert((9_999, 0), ((0, 0), Some(Down::Stopped)));
+    };
+    a_second_instance_of_a_key_is_found: "a key has one instance", clients(&["chat"]), async |net, _| {
+        let rooms = net.state::<Rooms>();
+        let mut records = rooms.lock();
+        let tenures = records.tenures.values_mut().next().unwrap();
+        let late = Tenure { from: net.now() - SECOND, to: Duration::MAX, ..tenures[0] };
+        tenures.extend([late, late]);
+    };
+    a_swap_in_a_room_is_found: "a key runs each line once, and in order", clients(&["chat"]), async |net, _| {
+        net.state::<Rooms>().lock().handled.values_mut().find(|numbers| numbers.len() > 1).unwrap().swap(0, 1);
+    };
+    a_line_that_a_room_lacks_is_found: "each line for a key has run, or was reported", clients(&["chat"]), async |net, _| {
+        net.state::<Rooms>().lock().accepted.values_mut().next().unwrap().insert(100_000);
+    };
+    a_line_that_is_lost_without_a_fault_is_found: "drains lose no line for a key", clients(&["chat"]), async |net, _| {
+        net.state::<Rooms>().lock().accepted.values_mut().next_back().unwrap().insert(100_000);
     };
     a_fault_of_another_node_excuses_no_call: "no call fails because a node drains", clients(&["any"]), async |net, history| {
         net.crash(2);

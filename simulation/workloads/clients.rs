@@ -15,7 +15,7 @@ use tokio::{task::JoinHandle, time::timeout};
 use super::{
     crowds,
     handlers::{Handler, Work},
-    sessions,
+    rooms, sessions,
     sharing::{self, Ledger, Share},
     singletons, streams,
 };
@@ -97,6 +97,8 @@ pub enum Operation {
     Provoke,
     /// It sends to unnamed actors on the next node that are fast, slow or hung by turns, in every way and size, and monitors them.
     Mingle,
+    /// It says numbered lines in rooms that have an actor for each key, in every way and size, and stops some of them.
+    Chat,
 }
 
 impl Operation {
@@ -341,6 +343,7 @@ async fn operate(net: Net, ledger: Rc<RefCell<Ledger>>, entry: Entry) -> Result<
         Operation::Converse => sessions::converse(&net, entry.process.0, message).await?,
         Operation::Broadcast => sessions::broadcast(&net, entry.process.0, &message).await?,
         Operation::Provoke => sessions::provoke(&net, entry.process.0, &message).await?,
+        Operation::Chat => rooms::chat(&net, entry.process, entry.number).await,
         Operation::Mingle => crowds::mingle(&net, entry.process, entry.number).await?,
         Operation::Poll | Operation::Census => {
             return group.comm().send((message,), &Remote::new(service, method)).await.map(Seen::Replies);

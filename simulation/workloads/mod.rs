@@ -5,6 +5,7 @@ pub(crate) mod clients;
 pub(crate) mod crowds;
 pub(crate) mod handlers;
 pub(crate) mod lies;
+pub(crate) mod rooms;
 pub(crate) mod sessions;
 pub(crate) mod sharing;
 pub(crate) mod singletons;

@@ -9,6 +9,7 @@ use std::{
 use actix_web::{
     HttpMessage as _, HttpRequest, HttpResponse,
     dev::{ServiceFactory, ServiceRequest, ServiceResponse, fn_service},
+    guard::{Guard, fn_guard},
     http::{Method, StatusCode},
 };
 use chinwag_protocol::{
@@ -60,9 +61,22 @@ pub(crate) fn service(
     served: Served,
     guest: Guest,
 ) -> impl ServiceFactory<ServiceRequest, Config = (), Response = ServiceResponse, Error = actix_web::Error, InitError = ()>
++ Clone
 + 'static {
     let hosted = Rc::new(Hosted { served, guest, replaced: OnceCell::new(), collides: Cell::new(false) });
     fn_service(move |request| serve(request, hosted.clone()))
+}
+
+/// Matches the requests that members and tools make of the node's own services. A default service of the application would hide these.
+pub(crate) fn of_members(state: Arc<ServerState>) -> impl Guard {
+    const SERVICES: [&str; 6] = ["comm", "gossip", "groups", "membership", "routes", "status"];
+    fn_guard(move |request| {
+        let head = request.head();
+        let service = head.uri.path().split('/').nth(2).unwrap_or_default();
+        let is_call = matches!(head.method, Method::POST | Method::PUT) && SERVICES.contains(&service);
+        let is_last = request.app_data::<LastMounted>().is_some_and(|last| Arc::ptr_eq(&last.1, &state));
+        is_last && (is_call || head.uri.path() == CALLS)
+    })
 }
 
 /// Answers one request. The application's middleware may read the request afterwards, so it is not cleared.

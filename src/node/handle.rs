@@ -277,6 +277,21 @@ impl Node {
         self.handle.start_actor(actor)
     }
 
+    /// Returns the two ends of a new monitor with two ends. See [`NodeHandle::tie`].
+    pub fn tie(&self) -> (crate::Tie, crate::TieEnd) {
+        self.handle.tie()
+    }
+
+    /// Tells an actor when this node drains, and makes the drain wait for it. See [`NodeHandle::on_drain`].
+    pub fn on_drain(&self, actor: impl Into<actix::Recipient<crate::Draining>>) {
+        self.handle.on_drain(actor);
+    }
+
+    /// Does the same for a plain task. See [`NodeHandle::drain_notice`].
+    pub fn drain_notice(&self) -> crate::DrainNotice {
+        self.handle.drain_notice()
+    }
+
     /// The address of an actor that a node offers under this name. See [`NodeHandle::recipient`].
     ///
     /// ```

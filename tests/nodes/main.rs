@@ -8,6 +8,7 @@ mod connections;
 mod contracts;
 mod habits;
 mod hostile_members;
+mod keys;
 mod links;
 mod membership;
 mod messages;

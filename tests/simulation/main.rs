@@ -35,6 +35,7 @@ mod gossip;
 mod incidents;
 mod jobs;
 mod joining;
+mod keys;
 mod lifecycle;
 mod limits;
 mod mailboxes;

@@ -107,7 +107,7 @@ impl Inbox {
         let mut verdict = Verdict::default();
         let mut sorted = SortedPost::default();
         for (part, name, indices) in post.parts() {
-            match wiring.offers.find(name).filter(|offered| is_unlisted(name) && offered.is_connected()) {
+            match wiring.offers.find(name).filter(|offered| is_unlisted(name) && offered.takes_messages()) {
                 Some(offered) => {
                     if offered.inlet.unattended_bytes() > most_bytes {
                         verdict.behind.push(part);

@@ -42,6 +42,16 @@ pub(crate) struct Outgoing {
     /// Gets the outcome, if there is one message and its sender waits for it. A sender that gives up takes the message back.
     pub outcome: Option<oneshot::Sender<Result<(), CallError>>>,
     pub permit: Permit,
+    /// Set if they are for a key.
+    pub place: Option<Place>,
+}
+
+/// What the line of a key needs to know of letters that come back to it.
+#[derive(Clone, Copy)]
+pub(crate) struct Place {
+    /// The number of the first one among the messages of the line.
+    pub number: u64,
+    pub may_start: bool,
 }
 
 impl Outgoing {

@@ -28,6 +28,10 @@ impl Key {
         Key { port: self.port, place: self.place.clone(), actor: Text::default() }
     }
 
+    pub(super) fn is_of_node(&self) -> bool {
+        self.port.is_some()
+    }
+
     pub(super) fn has_node_of(&self, other: &Key) -> bool {
         self.port == other.port && self.place == other.place
     }

@@ -19,9 +19,9 @@ mod table;
 mod target;
 
 pub(crate) use self::{
-    items::{Batch, Draft, Follower, Item, LETTER_BYTES, Outgoing, Queued, Stream, bytes_of, runs_of},
+    items::{Batch, Draft, Follower, Item, LETTER_BYTES, Outgoing, Place, Queued, Stream, bytes_of, runs_of},
     key::Key,
-    outbox::{OF_NODE, Outbox},
+    outbox::{Appended, OF_NODE, Outbox},
     queue::{CallBounds, Pacing, Queue},
     shared::{SharedBatch, SharedQueue},
     sharing::{PartSize, SharedTurn, can_follow},

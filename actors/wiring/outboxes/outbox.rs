@@ -1,6 +1,6 @@
 //! [`Outbox`]: the queues of the messages to one actor.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use chinwag_protocol::value::Text;
 use tokio::sync::oneshot;
@@ -22,6 +22,8 @@ pub(crate) struct Outbox {
     pub is_of_unnamed: bool,
     bounds: CallBounds,
     pub closing: Closing,
+    /// Set if the actor is the instance of a key. It names the line that takes back what the instance refuses.
+    pub line: OnceLock<Box<Text>>,
 }
 
 /// A message has been added to those that wait.
@@ -38,6 +40,7 @@ impl Outbox {
             queues: Mutex::default(),
             bounds,
             closing: Closing::default(),
+            line: OnceLock::new(),
         }
     }
 
@@ -99,7 +102,12 @@ impl Outbox {
         })
     }
 
-    pub(super) fn is_idle(&self) -> bool {
+    /// Returns what ends as the one-way messages arrive that wait now, or never will.
+    pub(crate) fn arrivals(&self) -> Vec<oneshot::Receiver<()>> {
+        self.lock().iter_mut().filter_map(Queue::watch).collect()
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
         self.lock().iter().all(Queue::is_idle)
     }
 }

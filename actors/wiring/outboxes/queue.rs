@@ -82,7 +82,7 @@ pub(super) struct Sharing {
 }
 
 impl Queue {
-    pub(super) fn new(bounds: CallBounds) -> Queue {
+    pub(crate) fn new(bounds: CallBounds) -> Queue {
         Queue {
             carrier: Default::default(),
             items: Default::default(),
@@ -143,7 +143,8 @@ impl Queue {
     /// Adds a message to the last item, if that is like it and gets the room for it. Returns whether it has.
     pub(crate) fn append(&mut self, draft: &Draft<'_>) -> bool {
         let Some(Item::Letter(last)) = self.items.back_mut() else { return false };
-        let is_like = last.outcome.is_none() && last.context == draft.context && last.options == draft.options;
+        let is_plain = last.outcome.is_none() && last.place.is_none_or(|place| place.may_start);
+        let is_like = is_plain && last.context == draft.context && last.options == draft.options;
         let bytes = LETTER_BYTES + draft.message.len();
         let is_taken = is_like && last.letters.takes(draft.method, &draft.message) && last.permit.take_more(bytes);
         if is_taken {
@@ -258,18 +259,36 @@ impl Queue {
             self.put_call_back(&follower);
         }
         for outgoing in letters.into_iter().rev() {
-            self.letters += outgoing.letters.count();
-            self.bytes += outgoing.bytes();
-            self.items.push_front(Item::Letter(outgoing));
+            self.push_front(Item::Letter(outgoing));
         }
+    }
+
+    /// Puts an item back at the front. It was accepted once, so it may exceed the bounds.
+    pub(crate) fn push_front(&mut self, mut item: Item) {
+        match &mut item {
+            Item::Letter(outgoing) => {
+                self.letters += outgoing.letters.count();
+                self.bytes += outgoing.bytes();
+            }
+            Item::Call(call) => call.waiting = Some(self.waiting().charge(call.typed.call.context.client(), 1)),
+            Item::Watcher(_) => {}
+        }
+        self.items.push_front(item);
+    }
+
+    /// Takes the first item if something holds of it.
+    pub(crate) fn pop_if(&mut self, holds: impl FnOnce(&Item) -> bool) -> Option<Item> {
+        if !holds(self.items.front()?) {
+            return None;
+        }
+        self.pop_letter().map(Item::Letter).or_else(|| self.items.pop_front())
     }
 
     /// Puts a follower back at the front, unless it has ended.
     pub(crate) fn put_call_back(&mut self, follower: &Follower) {
         let Some(mut call) = follower.call.lock().unwrap_or_else(PoisonError::into_inner).take() else { return };
         call.replier.permit = None;
-        call.waiting = Some(self.waiting().charge(call.typed.call.context.client(), 1));
-        self.items.push_front(Item::Call(Box::new(call)));
+        self.push_front(Item::Call(Box::new(call)));
     }
 
     /// Leaves the queue to the node's thread, because its own thread has ended with its requests.

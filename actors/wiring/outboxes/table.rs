@@ -129,11 +129,14 @@ impl Outboxes {
 
     /// Returns what ends as the one-way messages arrive that wait for the actors of a node.
     pub(crate) fn arrivals_at(&self, node: &NodeAddr) -> Vec<oneshot::Receiver<()>> {
-        let mut arrivals = Vec::new();
-        for (_, outbox) in self.of_node(node) {
-            arrivals.extend(outbox.lock().iter_mut().filter_map(Queue::watch));
-        }
-        arrivals
+        self.of_node(node).iter().flat_map(|(_, outbox)| outbox.arrivals()).collect()
+    }
+
+    /// Returns the same for the actors of all nodes.
+    pub(crate) fn arrivals(&self) -> Vec<oneshot::Receiver<()>> {
+        let boxes = self.lock();
+        let of_actors = boxes.0.iter().filter(|(key, _)| key.is_of_node() && !key.actor.starts_with("comm/"));
+        of_actors.flat_map(|(_, outbox)| outbox.arrivals()).collect()
     }
 
     /// Returns the outboxes for the actors of a node, each with the actor's name.

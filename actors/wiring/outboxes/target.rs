@@ -7,7 +7,7 @@ use std::{
 
 use chinwag_protocol::{
     call::{CallError, Client},
-    identity::{AddrError, NodeAddr},
+    identity::{AddrError, Gid, NodeAddr},
     link::Lane,
     value::Text,
 };
@@ -40,6 +40,11 @@ impl Target {
             outbox: OnceLock::new(),
             client: OnceLock::new(),
         }
+    }
+
+    /// Creates the target of a key's address. Its `node` is only a hint, and no part of its identity.
+    pub(crate) fn of_key(node: NodeAddr, gid: &Gid, service: Text) -> Target {
+        Target { key: Key::of_group(gid, service.clone()), is_own: false.into(), ..Target::new(node, service) }
     }
 
     /// Creates the target for `actor` on `node`, unless `node` is not a valid address.

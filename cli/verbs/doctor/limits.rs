@@ -70,6 +70,7 @@ fn remedy(limit: &str) -> &'static str {
         "postedBytes" => "Its actors send faster than their receivers take. Await `tell` in place of `do_send`.",
         "gossip.unroutedBytes" => "Rumors wait for a service that the node lacks. Its log names the service.",
         "gossip.performing" => "Its handlers of rumors are slow. Make them faster, or raise --max-gossip.",
+        _ if limit.starts_with("keys.") => "Add hosts of that name, set `idle_after`, or raise `max_instances`.",
         _ if limit.starts_with("entities.") => {
             "Add hosts of that kind, or look for a slow store, handler or subscriber."
         }

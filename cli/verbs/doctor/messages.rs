@@ -49,6 +49,8 @@ pub(super) fn examine(members: &[(String, Metrics)], findings: &mut Findings) {
                 "Repair the store or the handler; the host retries by itself. `chinwag entities show GROUP KIND KEY` lists the messages \
                      that an entity has yet to deliver, and `chinwag entities drop GROUP KIND KEY ID` gives one up. \
                      `chinwag entities delete GROUP KIND KEY` deletes a state that cannot be read."
+            } else if part.starts_with("keys.") {
+                "Start or reconnect that member, or more members of the group. The host then goes on by itself."
             } else if part == "a transfer" {
                 "Give all nodes the same --max-message and --max-values. The transfer then goes on by itself."
             } else if part == "singleton actors" {

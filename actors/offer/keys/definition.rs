@@ -1,0 +1,327 @@
+//! [`PerKey`]: describes an actor of which a group has one instance for each key.
+
+use std::{fmt, future::ready, sync::Arc, time::Duration};
+
+use actix::{Actor, Context};
+use chinwag_protocol::{
+    call::{CallError, ErrorKind},
+    identity::Gid,
+    keys::{Config, fact_key},
+    packed::Packed,
+    value::Text,
+};
+use futures_util::FutureExt as _;
+use serde::{Serialize, de::DeserializeOwned};
+
+use super::{
+    host::{Plan, keep_hosting},
+    instance::{KeyInstance, Recipe},
+    status::{Hostings, resume},
+    threads::Threads,
+};
+use crate::{
+    handle::{Group, NodeHandle},
+    offer::{
+        definition::{AnyOffer, Offer},
+        receiver::{Accepts, Named, RemoteMessage},
+        singleton::Term,
+        whole_actor::RemoteActor,
+    },
+    runtime::task::spawn,
+    service::Scope,
+};
+
+/// The default of [`PerKey::max_instances`]. A guess: it leaves a node room for as many sessions as one process usually has.
+const MAX_INSTANCES: usize = 100_000;
+
+/// The longest time that an instance may be idle. A longer one could overflow the clock.
+const MAX_IDLE_TIME: Duration = Duration::from_secs(365 * 24 * 3_600);
+
+/// An actor of which a group has one instance for each key. Returned by [`Group::per_key`].
+#[must_use = "a node hosts keys only after `start`"]
+pub struct PerKey<A: Actor<Context = Context<A>>> {
+    group: Group,
+    name: Text,
+    /// Only its methods are used.
+    offer: Offer<KeyInstance<A>>,
+    recipe: Recipe<A>,
+    min_members: usize,
+    max_instances: usize,
+    threads: usize,
+}
+
+impl<A: Actor<Context = Context<A>>> fmt::Debug for PerKey<A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "PerKey({:?})", self.offer)
+    }
+}
+
+impl Group {
+    /// An actor of which the group has one instance for each key, on one of the members that call [`start`](PerKey::start). `make` creates
+    /// the actor of a key in a [`Term`].
+    ///
+    /// A key starts with its first message, and stays on its host when others join. Joins, drains, idle stops and the actor's own stop lose,
+    /// repeat and reorder no message. A crash loses the states and the mailboxes of its host, which
+    /// [monitors](crate::offer::RemoteAddr::monitor) report.
+    ///
+    /// An actor that stops itself or panics loses its state. The rest of its mailbox goes to a new instance on the same host.
+    ///
+    /// # During a partition, each side can run an instance
+    ///
+    /// When the partition heals, the instance with the higher term stays, and nothing is merged. See [`PerKey::min_members`].
+    ///
+    /// ```
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use actix::{Actor, Context, Handler, Message};
+    /// use serde::{Deserialize, Serialize};
+    ///
+    /// #[derive(Message, Serialize, Deserialize)]
+    /// #[rtype(result = "u32")]
+    /// struct Visit;
+    ///
+    /// struct Page(u32);
+    /// chinwag::takes!(Page: Visit = "visit");
+    /// impl Actor for Page { type Context = Context<Page>; }
+    /// impl Handler<Visit> for Page {
+    ///     type Result = u32;
+    ///     fn handle(&mut self, _: Visit, _: &mut Context<Page>) -> u32 {
+    ///         self.0 += 1;
+    ///         self.0
+    ///     }
+    /// }
+    /// # chinwag_actors::example::run(async |node, site| {
+    ///
+    /// site.per_key("pages", |_key, _term| Page(0)).takes_all().start().await?;
+    /// let pages = site.addr::<Page>("pages");
+    /// assert_eq!(pages.key("home").send(Visit).await?, 1);
+    /// assert_eq!(pages.key("home").send(Visit).await?, 2);
+    /// assert_eq!(pages.key("about").send(Visit).await?, 1);
+    /// # Ok(()) });
+    /// ```
+    pub fn per_key<A: Actor<Context = Context<A>>>(
+        &self,
+        name: impl Into<Text>,
+        make: impl Fn(String, Term) -> A + Send + Sync + 'static,
+    ) -> PerKey<A> {
+        self.per_key_async(name, move |key, term| ready(Ok::<A, String>(make(key, term))))
+    }
+
+    /// The same as [`per_key`](Group::per_key), with a constructor that can wait and fail.
+    ///
+    /// Messages wait for the constructor. If it fails, they fail as not performed, with [`ErrorKind::NoOffer`] and the text of its error. A
+    /// later message tries again, half a second after the failure at the earliest.
+    pub fn per_key_async<A, E, F>(
+        &self,
+        name: impl Into<Text>,
+        make: impl Fn(String, Term) -> F + Send + Sync + 'static,
+    ) -> PerKey<A>
+    where
+        A: Actor<Context = Context<A>>,
+        E: fmt::Display + 'static,
+        F: Future<Output = Result<A, E>> + 'static,
+    {
+        let name = name.into();
+        let construct = Box::new(move |key, term| make(key, term).map(as_text).boxed_local());
+        PerKey {
+            group: self.clone(),
+            offer: Offer::new(name.clone(), KeyInstance::new(Arc::default()).0),
+            name,
+            recipe: Recipe { construct, moving: None, before_stop: None, idle_after: None },
+            min_members: 1,
+            max_instances: MAX_INSTANCES,
+            threads: 0,
+        }
+    }
+
+    /// Does what [`report_term`](Group::report_term) does, for the instance of a key on this node. One with a lower term finishes its
+    /// mailbox and stops, and the next one that this node starts has a higher term than the reported one.
+    ///
+    /// # Errors
+    /// [`ErrorKind::NoOffer`] if this node does not host the name.
+    pub fn report_term_of(&self, name: &str, key: &str, higher: Term) -> Result<(), CallError> {
+        let gid = self.gid()?;
+        let hosting = Hostings::of(self.caller().wiring()).find(&fact_key(gid, name));
+        let not_hosted =
+            || CallError::new(ErrorKind::NoOffer, format!("this node does not host the keys of {name} in {gid}"));
+        hosting.ok_or_else(not_hosted)?.report_term(key.into(), higher);
+        Ok(())
+    }
+}
+
+fn as_text<T, E: fmt::Display>(result: Result<T, E>) -> Result<T, String> {
+    result.map_err(|why| why.to_string())
+}
+
+impl<A: Actor<Context = Context<A>>> PerKey<A> {
+    /// Adds a type of message, which the members can send to a key by this name.
+    pub fn handles<M: RemoteMessage>(mut self, method: impl Into<Text>) -> PerKey<A>
+    where
+        KeyInstance<A>: Accepts<M>,
+    {
+        self.offer = self.offer.handles::<M>(method);
+        self
+    }
+
+    /// Adds a type of message that states its own name. See [`Named`].
+    pub fn takes<M: Named>(self) -> PerKey<A>
+    where
+        KeyInstance<A>: Accepts<M>,
+    {
+        self.handles::<M>(M::NAME)
+    }
+
+    /// Adds all messages that [`takes!`](crate::takes) lists for the actor.
+    pub fn takes_all(mut self) -> PerKey<A>
+    where
+        A: RemoteActor<KeyInstance<A>>,
+    {
+        self.offer = self.offer.takes_all();
+        self
+    }
+
+    /// Stops an instance that has had no message for this long. Its state ends, and the next message starts another one. Its timers do not
+    /// count as messages. A pending answer or a [`Tie`](crate::offer::Tie) keeps it running. Default: it runs until it stops itself.
+    pub fn idle_after(mut self, time: Duration) -> PerKey<A> {
+        self.recipe.idle_after = Some(time.clamp(Duration::from_millis(1), MAX_IDLE_TIME));
+        self
+    }
+
+    /// Lets the state of an instance move to another host, when its own host drains or the key returns to its owner.
+    ///
+    /// `save` runs after the instance's last message, and just before its `stopped`. `restore` then constructs the next instance, before
+    /// its `started`. Either can leave a note in the actor that tells these two of the move. Timers and other futures of the context end.
+    ///
+    /// Addresses in the state work on the next host. A state may have 512 KiB. In a drain, one that is larger or cannot be read is lost, and
+    /// is reported with its key.
+    ///
+    /// Keys whose states move also return to their owners, once the hosts have stayed the same for 30 s. If that fails, the key goes on where
+    /// it was.
+    ///
+    /// ```
+    /// # use chinwag_actors::example::*;
+    /// # run(async |node, shop| {
+    /// let shelves = shop.per_key("shelves", |_key, _term| Inventory(0)).handles::<Total>("total");
+    /// shelves.moves_state(|shelf| shelf.0, |_key, _term, count| Inventory(count)).start().await?;
+    /// # Ok(()) });
+    /// ```
+    pub fn moves_state<S: Serialize + DeserializeOwned>(
+        self,
+        save: impl Fn(&mut A) -> S + Send + Sync + 'static,
+        restore: impl Fn(String, Term, S) -> A + Send + Sync + 'static,
+    ) -> PerKey<A> {
+        self.moves_state_async(save, move |key, term, state| ready(Ok::<A, String>(restore(key, term, state))))
+    }
+
+    /// The same as [`moves_state`](PerKey::moves_state), with a constructor that can wait and fail. A drain tries it three times.
+    pub fn moves_state_async<S, E, F>(
+        mut self,
+        save: impl Fn(&mut A) -> S + Send + Sync + 'static,
+        restore: impl Fn(String, Term, S) -> F + Send + Sync + 'static,
+    ) -> PerKey<A>
+    where
+        S: Serialize + DeserializeOwned,
+        E: fmt::Display + 'static,
+        F: Future<Output = Result<A, E>> + 'static,
+    {
+        let save = move |actor: &mut A| Packed::new(&save(actor)).map_err(|why| format!("it cannot be written: {why}"));
+        let restore = move |key, term, state: &Packed| match state.read() {
+            Ok(state) => restore(key, term, state).map(as_text).boxed_local(),
+            Err(why) => ready(Err(format!("its state cannot be read: {why}"))).boxed_local(),
+        };
+        self.recipe.moving = Some((Box::new(save), Box::new(restore)));
+        self
+    }
+
+    /// Runs a future before an instance stops because it is idle, drains or moves, for example to save its state in a database. The
+    /// instance has finished its mailbox by then, and the next one starts only afterwards. An error is reported with the key.
+    pub fn before_stop<E, F>(mut self, hook: impl Fn(&mut A) -> F + Send + Sync + 'static) -> PerKey<A>
+    where
+        E: fmt::Display + 'static,
+        F: Future<Output = Result<(), E>> + 'static,
+    {
+        self.recipe.before_stop = Some(Box::new(move |actor| hook(actor).map(as_text).boxed_local()));
+        self
+    }
+
+    /// Runs the instances on this many threads of their own. Default: on the node's thread, which they must not block.
+    pub fn threads(mut self, threads: usize) -> PerKey<A> {
+        self.threads = threads;
+        self
+    }
+
+    /// Starts keys and gives instances messages only while at least `members` nodes of the group, this node included, have answered it within
+    /// the last five seconds. The instances keep their states meanwhile. With more than half of the members, only one side of a partition
+    /// serves a key, apart from a moment of overlap.
+    pub fn min_members(mut self, members: usize) -> PerKey<A> {
+        self.min_members = members;
+        self
+    }
+
+    /// Sets the most instances on this node. A message for a further key fails with [`ErrorKind::Busy`]. Default: 100,000. They also count
+    /// among the 131,072 unnamed actors of the node.
+    pub fn max_instances(mut self, instances: usize) -> PerKey<A> {
+        self.max_instances = instances;
+        self
+    }
+
+    /// Makes this node one of the hosts, until it drains, leaves the group or [resigns](Group::resign).
+    ///
+    /// # Errors
+    /// [`ErrorKind::UnknownGroup`], [`ErrorKind::BadArgument`] if this node is not in the group, a name is not valid or there is no
+    /// message, [`ErrorKind::Reserved`] if the node hosts or offers this name already, and [`ErrorKind::Unsupported`] if it takes no part
+    /// in membership.
+    pub async fn start(self) -> Result<(), CallError> {
+        let PerKey { group, name, offer, recipe, min_members, max_instances, threads } = self;
+        let gid = group.gid()?.clone();
+        let wiring = group.caller().wiring().clone();
+        let node = NodeHandle::new(wiring.clone());
+        let methods = offer.methods_in(&Scope::new(node.clone(), Gid::local())).into();
+        AnyOffer::from(offer).check()?;
+        group.check_can_host(&name).await?;
+        let threads = Threads::start(&name, if wiring.settings.has_threads { threads } else { 0 })
+            .map_err(|why| CallError::new(ErrorKind::Busy, format!("the threads of {name} do not start: {why}")))?;
+        let fact = fact_key(&gid, &name);
+        let hostings = Hostings::of(&wiring);
+        let is_hosted =
+            || CallError::new(ErrorKind::Reserved, format!("this node hosts the keys of {name} in {gid} already"));
+        let hosting = hostings.add(&fact).ok_or_else(is_hosted)?;
+        let part_name = format!("keys.{gid}.{name}");
+        let config = Config { moves_state: recipe.moving.is_some(), max_keys: max_instances };
+        let plan = Plan { gid, name, recipe: Arc::new(recipe), methods, config, min_members, threads };
+        let of_node = wiring.clone();
+        let of_name = hosting.clone();
+        wiring.post(Box::pin(async move { drop(spawn(keep_hosting(of_node, plan, of_name))) }))?;
+        match hostings.new_part(&fact) {
+            Some(part) => node.add_part(part_name, part).await?,
+            None => resume(&hosting),
+        }
+        // a node that is still joining begins to host once it knows the members
+        if wiring.stage.knows_members() {
+            hosting.until_begun(&wiring).await;
+        }
+        Ok(())
+    }
+}
+
+impl Group {
+    async fn check_can_host(&self, name: &str) -> Result<(), CallError> {
+        let gid = self.gid()?;
+        let wiring = self.caller().wiring();
+        self.caller().refuse_new_offer()?;
+        if wiring.actors.membership.is_none() {
+            return Err(CallError::new(
+                ErrorKind::Unsupported,
+                "a node that takes no part in membership cannot host keys",
+            ));
+        }
+        if !self.members().await?.contains(&wiring.me.key()) {
+            let why = format!("this node is not in {gid}, and cannot host the keys of its {name}");
+            return Err(CallError::new(ErrorKind::BadArgument, why));
+        }
+        let names = [name.to_owned(), format!("{name}@{gid}"), format!("{name}@{gid}@")];
+        if names.iter().any(|name| wiring.offers.find(name).is_some()) {
+            return Err(CallError::new(ErrorKind::Reserved, format!("this node offers an actor {name} already")));
+        }
+        Ok(())
+    }
+}

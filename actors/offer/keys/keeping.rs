@@ -1,0 +1,90 @@
+//! [`Kept`]: an instance of a key as the node's thread has it: an unnamed actor with a door.
+
+use std::sync::{Arc, atomic::Ordering};
+
+use chinwag_protocol::{call::CallError, keys::Closing, value::Text};
+use tokio::sync::{Mutex, oneshot};
+
+use super::instance::{Ending, Order};
+use crate::{
+    cluster::offered::{AnyAddress, Method, Offered},
+    wiring::{
+        messages::{AddOffer, RemoveOffer},
+        node_wiring::NodeWiring,
+    },
+};
+
+/// An instance that has been launched.
+pub(super) struct Kept {
+    address: Box<dyn Fn() -> Box<dyn AnyAddress>>,
+    /// Its steps take the lock in turn, so they keep their order.
+    state: Mutex<KeptState>,
+}
+
+struct KeptState {
+    offered: Option<Arc<Offered>>,
+    order: Option<oneshot::Sender<Order>>,
+}
+
+impl Kept {
+    pub(super) fn new(address: Box<dyn Fn() -> Box<dyn AnyAddress>>, order: oneshot::Sender<Order>) -> Kept {
+        Kept { address, state: Mutex::new(KeptState { offered: None, order: Some(order) }) }
+    }
+
+    /// Offers the instance under a new name, and returns that. A name that has refused a message never takes one again.
+    pub(super) async fn open(&self, wiring: &NodeWiring, methods: Arc<[Method]>) -> Result<Text, CallError> {
+        let mut state = self.state.lock().await;
+        if let Some(former) = state.offered.take() {
+            close_door(wiring, &former).await;
+            wiring.actors.routes.deliver(RemoveOffer(former.name.clone())).await?;
+        }
+        let name = wiring.draw_name();
+        let mut offered = Offered::new(name.clone(), (self.address)(), methods);
+        offered.door = Some(Box::default());
+        let offered = Arc::new(offered);
+        let added = offered.clone();
+        wiring.actors.routes.deliver(AddOffer(Box::new(move || (added, Box::new(|| {}))))).await??;
+        state.offered = Some(offered);
+        Ok(name)
+    }
+
+    /// Refuses further messages, and keeps the instance.
+    pub(super) async fn suspend(&self, wiring: &NodeWiring) {
+        if let Some(offered) = &self.state.lock().await.offered {
+            close_door(wiring, offered).await;
+        }
+    }
+
+    /// Refuses further messages, lets the instance finish, and tells its monitors.
+    pub(super) async fn close(&self, wiring: &NodeWiring, closing: Closing) -> Ending {
+        // a drain takes what the instance still sends
+        let _work = wiring.stage.residents.work.begin();
+        let mut state = self.state.lock().await;
+        let offered = state.offered.take();
+        if let Some(offered) = &offered {
+            close_door(wiring, offered).await;
+        }
+        let (ended, ending) = oneshot::channel();
+        if let Some(order) = state.order.take() {
+            // an error means that the instance's thread has ended
+            let _ = order.send(Order { closing, ended });
+        }
+        let ending = ending.await.unwrap_or_else(|_| Ending::Lost("its thread has ended".to_owned()));
+        if let Some(offered) = offered {
+            // a monitor that hears of a withdrawal looks for the next instance
+            offered.has_stopped.store(!matches!(ending, Ending::State(_)), Ordering::Relaxed);
+            // an error means that the node has ended
+            let _ = wiring.actors.routes.deliver(RemoveOffer(offered.name.clone())).await;
+        }
+        ending
+    }
+}
+
+/// Makes an instance refuse further messages, and waits until the earlier ones are in its mailbox.
+async fn close_door(wiring: &NodeWiring, offered: &Offered) {
+    if let Some(door) = &offered.door {
+        door.close();
+        door.admitted.until_idle().await;
+    }
+    wiring.queues.flush(&offered.inlet);
+}

@@ -1,0 +1,199 @@
+//! [`Hosting`]: what the rest of a node sees of the task of a name, and what it asks of that task.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex},
+};
+
+use chinwag_protocol::{
+    call::{CallError, ErrorKind},
+    keys::Term,
+    lifecycle::Phase,
+    value::Text,
+};
+use futures_util::FutureExt as _;
+use tokio::sync::Notify;
+
+use crate::{
+    cluster::calls::locked,
+    lifecycle::{Part, PartReport, Progress},
+    runtime::watch,
+    wiring::node_wiring::NodeWiring,
+};
+
+/// What the lifecycle or the program wants of a host.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Wish {
+    Host,
+    /// It gives up its keys if another host can take over.
+    Drain,
+    /// It gives them up in any case.
+    #[default]
+    End,
+}
+
+/// What a host has been asked, until its task has read it.
+#[derive(Default)]
+pub(super) struct Wishes {
+    pub of_lifecycle: Wish,
+    pub has_resigned: bool,
+    /// The highest term that the program has reported for each of some keys.
+    pub reported: BTreeMap<Text, Term>,
+}
+
+/// The state of a host.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Figures {
+    /// Whether the node says that it hosts the name.
+    pub is_stated: bool,
+    pub is_outside: bool,
+    pub held: usize,
+    pub max_instances: usize,
+    /// A member whose answer it needs before it starts a key.
+    pub unmet: Option<String>,
+    pub trouble: Option<String>,
+    pub starts: u64,
+    pub failed_starts: u64,
+    pub moves: u64,
+    pub lost: u64,
+    /// The first state that was lost since the lifecycle last asked for a hand-over.
+    pub first_loss: Option<String>,
+}
+
+/// One name that a node hosts.
+#[derive(Default)]
+pub(crate) struct Hosting {
+    pub(super) wishes: Mutex<Wishes>,
+    pub(super) has_wishes: Notify,
+    pub(super) figures: watch::Sender<Figures>,
+}
+
+impl Hosting {
+    fn wish(&self, change: impl FnOnce(&mut Wishes)) {
+        change(&mut locked(&self.wishes));
+        self.has_wishes.notify_one();
+    }
+
+    /// Waits until the node says that it hosts the name, or has a reason not to.
+    pub(super) async fn until_begun(&self, wiring: &NodeWiring) {
+        let mut figures = self.figures.subscribe();
+        tokio::select! {
+            biased;
+            () = figures.wait_for(|figures| figures.is_stated || figures.is_outside).map(drop) => {}
+            () = wiring.stage.until(|lifecycle| !matches!(lifecycle.phase(), Phase::CatchingUp | Phase::Ready)) => {}
+        }
+    }
+
+    /// Gives up all keys, and waits until the node no longer hosts the name.
+    pub(crate) async fn resign(&self) {
+        self.wish(|wishes| wishes.has_resigned = true);
+        drop(self.figures.subscribe().wait_for(|figures| !figures.is_stated).await);
+    }
+
+    pub(crate) fn report_term(&self, key: Text, term: Term) {
+        self.wish(|wishes| {
+            let highest = wishes.reported.entry(key).or_insert(term);
+            *highest = term.max(*highest);
+        });
+    }
+}
+
+/// The names that a node hosts, by the keys of their facts.
+#[derive(Default)]
+pub(crate) struct Hostings {
+    running: Mutex<BTreeMap<Text, Arc<Hosting>>>,
+    /// The names that have a part. A part cannot be removed, so it serves each later hosting of its name.
+    with_part: Mutex<BTreeSet<Text>>,
+}
+
+impl Hostings {
+    pub(crate) fn of(wiring: &NodeWiring) -> Arc<Hostings> {
+        wiring.extensions.find_or_add(Hostings::default)
+    }
+
+    pub(crate) fn find(&self, fact: &str) -> Option<Arc<Hosting>> {
+        locked(&self.running).get(fact).cloned()
+    }
+
+    /// Adds a name, unless the node hosts it already.
+    pub(super) fn add(&self, fact: &Text) -> Option<Arc<Hosting>> {
+        let mut running = locked(&self.running);
+        if running.contains_key(fact) {
+            return None;
+        }
+        Some(running.entry(fact.clone()).or_default().clone())
+    }
+
+    pub(super) fn remove(&self, fact: &str) {
+        locked(&self.running).remove(fact);
+    }
+
+    /// Returns the part of a name, unless the node has it already.
+    pub(super) fn new_part(self: &Arc<Hostings>, fact: &Text) -> Option<KeysPart> {
+        locked(&self.with_part).insert(fact.clone()).then(|| KeysPart { hostings: self.clone(), fact: fact.clone() })
+    }
+}
+
+/// The keys of one name as a [`Part`] of the lifecycle.
+pub(super) struct KeysPart {
+    hostings: Arc<Hostings>,
+    fact: Text,
+}
+
+impl Part for KeysPart {
+    /// Ends once every member knows this node as a host, so that the next node of a rolling restart has an heir.
+    async fn catch_up(&self, progress: &Progress) {
+        let Some(hosting) = self.hostings.find(&self.fact) else { return };
+        hosting.wish(|wishes| wishes.of_lifecycle = Wish::Host);
+        let mut figures = hosting.figures.subscribe();
+        loop {
+            let Figures { is_stated, is_outside, unmet, .. } = figures.borrow_and_update().clone();
+            match unmet {
+                Some(member) => progress.waits_for(format!("{member} to say which keys it holds")),
+                None if is_stated || is_outside => return,
+                None => {}
+            }
+            if figures.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    async fn hand_over(&self, progress: &Progress) -> Result<(), CallError> {
+        let Some(hosting) = self.hostings.find(&self.fact) else { return Ok(()) };
+        if locked(&hosting.wishes).of_lifecycle == Wish::Host {
+            hosting.figures.send_modify(|figures| figures.first_loss = None);
+        }
+        hosting.wish(|wishes| wishes.of_lifecycle = if progress.is_last() { Wish::End } else { Wish::Drain });
+        if !progress.is_last() {
+            return Ok(());
+        }
+        let mut figures = hosting.figures.subscribe();
+        while figures.borrow_and_update().held > 0 {
+            progress.waits_for(format!("{} keys to finish their messages, and to move", figures.borrow().held));
+            if figures.changed().await.is_err() {
+                break;
+            }
+        }
+        let first_loss = figures.borrow().first_loss.clone();
+        first_loss.map_or(Ok(()), |why| Err(CallError::new(ErrorKind::Stopping, why)))
+    }
+
+    fn report(&self, report: &mut PartReport) {
+        let Some(hosting) = self.hostings.find(&self.fact) else { return };
+        let figures = hosting.figures.borrow().clone();
+        report.holds("instances", figures.held, figures.max_instances);
+        report.count("starts", figures.starts);
+        report.count("failedStarts", figures.failed_starts);
+        report.count("moves", figures.moves);
+        report.count("lostStates", figures.lost);
+        if let Some(trouble) = figures.trouble {
+            report.trouble(trouble);
+        }
+    }
+}
+
+/// Lets a node whose part has caught up before host a name again.
+pub(super) fn resume(hosting: &Hosting) {
+    hosting.wish(|wishes| wishes.of_lifecycle = Wish::Host);
+}

@@ -1,0 +1,160 @@
+//! Finds the instance of a key, and makes the lines follow the hosts.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use chinwag_protocol::{
+    call::{CallError, ErrorKind},
+    identity::{Gid, Nid},
+    keys::{Answer, KeyName, Question, Request, Term, fact_key, hash_of},
+    lifecycle::Phase,
+    value::Text,
+};
+
+use super::asking::ask;
+use crate::{
+    cluster::providers::is_unlisted,
+    runtime::backoff::Backoff,
+    wiring::{
+        caller::Caller,
+        keys::{Hosts, KeyLine, Located, Route},
+        node_wiring::NodeWiring,
+        outboxes::Target,
+    },
+};
+
+/// The pauses between questions that bring no progress. A guess.
+const PAUSES: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(200));
+
+/// How many hints are followed without a pause: to the owner, to the holder, and back after a move.
+const QUICK_HOPS: usize = 3;
+
+/// Returns the hosts of a name, as the lines follow them.
+pub(super) fn hosts_of(wiring: &NodeWiring, gid: &Gid, name: &Text) -> Arc<Hosts> {
+    let fact = fact_key(gid, name);
+    if let Some(known) = wiring.keys.views.borrow().get(&fact) {
+        return known.clone();
+    }
+    // A change of the facts is followed under the same lock, so none is missed.
+    let mut read = None;
+    wiring.keys.views.send_if_modified(|views| {
+        let hosts = read.insert(Arc::new(Hosts::read(&wiring.cluster, gid, name)));
+        if hosts.has_holder() {
+            views.entry(fact).or_insert_with(|| hosts.clone());
+        }
+        false
+    });
+    read.unwrap_or_else(|| Arc::new(Hosts::read(&wiring.cluster, gid, name)))
+}
+
+/// Reads the hosts again, and makes the lines leave those that drain or are gone. Only the node's thread may call this.
+pub(crate) fn follow_hosts(wiring: &NodeWiring) {
+    let mut changed = Vec::new();
+    wiring.keys.views.send_if_modified(|views| {
+        views.retain(|_, known| {
+            let hosts = Hosts::read(&wiring.cluster, &known.gid, &known.name);
+            if hosts.view != known.view {
+                *known = Arc::new(hosts);
+                changed.push(known.clone());
+            }
+            known.has_holder()
+        });
+        !changed.is_empty()
+    });
+    for hosts in changed {
+        for line in wiring.keys.lines(|line| line.name.name == hosts.name && line.name.gid == hosts.gid) {
+            leave_unless_open(wiring, &line, &hosts);
+        }
+    }
+}
+
+fn leave_unless_open(wiring: &NodeWiring, line: &Arc<KeyLine>, hosts: &Hosts) {
+    let mut state = line.lock();
+    if matches!(&state.route, Route::Open(instance) if !hosts.view.takes_messages(&instance.host)) {
+        state.leave();
+        wiring.keys.summon(line);
+    }
+}
+
+/// Waits until a node no longer holds keys of a name.
+pub(super) async fn until_gone(wiring: &NodeWiring, name: &KeyName, host: Nid) {
+    let mut views = wiring.keys.views.subscribe();
+    while hosts_of(wiring, &name.gid, &name.name).view.hosting_of(&host).is_some() && views.changed().await.is_ok() {}
+}
+
+/// Asks the hosts until one has the key. Returns `None` if it runs nowhere, and may not be started. The caller bounds the wait.
+///
+/// # Errors
+/// [`ErrorKind::NoOffer`] if the name has no host or the constructor fails, [`ErrorKind::Busy`] if the host is full, and
+/// [`ErrorKind::UnknownGroup`].
+pub(crate) async fn locate(
+    wiring: &Arc<NodeWiring>,
+    name: &KeyName,
+    may_start: bool,
+) -> Result<Option<Located>, CallError> {
+    if Caller::new(wiring.clone()).is_joining() {
+        Box::pin(wiring.stage.until(|lifecycle| lifecycle.phase() != Phase::Starting)).await;
+    }
+    wiring.cluster.views.borrow().get(&name.gid)?;
+    let mut pauses = PAUSES;
+    let mut hops = 0;
+    let mut hint = None;
+    let mut without_key = BTreeSet::new();
+    loop {
+        let hosts = hosts_of(wiring, &name.gid, &name.name);
+        let known_hint = hint.take().filter(|hint| hosts.view.hosting_of(hint).is_some());
+        // if all hosts drain, any of them may have the key
+        let draining = || hosts.view.holders().find(|holder| !without_key.contains(*holder)).copied();
+        let asked = known_hint.or_else(|| hosts.view.owner(hash_of(&name.key))).or_else(draining);
+        let Some((asked, node)) = asked.and_then(|asked| Some((asked, hosts.nodes.get(&asked)?))) else {
+            return Err(hosts.no_host());
+        };
+        let question = Question::Locate { key: name.key.clone(), may_start };
+        let answer = tokio::select! {
+            biased;
+            answer = ask(wiring, node, &name.gid, Request { name: name.name.clone(), hosting: None, question }) => answer,
+            () = until_gone(wiring, name, asked) => continue,
+        };
+        match answer {
+            Ok(Answer::Here { address, birth }) => {
+                let view = &hosts_of(wiring, &name.gid, &name.name).view;
+                if is_unlisted(&address) && view.takes_messages(&asked) {
+                    let drains = view.hosts().next().is_none();
+                    return located(wiring, Target::new(node.clone(), address), birth, drains).map(Some);
+                }
+            }
+            Ok(Answer::Absent) => return Ok(None),
+            Ok(Answer::Failed(why)) => {
+                return Err(CallError::new(ErrorKind::NoOffer, format!("{node} has not started {name}: {why}")));
+            }
+            Ok(Answer::Full(most)) => {
+                let why =
+                    format!("{node} does not start {name}, because it has its {most} instances (`max_instances`)");
+                return Err(CallError::new(ErrorKind::Busy, why));
+            }
+            Ok(Answer::Ask(next)) => {
+                hint = Some(next);
+                hops += 1;
+                if hops <= QUICK_HOPS {
+                    continue;
+                }
+            }
+            Ok(Answer::Later) => hint = Some(asked),
+            Ok(_) => drop(without_key.insert(asked)),
+            Err(why) if matches!(why.kind, ErrorKind::Forbidden | ErrorKind::Unauthorized) => return Err(why),
+            Err(_) => {}
+        }
+        wiring.time.clock.sleep(pauses.pause()).await;
+    }
+}
+
+fn located(wiring: &NodeWiring, target: Target, birth: Term, drains: bool) -> Result<Located, CallError> {
+    let host = target.node.key();
+    Ok(Located {
+        outbox: target.outbox(&wiring.traffic.outboxes)?.clone(),
+        target: Arc::new(target),
+        host,
+        birth,
+        calls_on_host: wiring.traffic.calls.on(wiring.time.now(), host, drains),
+        calls: Arc::default(),
+    })
+}

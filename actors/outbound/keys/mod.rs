@@ -1,0 +1,21 @@
+//! Sends messages to the [actors for each key](chinwag_protocol::keys).
+//!
+//! ```text
+//! a message -> the line of its key -> the outbox of the key's instance -> as to any unnamed actor
+//!                   ^ what the instance refuses comes back
+//! ```
+//!
+//! A message for an instance on this node takes the same way. It is thus always packed, and can wait for another host.
+
+mod asking;
+mod locating;
+mod plain_calls;
+mod sending;
+mod tending;
+
+pub(crate) use self::{
+    asking::{answer, ask},
+    locating::{follow_hosts, locate},
+    plain_calls::call_plainly,
+    tending::{KeyAddress, begin_tending},
+};

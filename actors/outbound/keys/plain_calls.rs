@@ -1,0 +1,42 @@
+//! Brings the call of an HTTP client, a command or a script to the instance of its key.
+//!
+//! ```text
+//! POST /chat/rooms/say [{"key": "lobby", "message": {"text": "hi"}}]
+//! ```
+
+use chinwag_protocol::{
+    call::{Call, CallError, Reply},
+    identity::Gid,
+    keys::KeyName,
+    packed::Packed,
+    value::Value,
+};
+
+use super::tending::KeyAddress;
+use crate::wiring::caller::Caller;
+
+/// Performs a call on a name whose members host keys. `start: false` keeps it from starting the key.
+pub(crate) async fn call_plainly(caller: &Caller, call: &Call) -> Reply {
+    let method = format!("{}.{}", call.service, call.method);
+    let malformed = |why: &dyn std::fmt::Display| CallError::argument(&method, 1, "call", why);
+    let argument = call.arguments.first().unwrap_or(&Value::Null);
+    let Some(key) = argument.get("key").and_then(Value::as_str) else {
+        return Err(malformed(&format_args!(
+            r#"{} has an actor for each key; pass {{"key": "…", "message": …}}"#,
+            call.service
+        )));
+    };
+    let may_start = match argument.get("start") {
+        None | Some(Value::Undefined | Value::Boolean(true)) => true,
+        Some(Value::Boolean(false)) => false,
+        Some(_) => return Err(malformed(&"start: expected true or false")),
+    };
+    if argument.get("id").is_some_and(|id| !id.is_nullish()) {
+        return Err(malformed(&"only an entity remembers the id of a call"));
+    }
+    let message = Packed::new(argument.get("message").unwrap_or(&Value::Null)).map_err(|why| malformed(&why))?;
+    let service = KeyName { gid: call.gid.clone(), name: call.service.clone(), key: key.into() }.service(may_start);
+    let address = KeyAddress::of_service(&service).ok_or_else(|| malformed(&"its names are not valid"))?;
+    let passed = Call::new(Gid::local(), service, call.method.clone(), Vec::new()).within(caller.context()?);
+    address.call(caller.wiring(), passed, message, None)?.await?.to_reply()
+}

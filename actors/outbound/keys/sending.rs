@@ -1,0 +1,101 @@
+//! Passes a message of a line to the outbox of its instance, so that it comes back if the instance refuses it.
+
+use std::{fmt, sync::Arc};
+
+use chinwag_protocol::{call::CallError, keys::KeyName};
+use tokio::{sync::oneshot, time::Instant};
+
+use crate::{
+    cluster::calls::UnderWay,
+    outbound::typed::{enqueue_call, post},
+    platform::transport::{Replier, SecondChance, Typed},
+    runtime::work::WorkToken,
+    telemetry::reports::MessageKind,
+    wiring::{
+        keys::{KeyLine, Located, Refused, is_gone},
+        node_wiring::NodeWiring,
+        outboxes::{Item, Outgoing, Pacing, Place, Queued},
+    },
+};
+
+/// A line and its instance.
+#[derive(Clone, Copy)]
+pub(super) struct OpenLine<'a> {
+    pub wiring: &'a Arc<NodeWiring>,
+    pub line: &'a Arc<KeyLine>,
+    pub instance: &'a Located,
+}
+
+impl OpenLine<'_> {
+    /// Passes on one-way messages, of which the first has this number.
+    pub(super) fn pass_letters(
+        self,
+        mut letters: Outgoing,
+        number: u64,
+        pacing: Pacing,
+    ) -> Result<Option<oneshot::Receiver<()>>, CallError> {
+        letters.place = letters.place.map(|place| Place { number, ..place });
+        post(self.wiring, &self.instance.target, letters, pacing)
+    }
+
+    /// Passes on a call that names its key.
+    pub(super) fn pass_call(self, Queued { typed, deadline, mut replier, .. }: Queued, number: u64) {
+        let OpenLine { wiring, line, instance } = self;
+        let mut call = typed.call.clone();
+        call.service = instance.target.key.actor.clone();
+        let passed = Typed { call, message: typed.message.clone(), lane: instance.target.lane };
+        replier.second_chance = Some(Box::new(CallOfLine {
+            wiring: wiring.clone(),
+            line: line.clone(),
+            typed,
+            deadline,
+            number,
+            _of_line: instance.calls.begin(),
+            _on_host: instance.calls_on_host.count(),
+        }));
+        enqueue_call((wiring, &instance.target, &instance.outbox), passed, replier);
+    }
+}
+
+/// What a line keeps of a call until that has its answer.
+struct CallOfLine {
+    wiring: Arc<NodeWiring>,
+    line: Arc<KeyLine>,
+    typed: Typed,
+    deadline: Instant,
+    number: u64,
+    _of_line: WorkToken,
+    _on_host: UnderWay,
+}
+
+impl fmt::Debug for CallOfLine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "CallOfLine({})", self.line.name)
+    }
+}
+
+impl SecondChance for CallOfLine {
+    fn take(self: Box<CallOfLine>, replier: Replier, why: CallError) {
+        if !is_gone(&why) {
+            return replier.reply(Err(why));
+        }
+        let CallOfLine { wiring, line, typed, deadline, number, _of_line, _on_host } = *self;
+        let item = Item::Call(Box::new(Queued { typed, deadline, replier, waiting: None }));
+        match line.note_refusal(Refused { number, item, why }) {
+            Some(Refused { item, why, .. }) => fail(&wiring, &line.name, item, &why),
+            None => wiring.keys.summon(&line),
+        }
+    }
+}
+
+/// Ends a message that has not been performed.
+pub(super) fn fail(wiring: &NodeWiring, name: &KeyName, item: Item, why: &CallError) {
+    match item {
+        Item::Letter(Outgoing { letters, .. }) => {
+            let method = format_args!("{}.{} of {}", name.name, letters.first().method, name.gid);
+            wiring.reports.messages_failed(letters.count(), MessageKind::OneWay, &method, why);
+        }
+        Item::Call(call) => call.replier.reply(Err(why.clone())),
+        Item::Watcher(_) => {}
+    }
+}

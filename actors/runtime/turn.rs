@@ -1,0 +1,57 @@
+//! [`KeyTurn`]: what the code of an actor learns of the key that it runs for. actix has no place for that in a context.
+
+use std::{
+    cell::{Cell, RefCell},
+    rc::Rc,
+};
+
+use super::work::{Work, WorkToken};
+
+thread_local! {
+    /// The instance whose code runs on this thread now.
+    static CURRENT: RefCell<Option<Rc<TurnState>>> = const { RefCell::new(None) };
+}
+
+#[derive(Default)]
+struct TurnState {
+    is_moving: Cell<bool>,
+    holds: Work,
+}
+
+/// The instance of a key, as its own code sees it.
+#[derive(Default)]
+pub(crate) struct KeyTurn(Rc<TurnState>);
+
+impl KeyTurn {
+    /// Runs code of the instance.
+    pub(crate) fn within<T>(&self, run: impl FnOnce() -> T) -> T {
+        /// Puts back what was there before, even if the code panics.
+        struct Before(Option<Rc<TurnState>>);
+        impl Drop for Before {
+            fn drop(&mut self) {
+                CURRENT.set(self.0.take());
+            }
+        }
+        let _before = Before(CURRENT.replace(Some(self.0.clone())));
+        run()
+    }
+
+    pub(crate) fn set_moving(&self, is_moving: bool) {
+        self.0.is_moving.set(is_moving);
+    }
+
+    /// Returns whether something keeps the instance from counting as idle.
+    pub(crate) fn is_held(&self) -> bool {
+        self.0.holds.unfinished() > 0
+    }
+}
+
+/// Returns whether the code that runs now is that of an instance whose state leaves or arrives.
+pub(crate) fn is_moving() -> bool {
+    CURRENT.with_borrow(|turn| turn.as_ref().is_some_and(|turn| turn.is_moving.get()))
+}
+
+/// Keeps the instance whose code runs now from counting as idle, until the result is dropped.
+pub(crate) fn hold_instance() -> Option<WorkToken> {
+    CURRENT.with_borrow(|turn| turn.as_ref().map(|turn| turn.holds.begin()))
+}

@@ -1,0 +1,175 @@
+//! [`Keys`]: what a node has of the [actors for each key](chinwag_protocol::keys), as a sender and as a host.
+
+mod hosts;
+mod line;
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc, Mutex, Weak,
+        atomic::{AtomicBool, Ordering},
+    },
+};
+
+use chinwag_protocol::{
+    call::CallError,
+    identity::Nid,
+    keys::{Answer, KeyName, Request},
+    value::Text,
+};
+use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
+
+pub(crate) use self::{
+    hosts::Hosts,
+    line::{KeyLine, LineState, Located, Refused, Route, is_gone},
+};
+use super::outboxes::{CallBounds, Item, Outbox, Outgoing};
+use crate::{cluster::calls::locked, runtime::watch};
+
+/// The most lines that a node keeps although no address uses them. A guess: as many as it may have unnamed actors.
+const MAX_UNUSED_LINES: usize = 131_072;
+
+/// How many questions of one kind a node has under way to a member. A guess: far fewer than a member admits.
+const MAX_QUESTIONS: usize = 128;
+
+/// A question for the task of a host.
+pub(crate) struct Asked {
+    pub from: Nid,
+    pub request: Request,
+    pub answer: oneshot::Sender<Answer>,
+}
+
+/// The lines of a node, and the names that it hosts.
+pub(crate) struct Keys {
+    bounds: CallBounds,
+    /// By the services of their keys, with the number from which on unused ones are dropped.
+    lines: Mutex<(BTreeMap<Text, Arc<KeyLine>>, usize)>,
+    /// The lines that need a task.
+    summoned: Mutex<Vec<Arc<KeyLine>>>,
+    pub has_summoned: Notify,
+    /// Whether the task runs that starts those tasks.
+    pub is_tended: AtomicBool,
+    /// The hosts of the names that have lines, as the lines last followed them.
+    pub views: watch::Sender<BTreeMap<Text, Arc<Hosts>>>,
+    /// The tasks of the names that this node hosts. Admission and the turns of the lines bound their questions.
+    hosted: Mutex<BTreeMap<Text, mpsc::UnboundedSender<Asked>>>,
+    turns: Mutex<BTreeMap<(Nid, &'static str), Weak<Semaphore>>>,
+}
+
+impl Keys {
+    pub(crate) fn new(bounds: CallBounds) -> Keys {
+        Keys {
+            bounds,
+            lines: Mutex::new((BTreeMap::new(), MAX_UNUSED_LINES)),
+            summoned: Mutex::default(),
+            has_summoned: Notify::new(),
+            is_tended: false.into(),
+            views: watch::Sender::default(),
+            hosted: Mutex::default(),
+            turns: Mutex::default(),
+        }
+    }
+
+    /// Returns the line of a key.
+    pub(crate) fn line(&self, name: &KeyName) -> Arc<KeyLine> {
+        let may_start = true;
+        let service = name.service(may_start);
+        let (lines, most) = &mut *locked(&self.lines);
+        if let Some(line) = lines.get(&service) {
+            line.is_used.store(true, Ordering::Relaxed);
+            return line.clone();
+        }
+        if lines.len() >= *most {
+            lines.retain(|_, line| is_needed(line));
+            *most = 2 * lines.len() + MAX_UNUSED_LINES;
+        }
+        let line = Arc::new(KeyLine::new(name.clone(), service.clone(), self.bounds));
+        lines.insert(service, line.clone());
+        line
+    }
+
+    /// Returns the lines for which something holds.
+    pub(crate) fn lines(&self, holds: impl Fn(&KeyLine) -> bool) -> Vec<Arc<KeyLine>> {
+        locked(&self.lines).0.values().filter(|line| holds(line)).cloned().collect()
+    }
+
+    /// Drops the lines that nobody has used since the last call.
+    pub(crate) fn forget_unused(&self) {
+        locked(&self.lines).0.retain(|_, line| line.is_used.swap(false, Ordering::Relaxed) || is_needed(line));
+    }
+
+    /// Gives a line a task, unless it has one.
+    pub(crate) fn summon(&self, line: &Arc<KeyLine>) {
+        if !line.is_tended.swap(true, Ordering::AcqRel) {
+            locked(&self.summoned).push(line.clone());
+            self.has_summoned.notify_one();
+        }
+    }
+
+    pub(crate) fn take_summoned(&self) -> Vec<Arc<KeyLine>> {
+        std::mem::take(&mut locked(&self.summoned))
+    }
+
+    /// Gives letters that have not been performed back to their line, if they are for a key whose instance is gone. Returns the others.
+    pub(crate) fn take_back(&self, outbox: &Outbox, letters: Vec<Outgoing>, why: &CallError) -> Vec<Outgoing> {
+        let service = outbox.line.get().filter(|_| is_gone(why));
+        let Some(line) = service.and_then(|service| locked(&self.lines).0.get(&**service).cloned()) else {
+            return letters;
+        };
+        let mut others = Vec::new();
+        for letter in letters {
+            match letter.place {
+                Some(place) => {
+                    let refused = Refused { number: place.number, item: Item::Letter(letter), why: why.clone() };
+                    if let Some(Refused { item: Item::Letter(late), .. }) = line.note_refusal(refused) {
+                        others.push(late);
+                    }
+                }
+                None => others.push(letter),
+            }
+        }
+        self.summon(&line);
+        others
+    }
+
+    /// Lets a task answer the questions about a name, until it drops the receiver.
+    pub(crate) fn host(&self, fact_key: Text) -> mpsc::UnboundedReceiver<Asked> {
+        let (ask, asked) = mpsc::unbounded_channel();
+        let mut hosted = locked(&self.hosted);
+        hosted.retain(|_, task| !task.is_closed());
+        hosted.insert(fact_key, ask);
+        asked
+    }
+
+    /// Passes a question to the task of a name. Returns it if there is none.
+    pub(crate) fn ask_host(&self, fact_key: &str, asked: Asked) -> Option<Asked> {
+        match locked(&self.hosted).get(fact_key) {
+            Some(task) => task.send(asked).err().map(|refused| refused.0),
+            None => Some(asked),
+        }
+    }
+
+    /// Returns the places of the questions of a kind to a member.
+    pub(crate) fn turns(&self, member: Nid, kind: &'static str) -> Arc<Semaphore> {
+        let mut turns = locked(&self.turns);
+        if let Some(known) = turns.get(&(member, kind)).and_then(Weak::upgrade) {
+            return known;
+        }
+        turns.retain(|_, places| places.strong_count() > 0);
+        let places = Arc::new(Semaphore::new(MAX_QUESTIONS));
+        turns.insert((member, kind), Arc::downgrade(&places));
+        places
+    }
+
+    /// Drops the messages that wait, because the node has ended. They hold its wiring.
+    pub(crate) fn close(&self) {
+        let lines = std::mem::take(&mut locked(&self.lines).0);
+        for line in lines.into_values().chain(self.take_summoned()) {
+            line.close();
+        }
+    }
+}
+
+fn is_needed(line: &Arc<KeyLine>) -> bool {
+    Arc::strong_count(line) > 1 || line.has_letters_under_way()
+}

@@ -1,0 +1,232 @@
+//! What a host knows of the keys that other nodes may hold.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Bound,
+    time::Duration,
+};
+
+use super::{Host, Output, moving::Offer};
+use crate::{
+    identity::Nid,
+    keys::{
+        view::{Standing, outranks},
+        wire::{Answer, Question, Term},
+    },
+    value::Text,
+};
+
+/// The bytes of keys from which on a page of a list takes no more. A guess: as much as a batch of messages.
+const PAGE_BYTES: usize = 64 << 10;
+
+/// How often a list that is not empty is read again, so that it loses the keys that have ended. A guess.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Another node, for as long as it is listed with one hosting.
+#[derive(Debug)]
+pub(super) struct Peer {
+    hosting: Option<u64>,
+    /// The number of this listing, and that of the peer's listing of this host.
+    sighting: u64,
+    their_sighting: Option<u64>,
+    is_met: bool,
+    meeting: Option<Meeting>,
+    refresh_at: Duration,
+    /// The keys that it may hold, although this host ranks higher. It gets no further such keys.
+    listed: BTreeSet<Text>,
+    inquiries: BTreeMap<Text, Inquiry>,
+    /// Its last offer of each key.
+    pub offers: BTreeMap<Text, Offer>,
+}
+
+/// A list that is being read.
+#[derive(Debug)]
+struct Meeting {
+    token: u64,
+    keys: BTreeSet<Text>,
+}
+
+/// How far the question has got whether a peer holds a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Inquiry {
+    Asked,
+    /// It has said yes. That sends one sender to it, because it can let go of the key at any time.
+    Confirmed,
+    /// It drains and has said no, which is final.
+    Cleared,
+}
+
+impl Host {
+    /// Iterates over the nodes whose answers the host needs before it starts a key.
+    pub fn unmet(&self) -> impl Iterator<Item = &Nid> {
+        self.peers.iter().filter(|(_, peer)| !peer.is_met).map(|(nid, _)| nid)
+    }
+
+    pub(super) fn has_met_all(&self) -> bool {
+        self.unmet().next().is_none()
+    }
+
+    /// Forgets the peers that the view has lost, and meets its new ones.
+    pub(super) fn follow_peers(&mut self) {
+        let view = &self.view.0;
+        self.peers.retain(|nid, peer| view.get(nid).is_some_and(|standing| standing.hosting() == peer.hosting));
+        self.questions.retain(|_, (member, question)| {
+            let stays = self.peers.contains_key(member);
+            if let (false, Question::Take { key, .. }) = (stays, question) {
+                self.unoffered.insert(key.clone());
+            }
+            stays
+        });
+        for (nid, standing) in self.view.0.clone() {
+            let is_needed = standing != Standing::Member || !self.is_settled;
+            if is_needed && nid != self.me && !self.peers.contains_key(&nid) {
+                let peer = Peer {
+                    hosting: standing.hosting(),
+                    sighting: self.next_number(),
+                    their_sighting: None,
+                    is_met: false,
+                    meeting: None,
+                    refresh_at: Duration::MAX,
+                    listed: BTreeSet::new(),
+                    inquiries: BTreeMap::new(),
+                    offers: BTreeMap::new(),
+                };
+                self.peers.insert(nid, peer);
+                self.meet(nid, BTreeSet::new());
+            }
+        }
+        self.is_settled = self.is_settled || self.has_met_all();
+    }
+
+    /// Asks a peer for the page after these keys, in place of any earlier question for a page.
+    fn meet(&mut self, member: Nid, keys: BTreeSet<Text>) {
+        let Some(sighting) = self.peers.get(&member).map(|peer| peer.sighting) else { return };
+        let token = self.ask(member, Question::Meet { sighting, after: keys.last().cloned() });
+        let earlier = self.peers.get_mut(&member).and_then(|peer| peer.meeting.replace(Meeting { token, keys }));
+        if let Some(earlier) = earlier {
+            self.questions.remove(&earlier.token);
+        }
+    }
+
+    /// Answers a peer's question for a page.
+    pub(super) fn list_for(&mut self, member: Nid, sighting: u64, after: Option<&Text>) -> Answer {
+        // While it did not list this host, it may have started keys of any rank.
+        if let Some(peer) = self.peers.get_mut(&member)
+            && peer.their_sighting < Some(sighting)
+        {
+            peer.their_sighting = Some(sighting);
+            peer.is_met = false;
+            self.meet(member, BTreeSet::new());
+        }
+        let mut keys = Vec::new();
+        let mut bytes = 0;
+        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
+        for (key, held) in self.keys.range::<Text, _>((from, Bound::Unbounded)) {
+            if bytes >= PAGE_BYTES {
+                break;
+            }
+            if outranks(&member, &self.me, held.hash) {
+                bytes += key.len() + 1;
+                keys.push(key.clone());
+            }
+        }
+        Answer::Met { keys, has_more: bytes >= PAGE_BYTES, holders: self.view.holders().copied().collect() }
+    }
+
+    pub(super) fn note_page(&mut self, now: Duration, member: Nid, page: Vec<Text>, has_more: bool) {
+        let Some(peer) = self.peers.get_mut(&member) else { return };
+        let Some(Meeting { mut keys, .. }) = peer.meeting.take() else { return };
+        keys.extend(page);
+        if has_more {
+            return self.meet(member, keys);
+        }
+        let held_twice = Vec::from_iter(keys.iter().filter(|key| self.keys.contains_key(*key)).cloned());
+        peer.is_met = true;
+        peer.refresh_at = if keys.is_empty() { Duration::MAX } else { now + REFRESH_INTERVAL };
+        peer.inquiries.retain(|_, inquiry| *inquiry == Inquiry::Asked);
+        peer.listed = keys;
+        for key in held_twice {
+            self.check_rivals(&key, None);
+        }
+        self.is_settled = self.is_settled || self.has_met_all();
+        self.outputs.push_back(Output::AllChanged);
+    }
+
+    /// Reads the lists again that are due, and forgets old offers.
+    pub(super) fn tend_peers(&mut self, now: Duration) {
+        let mut due = Vec::new();
+        for (nid, peer) in &mut self.peers {
+            peer.offers.retain(|_, offer| !offer.has_expired(now));
+            if peer.meeting.is_none() && peer.refresh_at <= now {
+                due.push(*nid);
+            }
+        }
+        for member in due {
+            self.meet(member, BTreeSet::new());
+        }
+    }
+
+    /// Asks those who have listed an open key, so that the lower term closes. The `giver` of its state is about to let go of it.
+    pub(super) fn check_rivals(&mut self, key: &Text, giver: Option<Nid>) {
+        let Some(term) = self.open_term(key) else { return };
+        let mut rivals = Vec::new();
+        for (nid, peer) in &mut self.peers {
+            peer.inquiries.remove(key);
+            if Some(*nid) == giver {
+                peer.listed.remove(key);
+            } else if peer.listed.contains(key) {
+                rivals.push(*nid);
+            }
+        }
+        for rival in rivals {
+            self.ask(rival, Question::Holds { key: key.clone(), term: Some(term) });
+        }
+    }
+
+    /// Asks those who may hold a key that this host owns. Returns the answer for a sender, unless nobody holds the key.
+    pub(super) fn resolve_doubts(&mut self, key: &Text, hash: u64) -> Option<Answer> {
+        let mut unasked = Vec::new();
+        let mut answer = None;
+        for (nid, peer) in &mut self.peers {
+            let drains = matches!(self.view.0.get(nid), Some(Standing::Draining(_)));
+            let may_hold = peer.listed.contains(key) || drains && outranks(nid, &self.me, hash);
+            match peer.inquiries.get(key) {
+                _ if !may_hold => {}
+                Some(Inquiry::Cleared) => {}
+                Some(Inquiry::Confirmed) => {
+                    peer.inquiries.remove(key);
+                    answer = Some(Answer::Ask(*nid));
+                }
+                Some(Inquiry::Asked) => answer = answer.or(Some(Answer::Later)),
+                None => {
+                    peer.inquiries.insert(key.clone(), Inquiry::Asked);
+                    unasked.push(*nid);
+                    answer = answer.or(Some(Answer::Later));
+                }
+            }
+        }
+        for member in unasked {
+            self.ask(member, Question::Holds { key: key.clone(), term: None });
+        }
+        answer
+    }
+
+    pub(super) fn note_holder(&mut self, member: Nid, key: Text, term: Option<Term>) {
+        if let Some(term) = term {
+            self.note_term(&key, term);
+        }
+        if let Some(inquiry) = self.peers.get_mut(&member).and_then(|peer| peer.inquiries.get_mut(&key)) {
+            *inquiry = Inquiry::Confirmed;
+        }
+        self.outputs.push_back(Output::Changed(key));
+    }
+
+    pub(super) fn note_absence(&mut self, member: Nid, key: Text) {
+        let Some(peer) = self.peers.get_mut(&member) else { return };
+        let was_listed = peer.listed.remove(&key);
+        if peer.inquiries.remove(&key).is_some() && !was_listed {
+            peer.inquiries.insert(key.clone(), Inquiry::Cleared);
+        }
+        self.outputs.push_back(Output::Changed(key));
+    }
+}

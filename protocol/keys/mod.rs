@@ -1,0 +1,46 @@
+//! One actor for each key, on the members that host its name.
+//!
+//! A key starts on the host that ranks first for it by [rendezvous hashing](crate::routing), and stays there when others join. That hashing
+//! ranks two hosts alike in every view, so hosts agree in pairs, and need neither a coordinator nor numbered views.
+//!
+//! | question | answer |
+//! |---|---|
+//! | `Meet` | the keys that the host holds and for which the asker ranks higher, and the hosts that it knows |
+//! | `Holds` | whether the host holds a key; if both run it, the lower term closes |
+//! | `Locate` | the address of the key's instance, or whom to ask |
+//! | `Take` | whether the host has started the key with this state |
+//!
+//! A key is absent, starting, open, closed (it finishes its mailbox) or stopped (its state waits to be taken). All but the first count as
+//! *held*.
+//!
+//! # Why a key has one instance
+//!
+//! 1. A new host starts nothing until it has met every member, and every host that these name. A member answers only once it knows the
+//!    asker as a host. Of two new hosts that share a member, one therefore meets the other.
+//! 2. A host starts or takes a key only if it ranks first among the hosts that do not drain. Before a start, it asks those that have
+//!    listed the key, and draining hosts of a higher rank. Usually there are none, so a start asks nobody.
+//! 3. A question is repeated until it has an answer, or its member is gone. No timeout counts as "no".
+//! 4. A host that returns from a verdict is met again, and meets again those that tell it so.
+//!
+//! Two instances thus run only if a live host was declared failed, or if two new hosts share no member.
+//!
+//! # Why no message is lost or passed
+//!
+//! An address on the wire names one instance. A closed instance finishes its mailbox, and refuses all later messages. Nothing is forwarded.
+//! A sender locates the key anew only once all that it has sent is taken or refused, and then sends the refused messages first.
+//!
+//! # What is not here
+//!
+//! Nothing is stored, and two states of one key are never merged.
+
+mod host;
+mod names;
+mod view;
+mod wire;
+
+pub use self::{
+    host::{Closing, Config, Host, Origin, Output, Remains, Time},
+    names::{KeyName, MAX_KEY_BYTES, fact_key, hash_of, text_of},
+    view::{Standing, Statement, View},
+    wire::{Answer, MAX_STATE_BYTES, Question, Request, Term},
+};

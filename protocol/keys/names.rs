@@ -1,0 +1,93 @@
+//! The names of a key and of its hosts' fact.
+
+use std::fmt;
+
+use serde::Serialize;
+
+use crate::{call::CallError, envelope::check_length, identity::Gid, routing::hash_key, value::Text};
+
+/// The longest key.
+pub const MAX_KEY_BYTES: usize = 512;
+
+/// How the service of an address begins if its messages start the key, and if they do not. No other service has a slash in its name.
+const STARTING: &str = "key/";
+const IF_RUNNING: &str = "running/";
+
+/// Returns the key of the fact by which a node says that it hosts a name.
+pub fn fact_key(gid: &Gid, name: &str) -> Text {
+    format!("keys/{gid}/{name}").into()
+}
+
+/// Returns the hash that ranks the hosts of a key.
+pub fn hash_of(key: &str) -> u64 {
+    // every text has a form in JSON
+    hash_key(key).unwrap_or_default()
+}
+
+/// Returns the key that any value stands for: a text itself, and else its JSON.
+pub fn text_of<K: Serialize + ?Sized>(key: &K) -> Option<Text> {
+    let json = serde_json::to_string(key).ok()?;
+    Some(if json.starts_with('"') { serde_json::from_str::<String>(&json).ok()? } else { json }.into())
+}
+
+/// A key of a name in a group.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct KeyName {
+    /// The group.
+    pub gid: Gid,
+    /// The name that its members host.
+    pub name: Text,
+    /// The key.
+    pub key: Text,
+}
+
+impl KeyName {
+    /// Returns the service of the key's address: `key/GID/NAME/KEY`, or `running/GID/NAME/KEY` unless its messages `may_start` the key.
+    pub fn service(&self, may_start: bool) -> Text {
+        let prefix = if may_start { STARTING } else { IF_RUNNING };
+        format!("{prefix}{}/{}/{}", self.gid, self.name, self.key).into()
+    }
+
+    /// Reads such a service. Returns the key, and whether its messages may start it.
+    pub fn of_service(service: &str) -> Option<(KeyName, bool)> {
+        let (rest, may_start) = match service.strip_prefix(STARTING) {
+            Some(rest) => (rest, true),
+            None => (service.strip_prefix(IF_RUNNING)?, false),
+        };
+        let (gid, rest) = rest.split_once('/')?;
+        let (name, key) = rest.split_once('/')?;
+        Some((KeyName { gid: Gid::new(gid).ok()?, name: name.into(), key: key.into() }, may_start))
+    }
+
+    /// Checks the length of a key.
+    ///
+    /// # Errors
+    /// `BadArgument` past [`MAX_KEY_BYTES`].
+    pub fn check_key(key: &str) -> Result<(), CallError> {
+        check_length("the key", key.len(), MAX_KEY_BYTES)
+    }
+}
+
+impl fmt::Display for KeyName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the key {:?} of {} in {}", self.key.as_str(), self.name, self.gid)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_service_gives_back_any_key() {
+        for key in ["", "lobby", "a/b", "key/x/y/z", "@ \n"] {
+            let name = KeyName { gid: Gid::all(), name: "rooms".into(), key: key.into() };
+            for may_start in [true, false] {
+                assert_eq!(KeyName::of_service(&name.service(may_start)), Some((name.clone(), may_start)));
+            }
+        }
+        for other in ["rooms", "@key", "key/all", "key/all/rooms", "comm/keys"] {
+            assert_eq!(KeyName::of_service(other), None);
+        }
+    }
+}

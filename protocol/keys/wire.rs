@@ -1,0 +1,125 @@
+//! The questions about keys, and their answers. They travel in an [envelope](crate::envelope), by `comm.keys`.
+
+use serde::{Deserialize, Serialize};
+
+use super::view::View;
+use crate::{envelope::bytes_of, identity::Nid, packed::Packed, value::Text};
+
+/// The largest state that moves to another host. A request of this size also passes a third member, as Base64.
+pub const MAX_STATE_BYTES: usize = 512 << 10;
+
+/// The term of an instance.
+pub type Term = crate::singleton::Term<Nid>;
+
+/// A question about a name of the envelope's group.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Request {
+    /// The name.
+    pub name: Text,
+    /// The number of the asker's hosting. A sender that only locates a key has none.
+    pub hosting: Option<u64>,
+    /// The question.
+    pub question: Question,
+}
+
+/// What a node asks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Question {
+    /// Asks for a page of the keys for which the asker ranks higher. The answer is [`Answer::Met`].
+    Meet {
+        /// Differs each time that the asker lists the host anew, as after a verdict.
+        sighting: u64,
+        /// The last key of the page before.
+        after: Option<Text>,
+    },
+    /// Asks whether the host holds a key. The answer is [`Answer::Held`] or [`Answer::Absent`].
+    Holds {
+        /// The key.
+        key: Text,
+        /// The term in which the asker runs it.
+        term: Option<Term>,
+    },
+    /// Asks for the instance of a key. The answer is [`Answer::Here`], [`Answer::Ask`], [`Answer::Absent`], [`Answer::Refused`],
+    /// [`Answer::Full`] or [`Answer::Failed`].
+    Locate {
+        /// The key.
+        key: Text,
+        /// Whether the host starts it if it runs nowhere.
+        may_start: bool,
+    },
+    /// Offers the state of a key. The answer is [`Answer::Taken`], [`Answer::Refused`] or [`Answer::Failed`].
+    Take {
+        /// The key.
+        key: Text,
+        /// Rises with each offer of the asker, so that a late copy of an earlier one has no effect.
+        number: u64,
+        /// The term of the instance that has stopped.
+        term: Term,
+        /// The term in which the state began.
+        birth: Term,
+        /// The state.
+        #[serde(with = "bytes_of")]
+        state: Packed,
+    },
+}
+
+impl Question {
+    /// Returns the key that it is about.
+    pub fn key(&self) -> Option<&Text> {
+        match self {
+            Question::Meet { .. } => None,
+            Question::Holds { key, .. } | Question::Locate { key, .. } | Question::Take { key, .. } => Some(key),
+        }
+    }
+}
+
+/// What a node answers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Answer {
+    /// The node cannot answer yet, and has to be asked again.
+    Later,
+    /// A page of keys.
+    Met {
+        /// The keys, in order.
+        keys: Vec<Text>,
+        /// Whether a further page may follow.
+        has_more: bool,
+        /// The nodes that may hold keys, as the answering node knows them.
+        holders: Vec<Nid>,
+    },
+    /// The host holds the key, and runs it in this term if it is open.
+    Held(Option<Term>),
+    /// The host does not hold the key. For `Locate`, nobody does.
+    Absent,
+    /// The key is open.
+    Here {
+        /// The name of its instance among the host's services.
+        address: Text,
+        /// The term in which its state began. A move does not change it.
+        birth: Term,
+    },
+    /// Another host knows more.
+    Ask(Nid),
+    /// The host has started the key with the state, or runs it already.
+    Taken,
+    /// The node is not the one to start the key.
+    Refused,
+    /// The host has as many instances as it may have.
+    Full(u64),
+    /// The constructor has failed for this reason.
+    Failed(String),
+}
+
+impl Request {
+    /// Returns the answer of a node that does not host the name.
+    pub fn answer_of_member(&self, from: &Nid, view: &View) -> Answer {
+        match &self.question {
+            Question::Meet { .. } if view.hosting_of(from) != self.hosting => Answer::Later,
+            Question::Meet { .. } => {
+                Answer::Met { keys: Vec::new(), has_more: false, holders: view.holders().copied().collect() }
+            }
+            Question::Holds { .. } => Answer::Absent,
+            Question::Locate { .. } | Question::Take { .. } => Answer::Refused,
+        }
+    }
+}
