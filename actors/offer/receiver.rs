@@ -3,7 +3,7 @@
 use std::{any::Any, fmt, pin::Pin, sync::Arc};
 
 use actix::{Actor, Addr, Handler, Message, Recipient, WeakAddr, WeakRecipient, dev::ToEnvelope};
-use futures_util::{FutureExt as _, future::BoxFuture};
+use futures_util::FutureExt as _;
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
@@ -156,7 +156,7 @@ pub trait Accepts<M: Message<Result: Send> + Send + 'static>: Instance {
         &self,
         message: M,
         convert: impl FnOnce(M::Result) -> T + Send + 'static,
-    ) -> Option<BoxFuture<'static, Option<T>>> {
+    ) -> Option<Pin<Box<dyn Future<Output = Option<T>> + Send>>> {
         Some(Box::pin(self.send_to_mailbox(message)?.map(|result| result.map(convert))))
     }
 }
@@ -212,7 +212,7 @@ where
         &self,
         message: M,
         convert: impl FnOnce(M::Result) -> T + Send + 'static,
-    ) -> Option<BoxFuture<'static, Option<T>>> {
+    ) -> Option<Pin<Box<dyn Future<Output = Option<T>> + Send>>> {
         self.connected().then(|| enqueued(Box::pin(self.send(message).map(|result| result.ok().map(convert)))))
     }
 }
@@ -236,7 +236,7 @@ impl<M: Message<Result: Send> + Send + 'static> Accepts<M> for Recipient<M> {
         &self,
         message: M,
         convert: impl FnOnce(M::Result) -> T + Send + 'static,
-    ) -> Option<BoxFuture<'static, Option<T>>> {
+    ) -> Option<Pin<Box<dyn Future<Output = Option<T>> + Send>>> {
         self.connected().then(|| enqueued(Box::pin(self.send(message).map(|result| result.ok().map(convert)))))
     }
 }
@@ -269,7 +269,7 @@ where
         &self,
         message: M,
         convert: impl FnOnce(M::Result) -> T + Send + 'static,
-    ) -> Option<BoxFuture<'static, Option<T>>> {
+    ) -> Option<Pin<Box<dyn Future<Output = Option<T>> + Send>>> {
         self.upgrade()?.send_converting(message, convert)
     }
 }
@@ -297,7 +297,7 @@ impl<M: Message<Result: Send> + Send + 'static> Accepts<M> for WeakRecipient<M> 
         &self,
         message: M,
         convert: impl FnOnce(M::Result) -> T + Send + 'static,
-    ) -> Option<BoxFuture<'static, Option<T>>> {
+    ) -> Option<Pin<Box<dyn Future<Output = Option<T>> + Send>>> {
         self.upgrade()?.send_converting(message, convert)
     }
 }

@@ -74,7 +74,7 @@ pub struct Settings {
     /// balancer takes to notice. Range: up to 10 minutes. Default: zero.
     pub drain_delay: Duration,
     /// The longest time that a drain takes after that delay. Raise it for handlers or sessions that need longer, together with the grace
-    /// period of your service manager. Range: from the default of 8.5 s to 10 minutes.
+    /// period of your service manager. Range: up to 10 minutes. Default: 8.5 s.
     pub drain_timeout: Duration,
     /// The number of nodes that this node has spawned with `status.spawn` and that run. These may spawn
     /// [fewer](Settings::grandchildren). Range: from 0, which spawns none. Default: 1,024, about as many as a small machine holds.

@@ -67,10 +67,10 @@ pub(crate) struct NodeArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub(crate) min_members: Option<u32>,
     /// At SIGTERM or a drain, first be not ready and serve on for this long, so that a load balancer can notice [default: 0s]
-    #[arg(long, value_name = "TIME", value_parser = drain_delay)]
+    #[arg(long, value_name = "TIME", value_parser = drain_time)]
     pub(crate) drain_delay: Option<Duration>,
     /// Let a drain take up to this long after its delay, for calls that need more time [default: 8.5s]
-    #[arg(long, value_name = "TIME", value_parser = drain_timeout)]
+    #[arg(long, value_name = "TIME", value_parser = drain_time)]
     pub(crate) drain_timeout: Option<Duration>,
     /// Tag that the node has from the start, such as rack=b; the value is JSON or else text; may be repeated
     #[arg(long, value_name = "NAME=VALUE", value_parser = values::tags)]
@@ -194,15 +194,9 @@ fn memory(text: &str) -> Result<usize, String> {
     Some(values::size(text)?).filter(|bytes| *bytes >= 16 << 20).ok_or_else(|| "expected at least 16MiB".to_owned())
 }
 
-fn drain_delay(text: &str) -> Result<Duration, String> {
+fn drain_time(text: &str) -> Result<Duration, String> {
     let delay = values::duration(text, Some(Duration::from_secs(1)))?;
     (delay <= Duration::from_secs(600)).then_some(delay).ok_or_else(|| "expected at most 10 minutes".to_owned())
-}
-
-fn drain_timeout(text: &str) -> Result<Duration, String> {
-    let time = values::duration(text, Some(Duration::from_secs(1)))?;
-    let is_valid = (chinwag::Settings::default().drain_timeout..=Duration::from_secs(600)).contains(&time);
-    is_valid.then_some(time).ok_or_else(|| "expected 8.5s to 10 minutes".to_owned())
 }
 
 fn probe_interval(text: &str) -> Result<Duration, String> {

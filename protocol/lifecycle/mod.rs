@@ -219,10 +219,10 @@ impl Lifecycle {
         Lifecycle { delay, ..self }
     }
 
-    /// Gives a drain more than [`DRAIN_TIME`]. Calls and handlers get the additional time.
+    /// Gives a drain another time than [`DRAIN_TIME`]. The difference is that of calls and handlers.
     #[must_use]
     pub fn with_drain_time(self, time: Duration) -> Lifecycle {
-        Lifecycle { drain_time: time.max(DRAIN_TIME), ..self }
+        Lifecycle { drain_time: time, ..self }
     }
 
     /// Returns whether the node drains and its delay has passed, or it stops, or has ended.
@@ -427,7 +427,7 @@ impl Lifecycle {
         Some(ends.min(match task {
             Task::Delay => began,
             Task::Announce => began + ANNOUNCING,
-            Task::FinishCalls | Task::HandOver(_) => began + self.drain_time - HANDING_OVER,
+            Task::FinishCalls | Task::HandOver(_) => began + self.drain_time.saturating_sub(HANDING_OVER),
             _ => ends,
         }))
     }

@@ -359,8 +359,10 @@ spoiled! {
     a_line_that_a_room_lacks_is_found: "each line for a key has run, or was reported", clients(&["chat"]), async |net, _| {
         net.state::<Rooms>().lock().accepted.values_mut().next().unwrap().insert(100_000);
     };
-    a_line_that_is_lost_without_a_fault_is_found: "drains lose no line for a key", clients(&["chat"]), async |net, _| {
-        net.state::<Rooms>().lock().accepted.values_mut().next_back().unwrap().insert(100_000);
+    a_line_that_is_lost_without_a_fault_is_found: "drains lose no line for a key", clients(&["chat"]), async |net, history| {
+        net.advance(MINUTE).await;
+        invent(net, history, |entry| entry.number = 9_999);
+        net.state::<Rooms>().lock().accepted.insert((9_999, "0".to_owned()), [1].into());
     };
     a_fault_of_another_node_excuses_no_call: "no call fails because a node drains", clients(&["any"]), async |net, history| {
         net.crash(2);

@@ -286,7 +286,7 @@ impl<A: Actor<Context = Context<A>>> PerKey<A> {
             || CallError::new(ErrorKind::Reserved, format!("this node hosts the keys of {name} in {gid} already"));
         let hosting = hostings.add(&fact).ok_or_else(is_hosted)?;
         let part_name = format!("keys.{gid}.{name}");
-        let config = Config { moves_state: recipe.moving.is_some(), max_keys: max_instances };
+        let config = Config::new(recipe.moving.is_some(), max_instances);
         let plan = Plan { gid, name, recipe: Arc::new(recipe), methods, config, min_members, threads };
         let of_node = wiring.clone();
         let of_name = hosting.clone();

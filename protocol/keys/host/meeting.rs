@@ -6,7 +6,10 @@ use std::{
     time::Duration,
 };
 
-use super::{Host, Output, moving::Offer};
+use super::{
+    Host, Output,
+    records::{Inquiry, Meeting, Peer},
+};
 use crate::{
     identity::Nid,
     keys::{
@@ -21,40 +24,6 @@ const PAGE_BYTES: usize = 64 << 10;
 
 /// How often a list that is not empty is read again, so that it loses the keys that have ended. A guess.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
-
-/// Another node, for as long as it is listed with one hosting.
-#[derive(Debug)]
-pub(super) struct Peer {
-    hosting: Option<u64>,
-    /// The number of this listing, and that of the peer's listing of this host.
-    sighting: u64,
-    their_sighting: Option<u64>,
-    is_met: bool,
-    meeting: Option<Meeting>,
-    refresh_at: Duration,
-    /// The keys that it may hold, although this host ranks higher. It gets no further such keys.
-    listed: BTreeSet<Text>,
-    inquiries: BTreeMap<Text, Inquiry>,
-    /// Its last offer of each key.
-    pub offers: BTreeMap<Text, Offer>,
-}
-
-/// A list that is being read.
-#[derive(Debug)]
-struct Meeting {
-    token: u64,
-    keys: BTreeSet<Text>,
-}
-
-/// How far the question has got whether a peer holds a key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Inquiry {
-    Asked,
-    /// It has said yes. That sends one sender to it, because it can let go of the key at any time.
-    Confirmed,
-    /// It drains and has said no, which is final.
-    Cleared,
-}
 
 impl Host {
     /// Iterates over the nodes whose answers the host needs before it starts a key.
@@ -146,7 +115,7 @@ impl Host {
         peer.inquiries.retain(|_, inquiry| *inquiry == Inquiry::Asked);
         peer.listed = keys;
         for key in held_twice {
-            self.check_rivals(&key, None);
+            self.check_rivals(&key);
         }
         self.is_settled = self.is_settled || self.has_met_all();
         self.outputs.push_back(Output::AllChanged);
@@ -166,15 +135,13 @@ impl Host {
         }
     }
 
-    /// Asks those who have listed an open key, so that the lower term closes. The `giver` of its state is about to let go of it.
-    pub(super) fn check_rivals(&mut self, key: &Text, giver: Option<Nid>) {
+    /// Asks those who have listed an open key, so that the lower term closes.
+    pub(super) fn check_rivals(&mut self, key: &Text) {
         let Some(term) = self.open_term(key) else { return };
         let mut rivals = Vec::new();
         for (nid, peer) in &mut self.peers {
             peer.inquiries.remove(key);
-            if Some(*nid) == giver {
-                peer.listed.remove(key);
-            } else if peer.listed.contains(key) {
+            if peer.listed.contains(key) {
                 rivals.push(*nid);
             }
         }

@@ -4,6 +4,7 @@
 
 mod meeting;
 mod moving;
+mod records;
 #[cfg(test)]
 mod tests;
 
@@ -12,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use self::{meeting::Peer, moving::Returning};
+use self::records::{Peer, Returning};
 use super::{
     names::hash_of,
     view::{Standing, View},
@@ -22,6 +23,9 @@ use crate::{identity::Nid, packed::Packed, value::Text};
 
 /// How long a key is not started after its constructor has failed. A guess: a tenth of the default deadline of a call.
 const FAILURE_PAUSE: Duration = Duration::from_millis(500);
+
+/// How long the hosts have to stay the same until keys return to their owners. A guess: longer than a step of a rolling restart.
+const CALM_TIME: Duration = Duration::from_secs(30);
 
 /// The clocks of a node.
 #[derive(Clone, Copy, Debug)]
@@ -34,11 +38,19 @@ pub struct Time {
 
 /// What the program has chosen for a name.
 #[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
 pub struct Config {
     /// Whether an instance can give its state to the next one.
     pub moves_state: bool,
     /// The most keys that the host holds.
     pub max_keys: usize,
+}
+
+impl Config {
+    /// Creates the choices for a name.
+    pub const fn new(moves_state: bool, max_keys: usize) -> Config {
+        Config { moves_state, max_keys }
+    }
 }
 
 /// Why an instance takes no more messages.
@@ -219,7 +231,7 @@ impl Host {
             return;
         }
         if !view.hosts().eq(self.view.hosts()) {
-            self.returning = Returning::after_change(time.now);
+            self.returning = Returning::Pending { due: time.now + CALM_TIME, after: None };
         }
         self.is_draining |= matches!(view.0.get(&self.me), Some(Standing::Draining(_)));
         self.view = view;
@@ -252,7 +264,7 @@ impl Host {
         self.tend_peers(time.now);
         self.offer_states(time);
         self.return_keys(time.now);
-        self.has_timers() || self.returning.is_under_way(time.now)
+        self.has_timers() || self.is_returning(time.now)
     }
 
     /// Answers the question of a node, which has the number of its `hosting` if it is a host.
@@ -281,7 +293,10 @@ impl Host {
             Answer::Met { holders, .. } => holders.iter().any(|holder| self.view.hosting_of(holder).is_none()),
             _ => false,
         };
-        if answer == Answer::Later || names_stranger {
+        // a rival that is starting or closed may yet run the key
+        let is_rivalry_open = answer == Answer::Held(None)
+            && matches!(self.question(token), Some(Question::Holds { key, term: Some(_) }) if self.is_open(key));
+        if answer == Answer::Later || names_stranger || is_rivalry_open {
             return !self.questions.contains_key(&token);
         }
         let Some((member, question)) = self.questions.remove(&token) else { return true };
@@ -312,7 +327,7 @@ impl Host {
         };
         held.phase = Phase::Open { address };
         self.conclude_take(giver, key, Answer::Taken);
-        self.check_rivals(key, giver);
+        self.check_rivals(key);
         self.outputs.push_back(Output::Changed(key.clone()));
         if let Some(closing) = closing.or(self.closing_for_drain()) {
             self.close(key, closing);

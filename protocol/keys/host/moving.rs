@@ -2,7 +2,10 @@
 
 use std::{ops::Bound, time::Duration};
 
-use super::{Closing, Held, Host, Origin, Output, Phase, Time};
+use super::{
+    Closing, Held, Host, Origin, Output, Phase, Time,
+    records::{Offer, Returning},
+};
 use crate::{
     identity::Nid,
     keys::{
@@ -12,9 +15,6 @@ use crate::{
     packed::Packed,
     value::Text,
 };
-
-/// How long the hosts have to stay the same until keys return to their owners. A guess: longer than a step of a rolling restart.
-const CALM_TIME: Duration = Duration::from_secs(30);
 
 /// How many keys begin to return in one step, and the pause between steps. A guess: 200 a second do not show beside a host's work.
 const MAX_RETURNS: usize = 20;
@@ -26,42 +26,12 @@ const MAX_SCANNED: usize = 4_096;
 /// How often constructors may fail with one state until a draining host gives it up. A guess.
 const MAX_FAILURES: u32 = 3;
 
-/// How long a host remembers the outcome of an offer after it was last asked for it. A request lives for seconds.
-const OFFER_MEMORY: Duration = Duration::from_secs(120);
-
-/// The offer of a state, as its receiver remembers it.
-#[derive(Debug)]
-pub(super) struct Offer {
-    number: u64,
-    /// [`Answer::Later`] while the constructor runs.
-    answer: Answer,
-    asked_at: Duration,
-}
-
-impl Offer {
-    pub(super) fn has_expired(&self, now: Duration) -> bool {
-        self.answer != Answer::Later && now >= self.asked_at + OFFER_MEMORY
-    }
-}
-
-/// How far the keys have got that return to their owners. Each has one attempt after a change of the hosts.
-#[derive(Debug)]
-pub(super) enum Returning {
-    Done,
-    Pending { due: Duration, after: Option<Text> },
-}
-
-impl Returning {
-    pub(super) fn after_change(now: Duration) -> Returning {
-        Returning::Pending { due: now + CALM_TIME, after: None }
-    }
-
-    pub(super) fn is_under_way(&self, now: Duration) -> bool {
-        matches!(self, Returning::Pending { due, .. } if *due <= now + RETURN_INTERVAL)
-    }
-}
-
 impl Host {
+    /// Returns whether a step of the return is due soon.
+    pub(super) fn is_returning(&self, now: Duration) -> bool {
+        matches!(self.returning, Returning::Pending { due, .. } if due <= now + RETURN_INTERVAL)
+    }
+
     /// Closes the next few instances whose keys have other owners.
     pub(super) fn return_keys(&mut self, now: Duration) {
         if !self.config.moves_state || self.keys.is_empty() {
