@@ -10,6 +10,7 @@ use chinwag_protocol::auth::{Challenge, KeyId, KeyRole, Keyring, Refused, Sessio
 use chinwag_protocol::call::{Answer, Call};
 use chinwag_protocol::durable::{self, Change, Memory};
 use chinwag_protocol::identity::{Gid, NodeAddr};
+use chinwag_protocol::keys;
 use chinwag_protocol::link::{self, CallerEnd, Frames, posts::Post, shared::SharedPost};
 use chinwag_protocol::packed::{Packed, read_result};
 use chinwag_protocol::peer::{self, Body, Method, Outgoing, Request};
@@ -257,6 +258,12 @@ fn packed(message: &Packed) {
     }
     if let Some(Ok(post)) = message.as_blob().as_ref().map(SharedPost::read) {
         assert_eq!(post.parts().map(|(_, _, letters)| letters.len()).sum::<usize>(), post.letters.len());
+    }
+    if let Ok(keys::Request { question, .. }) = message.read() {
+        assert_eq!(Packed::new(&question).and_then(|packed| packed.read()).ok(), Some(question));
+    }
+    if let Ok(answer) = message.read::<keys::Answer>() {
+        assert_eq!(Packed::new(&answer).and_then(|packed| packed.read()).ok(), Some(answer));
     }
     if let Ok(json) = message.read::<serde_json::Value>() {
         let again = Packed::new(&json).and_then(|packed| packed.read::<serde_json::Value>());

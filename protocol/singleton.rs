@@ -9,6 +9,7 @@
 //! start         a STEADY after the claim, if it is still chosen, there is no higher term, and no candidate follows an incumbent of
 //!               which it has not heard
 //! stop          as soon as another node is chosen, or an instance has started in a higher term
+//! inherit       a candidate that takes the state of a stopped instance becomes the incumbent, so the next instance starts there
 //! ```
 //!
 //! Earlier releases know no incumbents. While one of them is a candidate, all choose by id, and every higher claim stops an instance.
@@ -155,6 +156,19 @@ impl<P: PeerId> Singleton<P> {
         self.stopped();
         self.incumbency.seat = None;
         self.incumbency.follows = None;
+    }
+
+    /// Makes this node the incumbent, because it has the state of the instance of this term. Returns false if a later one has started.
+    #[doc(hidden)]
+    pub fn inherit(&mut self, term: Term<P>) -> bool {
+        if Some(term) < self.incumbency.started || self.is_running {
+            return false;
+        }
+        let seat = self.highest_seat.unwrap_or(0).max(term.number).saturating_add(1);
+        self.incumbency = Incumbency { seat: Some(seat), started: Some(term), follows: None };
+        self.highest = self.highest.max(Some(term));
+        self.highest_seat = Some(seat);
+        true
     }
 
     /// Notes that a resource has seen this term. The next step stops an instance of a lower one.

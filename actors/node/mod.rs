@@ -298,10 +298,7 @@ pub fn start(environment: Environment) -> NodeHandle {
                 inbox: inbox.clone(),
             }),
         ),
-        (
-            SingletonsPart::NAME.into(),
-            Rc::new(SingletonsPart { offers: wiring.offers.clone(), reports: wiring.reports.clone() }),
-        ),
+        (SingletonsPart::NAME.into(), Rc::new(SingletonsPart(wiring.clone()))),
         (ResidentsPart::NAME.into(), Rc::new(ResidentsPart::new(wiring.clone()))),
         ("topics".into(), Rc::new(TopicsPart { hubs: wiring.hubs.clone(), stage: wiring.stage.clone() })),
         ("values".into(), Rc::new(ValuesPart { state: state.clone(), wiring: wiring.clone() })),

@@ -9,6 +9,8 @@
 //! the node drains                          once the members hold their messages back, the actor works off its mailbox, and ends
 //! ```
 //!
+//! With `moves_state`, the instance also works off its mailbox when the node resigns or leaves the group, and `heritage.rs` passes its state on.
+//!
 //! [`chinwag_protocol::singleton`] decides. A node is no candidate until it knows who the members are, however long that takes.
 
 use std::{
@@ -32,21 +34,22 @@ use tokio::sync::oneshot;
 
 use super::{
     definition::AnyOffer,
+    heritage::{Custodian, Heritage},
     keeper::{retract, withdraw},
+    parting::until_heard,
+    singletons_part::{Departures, SingletonsPart},
 };
 use crate::{
     cluster::{
         calls::locked,
         facts::MemberFacts,
         offered::Offered,
-        offers::Offers,
         providers::{candidate_key, has_candidate, incumbency_key},
     },
-    lifecycle::{Part, PartReport, Progress},
-    runtime::watch,
-    telemetry::reports::Reports,
+    runtime::{task::spawn, watch, work::WorkToken},
     wiring::{
         caller::Caller,
+        keys::Asked,
         messages::{Members, RemoveOffer, ShareFacts},
         node_wiring::NodeWiring,
     },
@@ -62,37 +65,8 @@ const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How often a node looks whether the instance still runs.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The singletons of a node as a [`Part`] of its lifecycle. Their candidates follow [`is_active`](chinwag_protocol::lifecycle::Lifecycle::is_active).
-pub(crate) struct SingletonsPart {
-    pub offers: Arc<Offers>,
-    pub reports: Arc<Reports>,
-}
-
-impl SingletonsPart {
-    /// It has two words, so that the part of no application has it already.
-    pub(crate) const NAME: &str = "singleton actors";
-}
-
-impl Part for SingletonsPart {
-    /// Ends once no instance runs here. An instance without a successor takes the last calls of a drain, so it ends only after them.
-    async fn hand_over(&self, progress: &Progress) -> Result<(), CallError> {
-        let names = if progress.is_last() { self.offers.names() } else { Vec::new() };
-        for instance in names.iter().filter_map(|name| self.offers.find(name.strip_suffix('@')?)) {
-            progress.waits_for(format!("{} to end", instance.name));
-            instance.withdrawn().await;
-        }
-        Ok(())
-    }
-
-    fn report(&self, report: &mut PartReport) {
-        if let Some(why) = self.reports.idle() {
-            report.trouble(why);
-        }
-    }
-}
-
 /// The term of the next instance, for its constructor.
-pub(super) type TermSlot = Arc<Mutex<Option<Term<Nid>>>>;
+pub(super) type TermSlot = Arc<Mutex<Term<Nid>>>;
 
 /// The highest term that the program has reported for each singleton of a node.
 #[derive(Default)]
@@ -131,6 +105,11 @@ pub(super) struct Candidate {
     machine: singleton::Singleton<Nid>,
     roll_call: RollCall<Nid>,
     began: Duration,
+    custodian: Custodian,
+    /// The instance, which counts as unfinished until it has run `stopped`.
+    instance: Option<(Arc<Offered>, WorkToken)>,
+    /// Makes the end of the node wait while it has a state that no instance has started with.
+    custody: Option<WorkToken>,
 }
 
 /// The questions of the roll call that are under way. An answer gives the member, and when it was asked.
@@ -145,6 +124,7 @@ impl Candidate {
         gid: Gid,
         offer: AnyOffer,
         term: TermSlot,
+        heritage: Option<Arc<Heritage>>,
         min_members: usize,
     ) -> Candidate {
         Candidate {
@@ -154,6 +134,9 @@ impl Candidate {
             machine: singleton::Singleton::new(wiring.me.key()),
             roll_call: RollCall::new(min_members),
             began: wiring.time.now(),
+            custodian: Custodian::new(wiring.clone(), gid.clone(), offer.name(), heritage),
+            instance: None,
+            custody: None,
             wiring,
             gid,
             offer,
@@ -169,6 +152,7 @@ impl Candidate {
         let mut phases = self.wiring.stage.subscribe();
         let mut questions = Questions::new();
         let mut notices = Notices::new();
+        let mut states = self.custodian.listen();
         let mut retirement = pin!(retire(self.wiring.clone(), self.gid.clone(), self.offer.clone()));
         while self.is_candidate() || !matches!(self.wiring.stage.phase(), Phase::Draining | Phase::Ended) {
             let pause = self.follow(&mut questions).await.unwrap_or_else(|why| {
@@ -185,6 +169,7 @@ impl Candidate {
                 () = candidacy.withdrawn() => break,
                 () = &mut retirement => break,
                 Ok(()) = self.reported.changed() => {}
+                Some(asked) = states.recv() => self.answer(asked),
                 Some((rival, claim)) = notices.next() => self.machine.note_told(rival, claim),
                 // the node has these as long as this task
                 _ = facts.changed() => {}
@@ -195,6 +180,8 @@ impl Candidate {
             }
         }
         self.wiring.reports.note_idle(&self.offer.service(), None);
+        drop(states);
+        self.bequeath().await;
         // errors mean that the node has ended
         let _ = self.stand_down().await;
         let _ = self.wiring.set_fact(&self.incumbency_key, None).await;
@@ -226,6 +213,7 @@ impl Candidate {
         if self.machine.running().is_some() && self.wiring.offers.find(&service).is_none() {
             log::warn!(target: "chinwag::offers", "{service} has stopped; another instance is started");
             self.machine.stopped();
+            self.instance = None;
         }
         let members = self.wiring.actors.groups.deliver(Members(self.gid.clone())).await?.unwrap_or_default();
         let now = self.wiring.time.now() - self.began;
@@ -235,6 +223,9 @@ impl Candidate {
         let rivals = self.rivals();
         let least = self.roll_call.least();
         let may_run = self.is_candidate() && members.contains(&self.wiring.nid) && members.len() >= least;
+        if !self.is_candidate() || !members.contains(&self.wiring.nid) {
+            self.bequeath().await;
+        }
         let is_chosen = may_run && self.machine.is_chosen(&rivals);
         if !is_chosen {
             self.roll_call = RollCall::new(least);
@@ -270,6 +261,9 @@ impl Candidate {
             }
         }
         let step = self.machine.step_among(now, self.wiring.cluster.facts.life(), &rivals);
+        if !matches!(step, Step::Start(_)) {
+            self.drop_outdated_state();
+        }
         let incumbency = Value::from_serialize(&self.machine.incumbency())?;
         let highest = Value::from_serialize(&self.machine.highest())?;
         // first, because a candidate without this fact counts as one of an earlier release
@@ -279,16 +273,20 @@ impl Candidate {
             Step::Stay => {}
             Step::Wait(until) => return Ok(until.saturating_sub(now).min(POLL_INTERVAL)),
             Step::Start(term) => {
-                *locked(&self.term) = Some(term);
+                *locked(&self.term) = term;
+                self.custodian.note_start();
+                self.custody = None;
                 log::info!(target: "chinwag::offers", "this node runs {service} in term {}", term.number);
                 if let Err(why) = self.offer.clone().begin(&self.wiring).await {
                     self.machine.stand_down();
                     return Err(why);
                 }
+                let unfinished = Departures::of(&self.wiring).unfinished.begin();
+                self.instance = self.wiring.offers.find(&service).map(|instance| (instance, unfinished));
             }
             Step::Stop => {
                 log::info!(target: "chinwag::offers", "this node no longer runs {service}");
-                withdraw(&self.wiring, service).await?;
+                self.end_instance().await?;
                 return Ok(Duration::ZERO);
             }
         }
@@ -337,9 +335,73 @@ impl Candidate {
         let runs = self.machine.running().is_some();
         self.machine.stand_down();
         if runs {
-            withdraw(&self.wiring, self.offer.service()).await?;
+            self.end_instance().await?;
         }
         self.wiring.set_fact(&self.key, None).await
+    }
+
+    /// Ends the instance at once. One on its own thread runs `stopped` a moment later.
+    async fn end_instance(&mut self) -> Result<(), CallError> {
+        let instance = self.instance.take();
+        withdraw(&self.wiring, self.offer.service()).await?;
+        if let Some((instance, unfinished)) = instance {
+            spawn(async move {
+                instance.finish().await;
+                drop(unfinished);
+            });
+        }
+        Ok(())
+    }
+
+    /// Answers a rival that offers its state.
+    fn answer(&mut self, Asked { request, answer, .. }: Asked) {
+        // only a candidate that says so can be chosen
+        let may_run = self.is_candidate() && self.wiring.cluster.facts.is_stated(&self.wiring.me.key(), &self.key);
+        let latest = self.wiring.cluster.facts.latest_life();
+        let inherit = |term: Term<Nid>| may_run && term.number <= latest && self.machine.inherit(term);
+        // an error means that the rival no longer waits
+        let _ = answer.send(self.custodian.answer(request.question, inherit));
+        self.custody = self.custodian.waiting_term().map(|_| Departures::of(&self.wiring).unfinished.begin());
+    }
+
+    /// Drops a state that waits although a later instance has started elsewhere.
+    fn drop_outdated_state(&mut self) {
+        if self.custodian.waiting_term().is_some_and(|term| Some(term) < self.machine.incumbency().started) {
+            self.custodian.take_waiting();
+            self.custody = None;
+            self.report_loss("another member has started an instance without it");
+        }
+    }
+
+    /// Gives the state to a rival, if this node has one that moves. The instance finishes its mailbox first.
+    async fn bequeath(&mut self) {
+        let _unfinished = Departures::of(&self.wiring).unfinished.begin();
+        self.custody = None;
+        let (term, state) = match (self.custodian.take_waiting(), self.machine.running(), &self.instance) {
+            (Some((term, state)), _, _) => (term, Ok(state)),
+            (None, Some(term), Some((instance, _))) if self.custodian.moves_state() => {
+                work_off(&self.wiring, instance).await;
+                until_heard(&self.wiring, |_| false).await;
+                self.instance = None;
+                (term, self.custodian.take_saved())
+            }
+            (None, _, _) => return,
+        };
+        let moved = match state {
+            Ok(state) => self.custodian.bequeath(term, state, || self.rivals().into_keys().collect()).await,
+            Err(why) => Err(why),
+        };
+        if let Err(why) = moved {
+            self.report_loss(&why);
+        }
+    }
+
+    fn report_loss(&self, why: &str) {
+        let loss = format!("the state of the singleton {} of {} is lost: {why}", self.offer.name(), self.gid);
+        log::warn!(target: "chinwag::offers", "{loss}");
+        if self.wiring.stage.phase() != Phase::Ready {
+            locked(&Departures::of(&self.wiring).first_loss).get_or_insert(loss);
+        }
     }
 }
 
@@ -360,9 +422,15 @@ async fn retire(wiring: Arc<NodeWiring>, gid: Gid, offer: AnyOffer) {
         }
         time.clock.sleep(DRAIN_POLL_INTERVAL).await;
     }
-    let Some(instance) = wiring.offers.find(&offer.service()) else { return };
+    if let Some(instance) = wiring.offers.find(&offer.service()) {
+        work_off(&wiring, &instance).await;
+    }
+}
+
+/// Tells the members that an instance is gone, and lets it handle the messages that it has.
+async fn work_off(wiring: &NodeWiring, instance: &Offered) {
     // an error means that the node has ended
-    let _ = retract(&wiring, &instance.name, Down::Withdrawn).await;
+    let _ = retract(wiring, &instance.name, Down::Withdrawn).await;
     if let Some(letters) = instance.in_inbox.get() {
         letters.until_idle().await;
     }

@@ -20,6 +20,7 @@ use crate::{
         providers::{BUNDLES, keyed_key, name_in, offer_key, program_key},
     },
     handle::NodeHandle,
+    runtime::instance::LastLook,
     service::Scope,
     wiring::{
         messages::{AddOffer, RemoveOffer},
@@ -302,8 +303,9 @@ impl<A: Actor<Context = actix::Context<A>>> Offer<Created<A>> {
     /// ```
     pub fn supervised(name: impl Into<Text>, make: impl Fn(&Scope) -> A + Send + Sync + 'static) -> Offer<Created<A>> {
         let make = Arc::new(make);
-        let start =
-            move |scope: &Scope, name: &str, supervision: Supervision| supervision.start(scope, name, make.clone());
+        let start = move |scope: &Scope, name: &str, supervision: Supervision| {
+            supervision.start(scope, name, make.clone(), None)
+        };
         Offer::started_by(name, start)
     }
 
@@ -356,6 +358,19 @@ impl<A: Actor<Context = actix::Context<A>>> Offer<Created<A>> {
     /// ```
     pub fn on_own_thread(mut self) -> Offer<Created<A>> {
         self.supervision.has_own_thread = true;
+        self
+    }
+
+    /// Replaces the constructor, and lets `last_look` see an instance that has finished its mailbox.
+    pub(super) fn with_last_look(
+        mut self,
+        make: impl Fn(&Scope) -> A + Send + Sync + 'static,
+        last_look: LastLook<A>,
+    ) -> Offer<Created<A>> {
+        let make = Arc::new(make);
+        self.start = Arc::new(move |scope, name, supervision| {
+            supervision.start(scope, name, make.clone(), Some(last_look.clone()))
+        });
         self
     }
 

@@ -33,6 +33,7 @@ mod each_group;
 mod endpoint;
 mod group;
 mod group_addr;
+mod heritage;
 mod idempotent;
 mod keeper;
 mod keys;
@@ -40,9 +41,11 @@ mod method;
 mod monitor;
 mod one_member;
 mod one_way;
+mod parting;
 mod receiver;
 mod reduce;
 mod singleton;
+mod singletons_part;
 mod starting;
 mod supervision;
 mod text_error;
@@ -76,7 +79,7 @@ pub use self::{
     tie::{Tie, TieEnd},
     whole_actor::{ActorAddress, RemoteActor, RemoteAddr, Takes},
 };
-pub(crate) use self::{candidate::SingletonsPart, dismissing::ResidentsPart, keeper::keep};
+pub(crate) use self::{dismissing::ResidentsPart, keeper::keep, singletons_part::SingletonsPart};
 use self::{
     endpoint::Endpoint,
     unnamed::{Naming, TELL, UnnamedActor},

@@ -1,10 +1,11 @@
 //! Messages that can reach an actor of another node, and the addresses of actors in this program that take them.
 
-use std::{any::Any, fmt, pin::Pin, sync::Arc};
+use std::{any::Any, fmt, pin::Pin, sync::Arc, time::Duration};
 
 use actix::{Actor, Addr, Handler, Message, Recipient, WeakAddr, WeakRecipient, dev::ToEnvelope};
 use futures_util::FutureExt as _;
 use serde::{Serialize, de::DeserializeOwned};
+use tokio::time::timeout;
 
 use crate::{
     cluster::offered::AnyAddress,
@@ -145,6 +146,10 @@ impl<M: Message> Message for Scoped<M> {
 /// node.offer(stock(inventory.recipient())).await?;
 /// # Ok(()) });
 /// ```
+#[diagnostic::on_unimplemented(
+    message = "the actor behind `{Self}` does not handle `{M}`",
+    note = "implement `Handler<{M}>` for the actor; the message and its result must be `Send`"
+)]
 pub trait Accepts<M: Message<Result: Send> + Send + 'static>: Instance {
     /// Puts a message into the mailbox, however full that is. Returns `None` if the actor has stopped.
     #[doc(hidden)]
@@ -198,6 +203,7 @@ impl<A: Actor> Instance for Addr<A> {
     }
 }
 
+#[diagnostic::do_not_recommend]
 impl<A, M> Accepts<M> for Addr<A>
 where
     A: Actor + Handler<M>,
@@ -255,6 +261,7 @@ impl<A: Actor> Instance for WeakAddr<A> {
     }
 }
 
+#[diagnostic::do_not_recommend]
 impl<A, M> Accepts<M> for WeakAddr<A>
 where
     A: Actor + Handler<M>,
@@ -307,11 +314,13 @@ pub struct Created<A: Actor> {
     pub(super) actor: Supervised<A>,
     /// The messages whose answers somebody awaits.
     pub(super) work: Arc<Work>,
+    /// How long its end waits for these, if not for ever.
+    pub(super) answering_time: Option<Duration>,
 }
 
 impl<A: Actor> Clone for Created<A> {
     fn clone(&self) -> Created<A> {
-        Created { actor: self.actor.clone(), work: self.work.clone() }
+        Created { actor: self.actor.clone(), work: self.work.clone(), answering_time: self.answering_time }
     }
 }
 
@@ -327,14 +336,18 @@ impl<A: Actor> Instance for Created<A> {
     }
 
     fn finish(&self) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-        let Created { actor, work } = self.clone();
+        let Created { actor, work, answering_time } = self.clone();
         Box::pin(async move {
-            work.until_idle().await;
+            match answering_time {
+                Some(time) => drop(timeout(time, work.until_idle()).await),
+                None => work.until_idle().await,
+            }
             actor.dismiss().await;
         })
     }
 }
 
+#[diagnostic::do_not_recommend]
 impl<A, M> Accepts<M> for Created<A>
 where
     A: Actor<Context = actix::Context<A>> + Handler<M>,

@@ -2,7 +2,10 @@
 //!
 //! `candidate.rs` runs the instance, and `outbound/vacancy.rs` lets messages wait for the next one.
 
-use std::{fmt, sync::Arc};
+use std::{
+    fmt,
+    sync::{Arc, Mutex},
+};
 
 use actix::Actor;
 use chinwag_protocol::{
@@ -13,12 +16,14 @@ use chinwag_protocol::{
     singleton,
     value::Text,
 };
+use serde::{Serialize, de::DeserializeOwned};
 use tokio::sync::oneshot;
 
 use super::{
     candidate::{Candidate, ReportedTerms, TermSlot},
     definition::{AnyOffer, Offer},
     each_group::withdraw_all,
+    heritage::Heritage,
     keys::Hostings,
     receiver::{Accepts, Created, RemoteMessage},
     whole_actor::RemoteActor,
@@ -67,6 +72,8 @@ pub type Term = singleton::Term<Nid>;
 pub struct Singleton<A: Actor<Context = actix::Context<A>>> {
     group: Group,
     term: TermSlot,
+    make: Arc<dyn Fn(Term) -> A + Send + Sync>,
+    heritage: Option<Arc<Heritage>>,
     offer: Offer<Created<A>>,
     min_members: usize,
 }
@@ -126,15 +133,12 @@ impl Group {
         name: impl Into<Text>,
         make: impl Fn(Term) -> A + Send + Sync + 'static,
     ) -> Singleton<A> {
-        let term = TermSlot::default();
+        let term = TermSlot::new(Mutex::new(Term { number: 1, by: self.caller().wiring().me.key() }));
+        let make = Arc::new(make);
         let present = term.clone();
-        let own = self.caller().wiring().me.key();
-        let make = move |_: &_| {
-            // the term is set before the actor is started
-            let term = *locked(&present);
-            make(term.unwrap_or(Term { number: 1, by: own }))
-        };
-        Singleton { group: self.clone(), term, offer: Offer::supervised(name, make).ending_at_once(), min_members: 1 }
+        let construct = make.clone();
+        let offer = Offer::supervised(name, move |_| construct(read_term(&present))).ending_at_once();
+        Singleton { group: self.clone(), term, make, heritage: None, offer, min_members: 1 }
     }
 
     /// Makes this node run no instance of a singleton any more. Returns once its instance has ended. Another member that can run
@@ -182,6 +186,11 @@ impl Group {
         let is_reported = ReportedTerms::of(self.caller().wiring()).report(&name_in(gid, name), higher);
         if is_reported { Ok(()) } else { Err(no_candidate(gid, name)) }
     }
+}
+
+/// Returns the term of the instance that starts, and holds no lock while its constructor runs.
+fn read_term(slot: &TermSlot) -> Term {
+    *locked(slot)
 }
 
 fn no_candidate(gid: &Gid, name: &str) -> CallError {
@@ -244,6 +253,38 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
         self
     }
 
+    /// Lets the state move to the next instance when this node drains, resigns or leaves the group, as [that of a
+    /// key](super::PerKey::moves_state) does.
+    ///
+    /// `save` runs after the instance's last message, and just before its `stopped`. `restore` constructs the next instance. A crash or a
+    /// panic loses the state, and the next instance then begins without one. A state that has over 512 KiB, or that no candidate can read,
+    /// is lost, too. The log and the result of the drain say so.
+    ///
+    /// ```
+    /// # use chinwag_actors::example::*;
+    /// # run(async |node, shop| {
+    /// let stock = shop.singleton("stock", |_term| Inventory(0)).handles::<Total>("total");
+    /// stock.moves_state(|stock| stock.0, |_term, count| Inventory(count)).start().await?;
+    /// # Ok(()) });
+    /// ```
+    pub fn moves_state<S: Serialize + DeserializeOwned + Send + 'static>(
+        mut self,
+        save: impl Fn(&mut A) -> S + Send + Sync + 'static,
+        restore: impl Fn(Term, S) -> A + Send + Sync + 'static,
+    ) -> Singleton<A> {
+        let heritage = Arc::new(Heritage::new::<S>());
+        self.heritage = Some(heritage.clone());
+        let inherited = heritage.clone();
+        let term = self.term.clone();
+        let make = self.make.clone();
+        let construct = move |_: &_| match inherited.take_inherited() {
+            Some(state) => restore(read_term(&term), state),
+            None => make(read_term(&term)),
+        };
+        self.offer = self.offer.with_last_look(construct, Arc::new(move |actor| heritage.save(&save(actor))));
+        self
+    }
+
     /// Lets the actor run here only while at least `members` nodes of the group, this node included, have answered it within the last
     /// five seconds. With more than half of the members, only one side of a partition runs it. Two can still overlap for a moment, so the
     /// [`Term`] is needed all the same.
@@ -279,7 +320,7 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
     /// # Ok(()) });
     /// ```
     pub async fn start(self) -> Result<(), CallError> {
-        let Singleton { group, term, offer, min_members } = self;
+        let Singleton { group, term, heritage, offer, min_members, .. } = self;
         let gid = group.gid()?.clone();
         let caller = group.caller();
         let wiring = caller.wiring();
@@ -299,7 +340,7 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
             let why = format!("this node can run the singleton {} of {gid} already", offer.name());
             return Err(CallError::new(ErrorKind::Reserved, why));
         }
-        let candidate = Candidate::new(wiring.clone(), gid, offer, term, min_members);
+        let candidate = Candidate::new(wiring.clone(), gid, offer, term, heritage, min_members);
         let (stated, is_stated) = oneshot::channel();
         let start = move || -> (Arc<Offered>, Box<dyn Fn()>) {
             let candidacy = Arc::new(Offered::without_actor(name, Vec::new()));

@@ -13,13 +13,16 @@ use super::{
     receiver::{Created, Instance as _},
 };
 use crate::{
-    runtime::{residents::Residence, supervise::Supervised},
+    runtime::{instance::LastLook, residents::Residence, supervise::Supervised},
     service::Scope,
     wiring::node_wiring::NodeWiring,
 };
 
 /// How long a withdrawn actor may go on with the messages that it has. A guess: twice the default deadline of a call.
 const FINISHING_TIME: Duration = Duration::from_secs(10);
+
+/// How long an actor whose state moves stays for answers that are pending. A guess: calls wait for the next instance meanwhile.
+pub(super) const ANSWERING_TIME: Duration = Duration::from_secs(1);
 
 /// Ends an actor.
 pub(super) type End = Box<dyn Fn()>;
@@ -38,10 +41,12 @@ impl Supervision {
         scope: &Scope,
         name: &str,
         make: Arc<dyn Fn(&Scope) -> A + Send + Sync>,
+        last_look: Option<LastLook<A>>,
     ) -> (Created<A>, End) {
         let wiring = scope.caller().wiring();
         let residence = if self.ends_at_once { Residence::Managed } else { Residence::Offered };
-        let actor = Supervised::observed(name, keeper::observer(wiring, name.into(), residence));
+        let answering_time = last_look.as_ref().map(|_| wiring.time.clock.to_real(ANSWERING_TIME));
+        let actor = Supervised::observed(name, keeper::observer(wiring, name.into(), residence), last_look);
         let scope = scope.clone();
         let make = move || make(&scope);
         if self.has_own_thread
@@ -51,7 +56,7 @@ impl Supervision {
             log::error!(target: "chinwag::offers", cause:% = why; "{name} runs on the node's thread, because it gets none of its own: {why}");
         }
         actor.start(make);
-        let created = Created { actor, work: Arc::default() };
+        let created = Created { actor, work: Arc::default(), answering_time };
         let node = Arc::downgrade(wiring);
         (created.clone(), Box::new(move || self.end(Withdrawn(created.clone()), &node)))
     }

@@ -9,12 +9,14 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     pin::{Pin, pin},
     rc::{Rc, Weak},
+    sync::Arc,
     task::{self, Poll, Waker},
 };
 
 use actix::{
     Actor, ActorContext as _, ActorFuture, AsyncContext as _, Context,
     dev::{AsyncContextParts as _, ContextFut, ContextParts, Envelope, EnvelopeProxy},
+    fut::ready,
 };
 use futures_util::FutureExt as _;
 use tokio::task::yield_now;
@@ -53,6 +55,9 @@ pub(crate) enum InstanceEnd<A: Actor> {
 
 /// Code that runs in the place of a handler.
 type Step<A> = dyn FnOnce(&mut A, &mut Context<A>) + Send;
+
+/// Code that sees a dismissed actor after its last message, and before its `stopped`.
+pub(crate) type LastLook<A> = Arc<dyn Fn(&mut A) + Send + Sync>;
 
 struct StepInMailbox<A: Actor<Context = Context<A>>>(Option<Box<Step<A>>>);
 
@@ -110,6 +115,37 @@ impl<A: Actor<Context = Context<A>>> ActorInstance<A> {
             Poll::Ready(())
         };
         poll_fn(enqueue).await;
+    }
+
+    /// Runs the actor to its end, as awaiting it does. If it is dismissed, `last_look` sees it first.
+    pub(crate) async fn run_to_end(mut self, last_look: Option<LastLook<A>>) -> InstanceEnd<A> {
+        poll_fn(|task| {
+            let ending = std::task::ready!(self.run(task));
+            if let (Ok(InstanceEnd::Dismissed), Some(look), Some(actor)) = (&ending, last_look.clone(), &mut self.actor)
+            {
+                let _last_words = LastWords::begin();
+                actor.ctx().wait(actix::ActorFutureExt::map(
+                    ready(()),
+                    move |(), actor: &mut A, context: &mut Context<A>| {
+                        look(actor);
+                        // no timer may change the state from now on
+                        context.terminate();
+                    },
+                ));
+                let _ = catch_unwind(AssertUnwindSafe(|| actor.poll_unpin(task)));
+            }
+            Poll::Ready(self.conclude(ending))
+        })
+        .await
+    }
+
+    /// Stops an actor whose last turn has ended in this way.
+    fn conclude(&mut self, ending: Result<InstanceEnd<A>, Panic>) -> InstanceEnd<A> {
+        match (ending, self.end()) {
+            (Err(Panic), Some(lent)) => InstanceEnd::Panicked(lent.messages.into_inner()),
+            (Ok(InstanceEnd::Dismissed), _) => InstanceEnd::Dismissed,
+            (_, lent) => InstanceEnd::Stopped(lent.map(|lent| lent.messages.into_inner())),
+        }
     }
 
     /// Gives the actor a turn.
@@ -181,11 +217,7 @@ impl<A: Actor<Context = Context<A>>> Future for ActorInstance<A> {
     type Output = InstanceEnd<A>;
 
     fn poll(mut self: Pin<&mut Self>, task: &mut task::Context<'_>) -> Poll<InstanceEnd<A>> {
-        self.run(task).map(|ending| match (ending, self.end()) {
-            (Err(Panic), Some(lent)) => InstanceEnd::Panicked(lent.messages.into_inner()),
-            (Ok(InstanceEnd::Dismissed), _) => InstanceEnd::Dismissed,
-            (_, lent) => InstanceEnd::Stopped(lent.map(|lent| lent.messages.into_inner())),
-        })
+        self.run(task).map(|ending| self.conclude(ending))
     }
 }
 

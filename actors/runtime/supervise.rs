@@ -41,7 +41,7 @@ use super::{
     backoff::Backoff,
     errors::crashed,
     guest,
-    instance::{ActorInstance, InstanceEnd},
+    instance::{ActorInstance, InstanceEnd, LastLook},
     lasting_mailbox::LastingMailbox,
     mailbox_identity::mailbox_of,
     residents::{Dismissal, Resident, Residents},
@@ -87,6 +87,7 @@ struct Slot<A: Actor> {
     name: Arc<str>,
     on_demand: Option<StartOnDemand>,
     observer: Option<Box<Observer>>,
+    last_look: Option<LastLook<A>>,
     /// Empty until the actor has been started.
     instance: OnceLock<Mutex<Instance<A>>>,
 }
@@ -116,15 +117,26 @@ impl<A: Actor> fmt::Debug for Supervised<A> {
 impl<A: Actor> Supervised<A> {
     /// The address of an actor that has yet to be started.
     pub(crate) fn new(name: impl Into<Arc<str>>) -> Supervised<A> {
-        Supervised(Arc::new(Slot { name: name.into(), on_demand: None, observer: None, instance: OnceLock::new() }))
+        Supervised(Arc::new(Slot {
+            name: name.into(),
+            on_demand: None,
+            observer: None,
+            last_look: None,
+            instance: OnceLock::new(),
+        }))
     }
 
     /// Creates the address of an actor that has yet to be started, and whose fate is reported to `observer`.
-    pub(crate) fn observed(name: impl Into<Arc<str>>, observer: Observer) -> Supervised<A> {
+    pub(crate) fn observed(
+        name: impl Into<Arc<str>>,
+        observer: Observer,
+        last_look: Option<LastLook<A>>,
+    ) -> Supervised<A> {
         Supervised(Arc::new(Slot {
             name: name.into(),
             on_demand: None,
             observer: Some(Box::new(observer)),
+            last_look,
             instance: OnceLock::new(),
         }))
     }
@@ -136,6 +148,7 @@ impl<A: Actor> Supervised<A> {
             name: name.into(),
             on_demand: Some(start),
             observer: None,
+            last_look: None,
             instance: OnceLock::new(),
         }))
     }
@@ -293,7 +306,7 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
         let mut restarts = Restarts::new();
         loop {
             let before = mailbox.queue.taken;
-            mailbox = match ActorInstance::new(&make, mailbox).await {
+            mailbox = match ActorInstance::new(&make, mailbox).run_to_end(self.0.last_look.clone()).await {
                 InstanceEnd::Panicked(mailbox) => mailbox,
                 InstanceEnd::Dismissed => return,
                 InstanceEnd::Stopped(_) => break,

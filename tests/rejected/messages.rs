@@ -69,3 +69,17 @@ fn an_actor_that_was_not_started() {
     // says: start the actor and pass its `Addr`
     Offer::new("room", Room);
 }
+
+struct Deaf;
+chinwag::takes!(Deaf: Line = "line");
+
+impl Actor for Deaf {
+    type Context = Context<Deaf>;
+}
+
+fn a_listed_message_without_a_handler(group: Group) {
+    // says: implement `Handler<Line>` for the actor
+    Offer::new("deaf", Deaf.start()).takes_all();
+    // says: implement `Handler<Line>` for the actor
+    group.per_key("deaf", |_, _| Deaf).takes_all();
+}

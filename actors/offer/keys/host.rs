@@ -13,10 +13,9 @@ use chinwag_protocol::{
     singleton::{PRESENT, RollCall},
     value::{Text, Value},
 };
-use futures_util::future::join_all;
 use tokio::{
     sync::{mpsc, oneshot},
-    time::{Instant, sleep_until, timeout_at},
+    time::{Instant, sleep_until},
 };
 
 use super::{
@@ -27,6 +26,7 @@ use super::{
 };
 use crate::{
     cluster::{calls::locked, offered::Method},
+    offer::parting::until_heard,
     outbound::keys::ask,
     runtime::{backoff::Backoff, task::spawn},
     wiring::{
@@ -42,9 +42,6 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The pauses before a question is asked again. A guess: news of members takes some tens of milliseconds.
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(500));
-
-/// How long a state waits for a receiver that does not acknowledge what this node has sent before. The manual states it.
-const PARTING_TIME: Duration = Duration::from_secs(2);
 
 /// After how long a member that has not answered, or a lack of members, counts as trouble. Nodes that start together have met by then.
 const TROUBLE_TIME: Duration = PRESENT;
@@ -514,19 +511,11 @@ async fn ask_for_presence(shared: Rc<Shared>, member: Nid, node: NodeAddr, now: 
     }
 }
 
-/// Lets states go once the node's earlier messages have arrived, so that a receiver hears the old instance before the new one.
+/// Lets states go once the node's earlier messages have arrived.
 async fn part(shared: Rc<Shared>, states: Vec<(Text, Packed)>) {
     let Shared { wiring, plan, machine, .. } = &*shared;
     let is_own = |name: &KeyName| name.name == plan.name && name.gid == plan.gid && machine.borrow().holds(&name.key);
-    let arrived = async {
-        // the messages for a key of this host wait for its state in turn
-        for line in wiring.keys.lines(|line| line.is_waiting() && !is_own(&line.name)) {
-            while line.is_waiting() {
-                wiring.time.clock.sleep(BUSY_INTERVAL).await;
-            }
-        }
-        join_all(wiring.traffic.outboxes.arrivals()).await;
-    };
-    let _ = timeout_at(wiring.time.clock.after(PARTING_TIME), arrived).await;
+    // the messages for a key of this host wait for its state in turn
+    until_heard(wiring, is_own).await;
     shared.tell(Event::Parted(states));
 }

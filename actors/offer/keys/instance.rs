@@ -36,6 +36,7 @@ use crate::{
     delivery::Sent,
     offer::{
         receiver::{Accepts, Erased, Instance},
+        supervision::ANSWERING_TIME,
         whole_actor::ActorAddress,
     },
     runtime::{
@@ -47,9 +48,6 @@ use crate::{
     },
     wiring::{caller::Caller, node_wiring::NodeWiring, reading::reading_as},
 };
-
-/// How long an instance that has finished its mailbox stays for answers that are pending. A guess: calls wait for the next one meanwhile.
-const ANSWERING_TIME: Duration = Duration::from_secs(1);
 
 /// How long a new instance has for its first message, which its sender sends only once it knows the address. A guess: some round trips.
 const FIRST_MESSAGE_TIME: Duration = Duration::from_secs(2);
@@ -93,6 +91,7 @@ impl<A: Actor> ActorAddress for KeyInstance<A> {
     type Actor = A;
 }
 
+#[diagnostic::do_not_recommend]
 impl<A, M> Accepts<M> for KeyInstance<A>
 where
     A: Actor<Context = Context<A>> + Handler<M>,
@@ -117,10 +116,13 @@ type Save<A> = dyn Fn(&mut A) -> Result<Packed, String> + Send + Sync;
 type Restore<A> = dyn Fn(String, Term, &Packed) -> Constructing<A> + Send + Sync;
 type Hook<A> = dyn Fn(&mut A) -> LocalBoxFuture<'static, Result<(), String>> + Send + Sync;
 
+/// How a state leaves one instance, and enters the next.
+pub(super) type Moving<A> = (Box<Save<A>>, Box<Restore<A>>);
+
 /// What the program has given for the instances of a name.
 pub(super) struct Recipe<A> {
     pub construct: Box<Construct<A>>,
-    pub moving: Option<(Box<Save<A>>, Box<Restore<A>>)>,
+    pub moving: Option<Moving<A>>,
     pub before_stop: Option<Box<Hook<A>>>,
     pub idle_after: Option<Duration>,
 }
