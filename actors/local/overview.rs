@@ -143,11 +143,23 @@ pub(super) fn services(table: &Table) -> Value {
 
 /// The actors that members offer, with the names of their methods: `{SID: {NAME or NAME@GID: methods}}`.
 pub(super) fn offers(state: &NodeState, known: &KnownFacts) -> Object {
+    by_member(state, known, |key, methods| Some((key.strip_prefix("offer/")?.into(), methods.clone())))
+}
+
+/// The names for whose keys members run actors, in the same form.
+pub(super) fn hosts(state: &NodeState, known: &KnownFacts) -> Object {
+    by_member(state, known, |key, fact| {
+        let (gid, name) = key.strip_prefix("keys/")?.rsplit_once('/')?;
+        Some((format!("{name}@{gid}"), fact.get("methods")?.clone()))
+    })
+}
+
+/// Lists what `read` finds in the facts of each member.
+fn by_member(state: &NodeState, known: &KnownFacts, read: fn(&str, &Value) -> Option<(String, Value)>) -> Object {
     let mut left = MAX_OFFERS;
     let mut members = Object::new();
     for (nid, facts) in &known.members {
-        let offers =
-            facts.entries.iter().filter_map(|(key, methods)| Some((key.strip_prefix("offer/")?, methods.clone())));
+        let offers = facts.entries.iter().filter_map(|(key, fact)| read(key, fact));
         let offers: Object = offers.take(left).collect();
         left -= offers.len();
         if !offers.is_empty() {

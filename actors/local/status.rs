@@ -105,6 +105,9 @@ impl Status {
             Some("groups") => value(overview::groups(state)),
             Some("services") => value(overview::services(&self.load_sources.table.borrow())),
             Some("offers") => value(overview::offers(state, &self.load_sources.wiring.cluster.facts.known())),
+            Some("hosts") if is_free("hosts") => {
+                value(overview::hosts(state, &self.load_sources.wiring.cluster.facts.known()))
+            }
             Some("rumors") => {
                 value(overview::rumors(state, &self.load_sources.gossip.heard(), argument.and_then(Value::as_str)))
             }

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use chinwag::{ErrorKind, Remote, Value, protocol::value::Object};
+use chinwag::{Call, ErrorKind, Gid, Remote, Value, protocol::value::Object};
 use clap::{Args, Subcommand};
+use futures_util::future::join_all;
 
 use super::routes::{self, PutArgs, RemArgs, ServiceKind};
 use crate::{
@@ -31,7 +32,7 @@ pub(crate) struct OffersArgs {
 
 #[derive(Debug, Subcommand)]
 enum OffersVerb {
-    /// List what members offer, and the members that offer each
+    /// List what members offer, the members that offer each, and how many keys each host runs
     #[command(after_help = "Examples:\n  chinwag offers ls --json")]
     Ls {
         #[command(flatten)]
@@ -73,7 +74,30 @@ pub(super) async fn run(args: OffersArgs) -> Result<(), Failure> {
 }
 
 pub(super) async fn offers(client: &Client) -> Result<Offers, Failure> {
-    let members = client.ask("status", "get", vec!["offers".into()]).await?;
+    Ok(read_offers(&client.ask("status", "get", vec!["offers".into()]).await?))
+}
+
+/// Returns the names with an actor for each key. A node of an earlier release knows none.
+async fn hosted(client: &Client) -> Result<Offers, Failure> {
+    match client.call_patiently(Call::new(Gid::local(), "status", "get", vec!["hosts".into()])).await {
+        Ok(hosts) => Ok(read_offers(&hosts.into_value())),
+        Err(why) if why.kind == ErrorKind::NotFound => Ok(Offers::new()),
+        Err(why) => Err(client.failure(&why).await),
+    }
+}
+
+/// Returns how many instances of a name each of these hosts runs, or `None` for one that does not answer.
+async fn instances(client: &Client, figure: &str, hosts: &[String]) -> Result<BTreeMap<String, Option<u64>>, Failure> {
+    let members = cluster::members(client).await?;
+    let count = async |sid: &String| {
+        let host = members.iter().find(|member| member.sid == *sid)?;
+        let load = client.ask_member(&host.node, &Remote::new("status", "get"), vec!["load".into()]).await.ok()?;
+        load.get(figure)?.get("held")?.clone().deserialize().ok()
+    };
+    Ok(hosts.iter().cloned().zip(join_all(hosts.iter().map(count)).await).collect())
+}
+
+fn read_offers(members: &Value) -> Offers {
     let mut offers = Offers::new();
     for (sid, offered) in members.as_object().into_iter().flat_map(Object::iter) {
         for (offer, methods) in offered.as_object().into_iter().flat_map(Object::iter) {
@@ -89,7 +113,7 @@ pub(super) async fn offers(client: &Client) -> Result<Offers, Failure> {
             }
         }
     }
-    Ok(offers)
+    offers
 }
 
 async fn list(connect: ConnectArgs) -> Result<(), Failure> {
@@ -103,13 +127,29 @@ async fn list(connect: ConnectArgs) -> Result<(), Failure> {
             listing.row(Tone::Plain, [actor, gid, methods.join(" "), plain(&members.join(" "))])
         }
     }
+    for ((actor, gid), (members, methods)) in hosted(&client).await? {
+        let instances = instances(&client, &format!("keys.{gid}.{actor}.instances"), &members).await?;
+        if json {
+            print_json(&serde_json::json!({
+                "actor": actor, "gid": gid, "methods": methods, "members": members, "instances": instances
+            }))?
+        } else {
+            let hosts = instances.iter().map(|(sid, count)| match count {
+                Some(1) => format!("{sid} (1 key)"),
+                Some(count) => format!("{sid} ({count} keys)"),
+                None => format!("{sid} (no answer)"),
+            });
+            listing.row(Tone::Plain, [actor, gid, methods.join(" "), plain(&Vec::from_iter(hosts).join(" "))])
+        }
+    }
     if json { Ok(()) } else { listing.print() }
 }
 
 async fn get(actor: &str, connect: ConnectArgs) -> Result<(), Failure> {
     let json = connect.json;
     let client = Client::new(connect)?;
-    let offers = offers(&client).await?;
+    let mut offers = offers(&client).await?;
+    offers.extend(hosted(&client).await?);
     let Some(((name, gid), (sids, methods))) = offers.iter().find(|((name, _), _)| name == actor) else {
         return Err(Failure::Refused(format!("nobody offers {actor}, as far as {} knows", client.node)));
     };

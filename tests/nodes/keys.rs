@@ -1,15 +1,31 @@
 //! Actors for each key on real sockets and threads, and what sessions need of the other parts of a node.
 
-use std::{collections::BTreeSet, net::TcpListener, thread};
+use std::{
+    collections::BTreeSet,
+    net::TcpListener,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::SeqCst},
+    },
+    thread,
+    time::Duration,
+};
 
 use actix::{Actor, Context, Handler, Message};
 use actix_web::{App, HttpResponse, HttpServer, web};
-use chinwag::{Node, RemoteAddr, takes};
+use chinwag::{Node, Offer, RemoteAddr, takes};
 use chinwag_entities::{BuilderExt as _, Entities, Entity, GroupExt as _, Handle, Store};
 use futures_util::future::{join, join_all};
 use serde::{Deserialize, Serialize};
 
-use crate::{sink::metrics, support::until};
+use crate::{
+    sink::metrics,
+    support::{
+        off_thread,
+        process::{run, text},
+        until,
+    },
+};
 
 /// Holds the numbers that it has got.
 #[derive(Default)]
@@ -75,6 +91,9 @@ async fn keys_on_several_threads_keep_their_messages_in_order_while_their_hosts_
     let looks = join_all(lists.iter().map(|list| list.send(Look))).await;
     assert_eq!(BTreeSet::from_iter(looks.into_iter().map(|look| look.unwrap().1)).len(), 2);
     assert_eq!(first.status().load().await.unwrap()["keys.all.lists.instances"].held, 40);
+    let connect = sender.addr().to_string();
+    let listed = off_thread(move || text(&run(&["offers", "ls", "--connect", &connect]).stdout)).await;
+    assert!(listed.contains("lists") && listed.contains(&format!("{} (40 keys)", first.sid())), "{listed}");
     assert_eq!(lists[0].send(Itself(lists[1].clone())).await.unwrap(), lists[1]);
 
     let is_replaced = std::cell::Cell::new(false);
@@ -167,4 +186,48 @@ async fn a_mounted_node_is_joined_although_its_application_has_a_page_for_unknow
     second.stop().await;
     first.stop().await;
     serving.stop(false).await;
+}
+
+/// Takes a while to stop, and counts that.
+struct Lingerer(Arc<AtomicUsize>);
+takes!(Lingerer: Push = "push");
+
+impl Actor for Lingerer {
+    type Context = Context<Lingerer>;
+
+    fn stopped(&mut self, _: &mut Context<Lingerer>) {
+        thread::sleep(Duration::from_millis(100));
+        self.0.fetch_add(1, SeqCst);
+    }
+}
+
+impl Handler<Push> for Lingerer {
+    type Result = ();
+
+    fn handle(&mut self, _: Push, _: &mut Context<Lingerer>) {}
+}
+
+#[actix::test]
+async fn a_drain_ends_after_the_actors_on_threads_of_their_own_have_stopped() {
+    let check = async |kind: &str| {
+        let node = Node::builder().port(0).start().await.unwrap();
+        let all = node.group("all");
+        let stopped = Arc::<AtomicUsize>::default();
+        let count = stopped.clone();
+        let make = move || Lingerer(count.clone());
+        let started = match kind {
+            "offer" => node.offer(Offer::supervised("it", move |_| make()).on_own_thread().takes_all()).await,
+            "in each group" => {
+                node.offer(Offer::in_each_group("it", move |_| make()).on_own_thread().takes_all()).await
+            }
+            "singleton" => all.singleton("it", move |_| make()).on_own_thread().takes_all().start().await,
+            _ => all.per_key("it", move |_, _| make()).threads(1).takes_all().start().await,
+        };
+        started.unwrap();
+        all.addr::<Lingerer>("it").offered().await.unwrap();
+        all.addr::<Lingerer>("it").by_key("a").send(Push(0)).await.unwrap();
+        node.drain().await;
+        assert_eq!(stopped.load(SeqCst), 1, "{kind}");
+    };
+    join_all(["offer", "in each group", "singleton", "keys"].map(check)).await;
 }

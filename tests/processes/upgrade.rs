@@ -10,7 +10,9 @@ use std::{
     thread,
 };
 
-use chinwag::NodeAddr;
+use actix::{Actor, Context, Handler, Message};
+use chinwag::{Node, NodeAddr};
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::support::{
@@ -77,6 +79,50 @@ fn a_large_group_is_put_on_members_of_the_last_release() {
         let view = ask(node, &["call", "local", "groups", "get", "large"]).unwrap();
         assert_eq!(serde_json::from_str::<serde_json::Value>(&view).unwrap(), set, "{node}");
     }
+}
+
+/// Counts its visits.
+#[derive(Default, Serialize, Deserialize)]
+struct Page(u32);
+chinwag::takes!(Page: Visit = "visit");
+
+impl Actor for Page {
+    type Context = Context<Page>;
+}
+
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "u32")]
+struct Visit;
+
+impl Handler<Visit> for Page {
+    type Result = u32;
+
+    fn handle(&mut self, _: Visit, _: &mut Context<Page>) -> u32 {
+        self.0 += 1;
+        self.0
+    }
+}
+
+#[actix::test]
+async fn keys_start_and_move_in_a_group_with_a_member_of_the_last_release() {
+    let Some(released) = released() else { return };
+    let old = Process::up(Command::new(released).args(["--json", "--port", "0", "--group", "town"]));
+    let start_host = async || {
+        let builder = Node::builder().port(0).group("town").join(old.node.to_string()).per_key(|node| {
+            let pages = node.group("town").per_key("pages", |_, _| Page(0)).takes_all();
+            pages.moves_state(std::mem::take, |_, _, page| page)
+        });
+        let host = builder.start().await.unwrap();
+        host.ready().await.unwrap();
+        host
+    };
+    let first = start_host().await;
+    assert_eq!(first.group("town").addr::<Page>("pages").key("home").send(Visit).await, Ok(1));
+    let second = start_host().await;
+    first.drain().await;
+    assert_eq!(second.group("town").addr::<Page>("pages").key("home").send(Visit).await, Ok(2));
+    assert!(ask(&old.node, &["call", "town", "pages", "visit", r#"{key: "home"}"#]).is_err());
+    assert_eq!(ask(&old.node, &["offers", "ls"]), Ok(String::new()));
 }
 
 #[test]
@@ -260,7 +306,7 @@ async fn a_node_of_the_last_release_gets_one_way_messages_in_order_and_its_topic
         Process::up(Command::new(released).args(["--json", "--port", &old.port().to_string(), "--group", "town"]));
     let diary = ["note=(note) => { (globalThis.diary ??= []).push(note) }", "read=() => globalThis.diary ?? []"];
     ask(&old, &[&["routes", "put", "diary"], &diary[..]].concat()).unwrap();
-    let node = chinwag::Node::builder().port(0).group("town").join(old.to_string()).start().await.unwrap();
+    let node = Node::builder().port(0).group("town").join(old.to_string()).start().await.unwrap();
     for number in 0..COUNT {
         let trace = format!("00-{:032x}-00f067aa0ba902b7-01", 1 + number / 300).parse().unwrap();
         node.handle().with_trace(trace).recipient(&old, "diary", "note").tell(Note(number)).await.unwrap();
@@ -290,7 +336,7 @@ async fn a_node_of_the_last_release_shares_no_stream_and_says_that_an_unnamed_ac
     let Some(released) = released() else { return };
     let old = free();
     let _process = Process::up(Command::new(released).args(["--json", "--port", &old.port().to_string()]));
-    let node = chinwag::Node::builder().port(0).join(old.to_string()).start().await.unwrap();
+    let node = Node::builder().port(0).join(old.to_string()).start().await.unwrap();
     let sessions = ["@one", "@two"].map(|name| node.recipient::<Note>(&old, name, "tell"));
     for session in &sessions {
         session.do_send(Note).unwrap();

@@ -151,7 +151,7 @@ async function holds() {
   await frame();
   const make = () => h("tr", {}, h("td"), h("td", { class: "n" }), h("td", { class: "n still" }), h("td", { class: "n" }));
   // what is counted in bytes or has a large bound is never quite empty
-  const isUsed = ([name, { held, most, limit }]) => held > 0 && (name.startsWith("data.") || name.startsWith("http.") || name.includes(".cached") || (limit !== false && held / most >= 0.001));
+  const isUsed = ([name, { held, most, limit }]) => held > 0 && (name.startsWith("data.") || name.startsWith("http.") || name.startsWith("keys.") || name.includes(".cached") || (limit !== false && held / most >= 0.001));
   list($("#holds tbody"), Object.entries(load).filter(isUsed), ([name]) => name, make, (row, [name, { held, most, limit }]) => {
     const [label, now, bound, share] = row.children;
     const written = (count) => (/bytes/i.test(name) ? bytes(count) : whole(count));
@@ -171,19 +171,8 @@ async function holds() {
   figures("#heap", ...(heap === undefined ? ["–"] : bytes(heap).split(/(?= )/)));
 }
 
-// What people have added to the node: services, offered actors and timers.
-async function services() {
-  const { node } = state;
-  const gids = state.gids ?? [];
-  const [own, offers, ...timers] = await Promise.all([
-    status("services"),
-    status("offers"),
-    ...gids.slice(0, 20).map((gid) => call(node, gid, "gossip", "list").catch(() => ({}))),
-  ]);
-  await frame();
-  if (node !== state.node) return;
-  const kinds = { shipped: "functions", actor: "service", offered: "offered here" };
-  const rows = own.map(({ gid, service, kind, methods }) => [service, gid === "local" ? "" : gid, kinds[kind], methods.join(", "), kind === "shipped" && gid]);
+// The rows for what members offer or host.
+function offerRows(offers, verb) {
   const offered = new Map();
   for (const [sid, actors] of Object.entries(offers)) {
     for (const [name, methods] of Object.entries(actors)) {
@@ -192,10 +181,28 @@ async function services() {
       offered.set(name, entry);
     }
   }
-  for (const [name, { methods, by }] of offered) {
+  return [...offered].map(([name, { methods, by }]) => {
     const [actor, gid = ""] = name.split("@");
-    rows.push([actor, gid, `offered by ${by.length > 3 ? `${by.length} nodes` : by.join(", ")}`, methods.join(", ")]);
-  }
+    return [actor, gid, `${verb} ${by.length > 3 ? `${by.length} nodes` : by.join(", ")}`, methods.join(", ")];
+  });
+}
+
+// What people have added to the node: services, offered actors and timers.
+async function services() {
+  const { node } = state;
+  const gids = state.gids ?? [];
+  const [own, offers, hosts, ...timers] = await Promise.all([
+    status("services"),
+    status("offers"),
+    // a node of an earlier release knows none
+    status("hosts").catch(() => ({})),
+    ...gids.slice(0, 20).map((gid) => call(node, gid, "gossip", "list").catch(() => ({}))),
+  ]);
+  await frame();
+  if (node !== state.node) return;
+  const kinds = { shipped: "functions", actor: "service", offered: "offered here" };
+  const rows = own.map(({ gid, service, kind, methods }) => [service, gid === "local" ? "" : gid, kinds[kind], methods.join(", "), kind === "shipped" && gid]);
+  rows.push(...offerRows(offers, "offered by"), ...offerRows(hosts, "for each key, hosted by"));
   timers.forEach((running, index) => {
     for (const [id, interval] of Object.entries(running)) rows.push([id.slice(0, 8), gids[index], `timer, every ${duration(interval)}`, ""]);
   });
