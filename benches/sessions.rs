@@ -3,6 +3,9 @@
 //! The actors have no names, and run on their program's thread. A round lasts until the last one has its message of 100 characters. The
 //! first round shows the node their thread, and is shown apart from the median of the next five. The memory is the growth of the proportional
 //! memory for each idle address, without its actor.
+//!
+//! The further tables are about actors for each key on three hosts. Their times are the processor time of all four processes, and the
+//! medians of five rounds that alternate with rounds to as many unnamed actors on the same hosts.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod support;
@@ -10,8 +13,8 @@ mod support;
 use std::process::ExitCode;
 
 use support::{
-    Options, Report, count, figure, median, none,
-    work::{erlang::Erlang, sessions},
+    Options, Report, count, figure, median, none, words,
+    work::{erlang::Erlang, keys, sessions},
 };
 
 const COLUMNS: [&str; 7] = [
@@ -44,6 +47,19 @@ fn main() -> ExitCode {
             ]
         });
         report.table("rows", &COLUMNS, &rows);
+        report_keys(&mut report, most);
         report
     })
+}
+
+fn report_keys(report: &mut Report, most: usize) {
+    let keys::Measured { of_key, of_unnamed, start, bytes_at_host, bytes_at_sender } = keys::measure(most);
+    let row =
+        |name: &str, key, unnamed| vec![words(name), figure(key, 1), figure(unnamed, 1), figure(key / unnamed, 2)];
+    let rows = [row("do_send", of_key.do_send, of_unnamed.do_send), row("send", of_key.send, of_unnamed.send)];
+    report.table("keys", &["message", "to a key µs", "to an unnamed actor µs", "ratio"], &rows);
+    let drained = keys::drain(most / 10);
+    let columns = ["start µs", "bytes at the host", "bytes at the sender", "keys that drain", "drain ms"];
+    let costs = [figure(start, 1), figure(bytes_at_host, 0), figure(bytes_at_sender, 0)];
+    report.table("costs", &columns, &[[&costs[..], &[count(drained.keys), figure(drained.milliseconds, 0)]].concat()]);
 }

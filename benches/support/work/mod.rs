@@ -18,6 +18,7 @@
 pub mod chinwag;
 pub mod erlang;
 pub mod floor;
+pub mod keys;
 pub mod nats;
 pub mod sessions;
 pub mod sharing;
