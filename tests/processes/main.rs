@@ -31,6 +31,8 @@ mod reload;
 mod restarts;
 #[cfg(unix)]
 mod rights;
+#[cfg(unix)]
+mod rooms;
 mod screens;
 mod settings;
 mod sharing;

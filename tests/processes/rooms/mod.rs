@@ -1,0 +1,205 @@
+//! The example `rooms` on real processes: in a browser, and with many clients through a deploy, a crash and a freeze.
+
+mod clients;
+#[path = "../../../examples/rooms/cluster.rs"]
+mod cluster;
+#[path = "../../../examples/rooms/page.rs"]
+mod page;
+#[path = "../../../examples/rooms/single.rs"]
+mod single;
+
+use std::{
+    collections::BTreeSet,
+    env,
+    fs::{self, File},
+    io::Write as _,
+    net::TcpStream,
+    path::Path,
+    process::{Command, Stdio},
+    thread,
+    time::Duration,
+};
+
+use chinwag::NodeAddr;
+use tokio::time::sleep;
+
+use self::clients::Crowd;
+use crate::{
+    dashboard::{browse, browser},
+    documents::read,
+    support::{
+        folder::Folder,
+        free, off_thread,
+        process::{OwnedChild, run, text},
+        signals::send,
+        until, wait_for,
+    },
+};
+
+/// The variables that hold a process's address, its seeds unless it is alone, and the file for the lines that its sessions read.
+const ADDRESS: &str = "CHINWAG_TEST_ROOMS";
+const SEEDS: &str = "CHINWAG_TEST_SEEDS";
+const JOURNAL: &str = "CHINWAG_TEST_JOURNAL";
+
+/// Writes what the example logs to a file, and the warnings of the library to standard error.
+struct Journal(File);
+
+impl log::Log for Journal {
+    fn enabled(&self, _: &log::Metadata<'_>) -> bool {
+        true
+    }
+
+    fn log(&self, record: &log::Record<'_>) {
+        if record.target().ends_with("rooms::cluster") {
+            (&self.0).write_all(format!("{}\n", record.args()).as_bytes()).unwrap();
+        } else if record.level() <= log::Level::Warn {
+            eprintln!("process {}: {}", std::process::id(), record.args());
+        }
+    }
+
+    fn flush(&self) {}
+}
+
+#[test]
+#[ignore = "a process of the chat, which the other tests start"]
+fn process() {
+    let Ok(address) = env::var(ADDRESS) else { return };
+    let journal = File::options().create(true).append(true).open(env::var(JOURNAL).unwrap()).unwrap();
+    log::set_logger(Box::leak(Box::new(Journal(journal)))).unwrap();
+    log::set_max_level(log::LevelFilter::Debug);
+    match env::var(SEEDS) {
+        Ok(seeds) => cluster::serve(&address, &seeds).unwrap(),
+        Err(_) => single::serve(&address).unwrap(),
+    }
+}
+
+/// Starts a process, and waits until it is ready. Without seeds, it is the program for one process.
+fn start(at: &NodeAddr, seeds: &[NodeAddr], journal: &Path) -> OwnedChild {
+    let mut command = Command::new(env::current_exe().unwrap());
+    command.args(["--exact", "rooms::process", "--ignored", "--nocapture"]);
+    command.env(ADDRESS, at.to_string()).env(JOURNAL, journal).stdin(Stdio::null()).stdout(Stdio::null());
+    if !seeds.is_empty() {
+        command.env(SEEDS, Vec::from_iter(seeds.iter().map(NodeAddr::to_string)).join(","));
+    }
+    let child = command.spawn().unwrap().into();
+    wait_for(|| TcpStream::connect(at.to_string()).map_err(|why| why.to_string()));
+    if !seeds.is_empty() {
+        wait_for(|| {
+            let said =
+                text(&run(&["call", "local", "status", "get", "lifecycle", "--connect", &at.to_string()]).stdout);
+            if said.contains("\"ready\"") { Ok(()) } else { Err(said) }
+        });
+    }
+    child
+}
+
+#[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
+fn pages_keep_the_lines_of_their_room_while_processes_restart_and_work_alike_with_one_process() {
+    let Some(browser) = browser() else { return };
+    let folder = Folder::new("rooms-pages");
+    let journal = folder.0.join("read");
+    let nodes = [free(), free(), free()];
+    let [first, second, third] = nodes.each_ref().map(|at| format!("http://{at}/"));
+    let alone = start(&nodes[0], &[], &journal);
+    browse(&["rooms.js", &browser, &first]);
+    drop(alone);
+
+    let [_stays, restarted @ ..] = nodes.each_ref().map(|at| start(at, &nodes, &journal));
+    let [id_of_second, id_of_third] = restarted.each_ref().map(|process| process.id().to_string());
+    let browsing = thread::spawn(move || {
+        browse(&["rooms.js", &browser, &first, &second, &id_of_second, &third, &id_of_third]);
+    });
+    let mut successors = Vec::new();
+    for (mut process, at) in restarted.into_iter().zip(&nodes[1..]) {
+        wait_for(|| {
+            let has_ended = process.try_wait().unwrap().is_some() || browsing.is_finished();
+            if has_ended { Ok(()) } else { Err(format!("{at} still runs")) }
+        });
+        drop(process);
+        successors.push(start(at, &nodes, &journal));
+    }
+    browsing.join().unwrap();
+}
+
+/// The processes of the chat, by their places.
+struct Deployment {
+    nodes: [NodeAddr; 4],
+    processes: [Option<OwnedChild>; 4],
+    folder: Folder,
+    crowd: Crowd,
+}
+
+impl Deployment {
+    async fn start(&mut self, place: usize) {
+        let nodes = self.nodes.clone();
+        let journal = self.folder.0.join("read");
+        let process = off_thread(move || start(&nodes[place], &nodes[..3], &journal)).await;
+        self.crowd.admit(process.id(), self.nodes[place].clone());
+        self.processes[place] = Some(process);
+    }
+
+    /// Takes a process out of the balancer, and signals it. Returns its id.
+    fn signal(&self, place: usize, signal: &str) -> u32 {
+        let id = self.processes[place].as_ref().unwrap().id();
+        self.crowd.dismiss(id);
+        send(id, signal);
+        id
+    }
+
+    fn lines_read(&self) -> BTreeSet<String> {
+        fs::read_to_string(self.folder.0.join("read")).unwrap().lines().map(str::to_owned).collect()
+    }
+}
+
+#[actix::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
+async fn two_hundred_clients_lose_no_line_in_a_deploy_and_find_their_rooms_after_a_crash_and_a_freeze() {
+    let mut chat = Deployment {
+        nodes: [free(), free(), free(), free()],
+        processes: Default::default(),
+        folder: Folder::new("rooms-clients"),
+        crowd: Crowd::default(),
+    };
+    for place in 0..3 {
+        chat.start(place).await;
+    }
+    chat.crowd.start(200, 20);
+    chat.crowd.until_all_hear_each_other().await;
+    chat.start(3).await;
+    chat.crowd.until_all_hear_each_other().await;
+    for place in 0..4 {
+        chat.signal(place, "-TERM");
+        let mut process = chat.processes[place].take().unwrap();
+        let ended = move || wait_for(|| process.try_wait().unwrap().ok_or_else(|| "it still runs".to_owned()));
+        assert!(off_thread(ended).await.success());
+        chat.start(place).await;
+        chat.crowd.until_all_hear_each_other().await;
+    }
+    chat.crowd.set_silent(true);
+    until("each line that was read has run", async || chat.crowd.lines_heard() == chat.lines_read()).await;
+    chat.crowd.assert_that_nothing_was_lost();
+
+    chat.crowd.set_silent(false);
+    chat.signal(0, "-KILL");
+    chat.crowd.until_all_hear_each_other().await;
+    let frozen = chat.signal(1, "-STOP");
+    // this is the length of the fault, and no wait for a result
+    sleep(Duration::from_secs(10)).await;
+    send(frozen, "-CONT");
+    chat.crowd.admit(frozen, chat.nodes[1].clone());
+    chat.crowd.until_all_hear_each_other().await;
+}
+
+#[test]
+fn the_guide_shows_each_line_in_which_the_two_programs_differ() {
+    let guide = read("docs/guide.md");
+    let difference = guide.split("```diff\n").nth(1).unwrap().split("```").next().unwrap();
+    let marked = |mark| BTreeSet::from_iter(difference.lines().filter_map(|line| line.strip_prefix(mark)));
+    let [single, cluster] = ["single", "cluster"].map(|name| read(&format!("examples/rooms/{name}.rs")));
+    // the guide leaves out the imports
+    let [single, cluster] =
+        [&single, &cluster].map(|text| BTreeSet::from_iter(text.split_once("use super").unwrap().1.lines()));
+    assert!(marked('-').is_subset(&single) && marked('-').is_superset(&(&single - &cluster)));
+    assert!(marked('+').is_subset(&cluster) && marked('+').is_superset(&(&cluster - &single)));
+}
