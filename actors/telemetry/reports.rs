@@ -179,7 +179,9 @@ impl Reports {
         let mut warned = self.warned.lock().unwrap_or_else(PoisonError::into_inner);
         warned.retain(|_, last| last.elapsed() < WARNING_INTERVAL);
         let alike = warned.keys().filter(|(other, _)| *other == warning).count();
-        let key = (warning, method.clone());
+        // thousands of sessions end together, and would leave no warning for other actors
+        let is_unnamed = method.trim_start_matches("local.").starts_with('@');
+        let key = (warning, if is_unnamed { "@".to_owned() } else { method.clone() });
         (alike < MAX_METHODS && !warned.contains_key(&key)).then(|| {
             warned.insert(key, Instant::now());
             method
@@ -201,4 +203,17 @@ impl Reports {
 /// Whether a call was refused because the node does not have its service or method.
 pub(crate) fn is_missing(why: &CallError) -> bool {
     [ErrorKind::UnknownService, ErrorKind::UnknownMethod, ErrorKind::NoOffer].iter().any(|kind| why.is_refused_as(kind))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_unnamed_actors_get_one_warning_and_hide_none_of_a_named_actor() {
+        let reports = Reports::default();
+        let warned = (0..2 * MAX_METHODS).filter_map(|number| reports.due("missing", &format!("@{number}.line")));
+        assert_eq!(warned.count(), 1);
+        assert!(reports.due("missing", &"local.hub.line").is_some());
+    }
 }

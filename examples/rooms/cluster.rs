@@ -6,11 +6,15 @@ use actix::prelude::*;
 use actix_web::{App, HttpRequest, HttpResponse, HttpServer, web};
 use chinwag::{Node, NodeHandle, RemoteAddr, TieEnd, takes, tools::shutdown_signal};
 use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
 
 use super::page::{self, Visitor};
 
 /// How many lines a room shows to a newcomer.
 const KEPT_LINES: usize = 50;
+
+/// How long a session waits for a browser that reads nothing.
+const WRITING_TIME: Duration = Duration::from_secs(3);
 
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
@@ -114,8 +118,12 @@ impl Handler<Line> for Session {
 
     fn handle(&mut self, line: Line, context: &mut Context<Session>) {
         let mut socket = self.socket.clone();
-        let writing = async move { drop(socket.text(serde_json::json!(line).to_string()).await) };
-        context.wait(writing.into_actor(self));
+        let writing = async move { timeout(WRITING_TIME, socket.text(serde_json::json!(line).to_string())).await };
+        context.wait(writing.into_actor(self).map(|written, _, context| {
+            if !matches!(written, Ok(Ok(()))) {
+                context.stop();
+            }
+        }));
     }
 }
 
