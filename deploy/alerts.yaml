@@ -27,6 +27,16 @@ groups:
         annotations:
           summary: "For two minutes, the nodes of {{ $labels.job }} have not seen each other, or only half of them"
           description: "The cluster may have split. docs/troubleshooting.md says how to join its parts."
+      - alert: ChinwagClusterDown
+        # Pods that are gone leave no `up`. After a cluster has been shut down on purpose, this ends within a day.
+        expr: |
+          count by (job) (last_over_time(chinwag_members{status="alive"}[1d]))
+            unless count by (job) (chinwag_members{status="alive"})
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "For two minutes, no node of {{ $labels.job }} has answered"
+          description: "All nodes are down, or Prometheus cannot reach them or has the wrong secret."
       - alert: ChinwagNotReady
         expr: max by (instance) (chinwag_phase{phase=~"starting|catching up"}) == 1
         for: 2m
@@ -50,6 +60,17 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has missed rumors"
           description: "It was slow or cut off for longer than its members retain them. Its log names their groups and origins."
+      - alert: ChinwagRumorsLost
+        # `missing` is left out, because members need not have the same methods
+        expr: |
+          sum by (instance, reason) (increase(chinwag_message_failures_total{kind="rumor", reason=~"failed|refused|unknown"}[5m])) > 0
+            or sum by (instance, reason) (
+              chinwag_message_failures_total{kind="rumor", reason=~"failed|refused|unknown"} and on (instance) time() - chinwag_start_time_seconds < 300
+            ) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "A method that {{ $labels.instance }} offers has lost rumors ({{ $labels.reason }})"
+          description: "Its handler has failed, or its program has taken no messages for 30 s. The log of that node names the method."
       - alert: ChinwagTopicGaps
         expr: increase(chinwag_topic_gaps_total[5m]) > 0 or (chinwag_topic_gaps_total and on (instance) time() - chinwag_start_time_seconds < 300) > 0
         labels: { severity: warning }

@@ -16,7 +16,8 @@ spec:
   publishNotReadyAddresses: true
   selector: {app: chinwag}
   ports:
-    - {name: http, port: 8080}
+    # A mesh would route a port named http by the header Host, and refuse the addresses of pods.
+    - {name: http, port: 8080, appProtocol: tcp}
 ---
 apiVersion: v1
 kind: Service
@@ -26,6 +27,8 @@ metadata:
 spec:
   # Clients call this name. It leads only to pods that are ready, and so to none that starts or drains.
   selector: {app: chinwag}
+  # A session of signatures belongs to one node, so a client has to stay with its pod.
+  sessionAffinity: ClientIP
   ports:
     - {name: http, port: 8080}
 ---

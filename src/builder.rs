@@ -204,7 +204,7 @@ impl Builder {
     /// # let address = listener.local_addr()?;
     /// let node = chinwag::Node::builder().mounted(format!("{address}/cluster")).start().await?;
     /// let mount = node.mount();
-    /// let server = HttpServer::new(move || App::new().configure(mount.clone())).workers(1).listen(listener)?.run();
+    /// let server = HttpServer::new(move || App::new().configure(mount.clone())).auto_h2c(false).workers(1).listen(listener)?.run();
     /// # let serving = actix_web::rt::spawn(server);
     /// assert_eq!(node.addr().to_string(), format!("{address}/cluster"));
     /// # node.stop().await;

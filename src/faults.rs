@@ -158,6 +158,12 @@ pub(crate) struct FaultyTransport<T> {
     faults: Faults,
 }
 
+impl<T> Clone for FaultyTransport<T> {
+    fn clone(&self) -> FaultyTransport<T> {
+        FaultyTransport { transport: self.transport.clone(), faults: self.faults.clone() }
+    }
+}
+
 impl<T: Transport + 'static> FaultyTransport<T> {
     pub(crate) fn new(transport: T, faults: Faults) -> FaultyTransport<T> {
         FaultyTransport { transport: Rc::new(transport), faults }
@@ -233,7 +239,8 @@ impl<T: Transport + 'static> Transport for FaultyTransport<T> {
         if self.faults.are_none() {
             self.transport.send(to, typed, replier)
         } else {
-            typed.send_as_value(replier, |call| self.call(to, call))
+            let (transport, to) = (self.clone(), to.clone());
+            typed.send_unlinked(replier, move |call| transport.call(&to, call));
         }
     }
 

@@ -385,7 +385,7 @@ async fn check_answerer(mount: &Mount, me: &NodeAddr, transport: HttpTransport) 
 /// # let address = listener.local_addr()?.to_string();
 /// let node = Node::builder().mounted(address).start_on_worker().await?;
 /// let mount = node.mount();
-/// let server = HttpServer::new(move || App::new().configure(mount.clone())).workers(1).listen(listener)?.run();
+/// let server = HttpServer::new(move || App::new().configure(mount.clone())).auto_h2c(false).workers(1).listen(listener)?.run();
 /// let serving = actix_web::rt::spawn(server);
 /// let node = node.started().await?;
 /// assert!(node.health().await.alive);
@@ -421,7 +421,7 @@ impl WorkerNode {
     /// let node = chinwag::Node::builder().mounted(address).start_on_worker().await?;
     /// let mount = node.mount();
     /// let app = move || App::new().route("/", web::get().to(async || "my shop")).configure(mount.clone());
-    /// let server = HttpServer::new(app).workers(1).listen(listener)?.run();
+    /// let server = HttpServer::new(app).auto_h2c(false).workers(1).listen(listener)?.run();
     /// # let serving = actix_web::rt::spawn(server);
     /// # node.started().await?.stop().await;
     /// # serving.abort();
@@ -441,7 +441,7 @@ impl WorkerNode {
     /// # let address = listener.local_addr()?.to_string();
     /// let node = chinwag::Node::builder().mounted(address).start_on_worker().await?;
     /// let mount = node.mount();
-    /// let server = HttpServer::new(move || App::new().configure(mount.clone())).on_connect(node.on_connect());
+    /// let server = HttpServer::new(move || App::new().configure(mount.clone())).auto_h2c(false).on_connect(node.on_connect());
     /// # drop((server, listener));
     /// # node.begin_stop();
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
@@ -482,7 +482,7 @@ impl WorkerNode {
     /// # let address = listener.local_addr()?.to_string();
     /// let node = chinwag::Node::builder().mounted(address).start_on_worker().await?;
     /// let mount = node.mount();
-    /// let server = HttpServer::new(move || App::new().configure(mount.clone())).workers(1).listen(listener)?.run();
+    /// let server = HttpServer::new(move || App::new().configure(mount.clone())).auto_h2c(false).workers(1).listen(listener)?.run();
     /// let serving = actix_web::rt::spawn(server);
     /// let node = node.started().await?;
     /// assert!(node.health().await.alive);

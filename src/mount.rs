@@ -1,7 +1,7 @@
 //! The place of a node in an application's own server.
 //!
 //! ```text
-//! HttpServer::new(|| App::new().service(mine()).configure(node.mount()))
+//! HttpServer::new(|| App::new().service(mine()).configure(node.mount())).auto_h2c(false)
 //!   each worker makes its App    -> Mount::configure: the worker answers the node's requests
 //!   the first of them            -> starts the node's actors, if the node lives on the worker; other nodes can now reach the
 //!                                   node, so it joins

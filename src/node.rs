@@ -97,7 +97,7 @@ impl Node {
     /// let node = Node::builder().mounted(address).start().await?;
     /// let mount = node.mount();
     /// let app = move || App::new().route("/members", web::get().to(members)).configure(mount.clone());
-    /// let server = HttpServer::new(app).listen(listener)?.run();
+    /// let server = HttpServer::new(app).auto_h2c(false).listen(listener)?.run();
     /// # let serving = actix_web::rt::spawn(server);
     /// # node.stop().await;
     /// # serving.abort();
@@ -138,7 +138,7 @@ impl Node {
     /// # actix_web::rt::System::new().block_on(async {
     /// # let node = chinwag::Node::builder().port(0).start().await?;
     /// let mount = node.mount();
-    /// let server = HttpServer::new(move || App::new().configure(mount.clone())).on_connect(node.on_connect());
+    /// let server = HttpServer::new(move || App::new().configure(mount.clone())).auto_h2c(false).on_connect(node.on_connect());
     /// # drop(server);
     /// # node.stop().await;
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();

@@ -40,6 +40,8 @@ pub(crate) struct Offered {
     bindings: Binding,
     /// What all addresses of an actor without a name have in common.
     pub identity: Option<u64>,
+    /// Whether a program beside the node performs the messages.
+    pub is_program: bool,
     is_withdrawn: AtomicBool,
     /// Whether the actor has stopped before it was withdrawn.
     pub has_stopped: AtomicBool,
@@ -146,6 +148,7 @@ impl Offered {
             inlet: Inlet::default(),
             bindings: Binding { address, methods, next: OnceLock::new() },
             identity: None,
+            is_program: false,
             is_withdrawn: AtomicBool::new(false),
             has_stopped: AtomicBool::new(false),
             is_monitored: AtomicBool::new(false),

@@ -5,7 +5,10 @@
 use std::{
     any::TypeId,
     collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard},
+    sync::{
+        Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use chinwag_protocol::value::Text;
@@ -39,6 +42,7 @@ pub(crate) struct Offers {
     unnamed: Mutex<BTreeMap<u64, Text>>,
     /// The methods of such actors, by the type of the code that lists them. Only looked up, so their order has no effect.
     tables: Mutex<BTreeMap<TypeId, Arc<[Method]>>>,
+    has_programs: AtomicBool,
 }
 
 impl Owner<Offers> {
@@ -51,6 +55,7 @@ impl Owner<Offers> {
         if let Some(identity) = offered.identity {
             locked(&self.unnamed).insert(identity, offered.name.clone());
         }
+        self.has_programs.fetch_or(offered.is_program, Ordering::Relaxed);
         let replaced = self.write().insert(offered.name.clone(), offered.clone());
         if let Some(replaced) = replaced.filter(|replaced| !Arc::ptr_eq(replaced, &offered)) {
             replaced.withdraw();
@@ -83,6 +88,11 @@ impl Owner<Offers> {
 impl Offers {
     fn read(&self) -> RwLockReadGuard<'_, ByName> {
         self.offered.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns whether a program beside the node has been offered.
+    pub(crate) fn has_programs(&self) -> bool {
+        self.has_programs.load(Ordering::Relaxed)
     }
 
     /// Returns the actor that is offered under a name.

@@ -7,7 +7,7 @@
 //!            -> waits for its turn                       unless it is a one-way message for an unnamed actor
 //!            -> is stored as seen                        a rumor only, on a node with a folder for its state
 //!            -> waits until its service has room         the same; see `persistence/backlog.rs`
-//!            -> goes through the pipeline                again for 60 s if its service is full, and for 30 s if its actor is gone
+//!            -> goes through the pipeline                again for 60 s if its service is full, and for 30 s if its actor or program is gone
 //!            -> has run, or is logged and counted
 //! ```
 //!
@@ -19,6 +19,7 @@
 //! from the actor's end, whichever is later, so all messages of a line wait at the same time.
 
 mod handing;
+mod programs;
 mod unattended;
 
 use std::{
@@ -44,6 +45,7 @@ use tokio::{
     time::{Instant, timeout},
 };
 
+use self::programs::Program;
 use super::{
     pipeline::Pipeline,
     rights::{check_rights, may_ship_code},
@@ -97,6 +99,8 @@ pub(crate) struct Inbox {
     unattended: RefCell<Vec<sync::Weak<Unattended>>>,
     /// The lone rumors among them.
     lone_rumors: Work,
+    /// By the names of their offers.
+    programs: RefCell<BTreeMap<Text, Rc<Program>>>,
     /// Held while messages are handed to their service. actix empties a mailbox without yielding, so an actor on the node's thread
     /// that got all messages at once would keep the node from answering probes.
     /// It has the time that actors have worked since the thread last looked at its sockets and timers.
@@ -262,6 +266,7 @@ impl Inbox {
             begun: RefCell::default(),
             unattended: RefCell::default(),
             lone_rumors: Work::default(),
+            programs: RefCell::default(),
             handing_over: Mutex::default(),
         }
     }
@@ -347,7 +352,8 @@ impl Inbox {
         }
         let mut lines = self.lines.borrow_mut();
         let waiting = lines.entry(line).or_insert_with_key(|line| {
-            let waiting = Waiting::default();
+            let absence = self.program_of(&queued.message).map(|program| program.absence.clone());
+            let waiting = Waiting { absence: absence.unwrap_or_default(), ..Waiting::default() };
             spawn(self.clone().empty(line.clone(), waiting.absence.clone()));
             waiting
         });
@@ -504,13 +510,18 @@ impl Inbox {
         let of_lines = oldest.into_values().filter_map(|(message, count)| {
             let service = &message.call.service;
             let is_missing = self.lacks(&message).is_some() || self.is_gone(&message);
+            let is_refused = self.program_of(&message).is_some_and(|program| program.absence.get().is_some());
             let line = match &message.rumor_of {
                 Some(gid) => format!("{count} rumors of {gid} for {service}"),
                 None => format!("{count} one-way messages for {service}"),
             };
-            let waits_for = if is_missing { "the node to offer their actor and method" } else { "their handler" };
+            let waits_for = match (is_missing, is_refused) {
+                (true, _) => "the node to offer their actor and method",
+                (false, true) => "their program to take messages",
+                (false, false) => "their handler",
+            };
             let time = self.pipeline.state.clock.since(message.arrived);
-            (if is_missing { message.origin != Client::NODE } else { count > 1 })
+            (if is_missing { message.origin != Client::NODE } else { count > 1 || is_refused })
                 .then(|| WaitingLine::new(line, waits_for, time))
         });
         of_lines.chain(self.waiting_unattended())
@@ -645,6 +656,9 @@ impl Inbox {
             return log::debug!(target: "chinwag::messages", cause:% = why; "{name} was not performed: {why}");
         }
         let kind = if message.rumor_of.is_some() { MessageKind::Rumor } else { MessageKind::OneWay };
-        self.pipeline.caller.wiring().reports.messages_failed(count, kind, &name, why);
+        // the method of a program that is down is not missing
+        let is_of_program = why.is_refused_as(&ErrorKind::NoOffer) && self.program_of(message).is_some();
+        let refusal = is_of_program.then(|| CallError::refused(why.message.clone()));
+        self.pipeline.caller.wiring().reports.messages_failed(count, kind, &name, refusal.as_ref().unwrap_or(why));
     }
 }

@@ -250,6 +250,7 @@ impl Pipeline {
             routed => matches!(routed, Ok(Routed::Unnamed(_))),
         };
         let work = (is_of_program && !request.is_one_way).then(|| self.caller.wiring().stage.residents.work.begin());
+        let unanswered = is_of_program.then(|| meter.begin());
         // the code that reads a message or answers it is the application's, and may panic
         let response = catch_unwind(AssertUnwindSafe(|| match routed {
             Ok(Routed::Here(route, _)) => form.invoke(&*route.service, request),
@@ -281,7 +282,7 @@ impl Pipeline {
                 self.caller.wiring().reports.ran_without_pause(name, now - invoked);
             }
             answered();
-            drop(work);
+            drop((work, unanswered));
             reply
         };
         match response.unwrap_or_else(|_| Response::Now(Err(crashed(&name)))) {

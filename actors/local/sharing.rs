@@ -32,7 +32,8 @@ impl Sharing {
             "monitor" => monitors::register(&self.wiring, blob),
             "down" => monitors::take_notices(&self.wiring, blob),
             "feed" => {
-                let (gid, from, request) = open(blob)?;
+                let (gid, from, request, cluster) = open_extended::<_, String>(blob)?;
+                self.wiring.check_cluster_name(cluster.as_deref())?;
                 self.check_member(&gid, &self.state.nid)?;
                 let hub = topics::hub(&self.wiring, &gid);
                 let answer = hub.with(|topics| {
@@ -57,8 +58,12 @@ impl Sharing {
                 Ok(String::new())
             }
             _ => {
-                if let Ok((gid, from, (question, purpose), write)) = open_extended::<_, Option<Dot>>(blob) {
-                    return Ok(write_answer(&self.compare(&gid, from, question, purpose, write.flatten())));
+                if let Ok((gid, from, (question, purpose, write), cluster)) = open_extended::<_, String>(blob) {
+                    self.wiring.check_cluster_name(cluster.as_deref())?;
+                    return Ok(write_answer(&self.compare(&gid, from, question, purpose, write)));
+                }
+                if let Ok((gid, from, (question, purpose))) = open(blob) {
+                    return Ok(write_answer(&self.compare(&gid, from, question, purpose, None)));
                 }
                 // a node of an earlier release waits for any member to catch up
                 let (gid, from, question) = open(blob)?;

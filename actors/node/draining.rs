@@ -16,7 +16,7 @@
 //! A handler may also wait for a reply or a callback. So the node takes what is addressed to its actors while *earlier* work runs: work
 //! that it had when it began to refuse calls. What it takes meanwhile is later work, which keeps nothing open.
 
-use std::{cell::RefCell, collections::BTreeSet, sync::Arc, time::Duration};
+use std::{cell::RefCell, collections::BTreeSet, pin::pin, sync::Arc, time::Duration};
 
 use chinwag_protocol::{
     call::{Call, CallError},
@@ -28,7 +28,11 @@ use chinwag_protocol::{
     routing::DRAINING,
     value::Text,
 };
-use futures_util::{StreamExt as _, future::join, stream};
+use futures_util::{
+    FutureExt as _, StreamExt as _,
+    future::{join, select},
+    stream,
+};
 use tokio::time::timeout_at;
 
 use crate::{
@@ -53,6 +57,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// How long the node still takes sends after the last answer of a handler, which may have left work to a future or to a plain address of
 /// actix. The node sees neither. A guess.
 const LINGERING: Duration = Duration::from_millis(100);
+
+/// How often the node looks again at what it waits for, to say that.
+const REPORT_INTERVAL: Duration = Duration::from_millis(100);
+
+const HANDLERS: &str = "handlers to finish their work";
 
 /// The members that have acknowledged the announcement. The others are silent, and have had their part of the time.
 #[derive(Default)]
@@ -84,7 +93,7 @@ pub(super) async fn announce(
     let members = all.iter().filter(|(_, member)| member.nid != state.nid && !unheard.contains(&member.nid));
     let members = members.map(|(_, member)| member.node.bare()).collect();
     let noted = |member: &NodeAddr| acknowledged.0.borrow_mut().push(member.clone());
-    ask_all(state, members, Acknowledgement::Announced, progress, noted).await;
+    ask_all(state, members, Acknowledgement::Announced, |what| progress.waits_for(what), noted).await;
 }
 
 /// Refuses further calls, and waits for those under way in both directions, and for the one-way messages that have yet to leave.
@@ -96,28 +105,59 @@ pub(super) async fn finish_calls(
 ) {
     let stage = &wiring.stage;
     stage.refuse_calls_from_outside();
-    let answered = ask_all(state, acknowledged.0.take(), Acknowledgement::Answered, progress, |_| {});
-    join(answered, finish_work(state, stage, progress)).await;
-    progress.waits_for("the answers to the calls that this program has made");
-    while wiring.traffic.calls.are_under_way() {
-        state.clock.sleep(POLL_INTERVAL).await;
-    }
-    progress.waits_for("calls under way, and one-way messages to other nodes");
-    let limiters = || state.admission.limiters().into_iter().chain([&state.budgets.posted]);
-    while let Some(busy) = limiters().find(|limiter| limiter.held() > 0) {
-        busy.until_empty().await;
+    let awaited = RefCell::new(String::new());
+    // a member that waits for the answer of a handler does not acknowledge, and is not to blame
+    let report = || progress.waits_for(running_handlers(state, stage).unwrap_or_else(|| awaited.borrow().clone()));
+    let waits_for = |what: String| {
+        awaited.replace(what);
+        report();
+    };
+    let finishing = async {
+        waits_for(HANDLERS.to_owned());
+        let answered = ask_all(state, acknowledged.0.take(), Acknowledgement::Answered, waits_for, |_| {});
+        let answered = answered.map(|()| waits_for(HANDLERS.to_owned()));
+        join(answered, finish_work(state, stage)).await;
+        waits_for("the answers to the calls that this program has made".to_owned());
+        while wiring.traffic.calls.are_under_way() {
+            state.clock.sleep(POLL_INTERVAL).await;
+        }
+        waits_for("calls under way, and one-way messages to other nodes".to_owned());
+        let limiters = || state.admission.limiters().into_iter().chain([&state.budgets.posted]);
+        while let Some(busy) = limiters().find(|limiter| limiter.held() > 0) {
+            busy.until_empty().await;
+        }
+    };
+    let reporting = async {
+        loop {
+            state.clock.sleep(REPORT_INTERVAL).await;
+            report();
+        }
+    };
+    select(pin!(finishing), pin!(reporting)).await;
+}
+
+/// Says which handlers have work, if any has.
+fn running_handlers(state: &NodeState, stage: &Stage) -> Option<String> {
+    let methods = state.meters.unanswered();
+    match methods.first() {
+        Some(first) => Some(format!("the handlers of {first}{} to finish their work", and_more(methods.len()))),
+        None => (stage.residents.work.unfinished() > 0).then(|| HANDLERS.to_owned()),
     }
 }
 
+/// Returns the words that follow the first of so many names.
+fn and_more(count: usize) -> String {
+    if count > 1 { format!(" and {} more", count - 1) } else { String::new() }
+}
+
 /// Waits for the handlers while there is time, and then refuses the program's sends.
-async fn finish_work(state: &NodeState, stage: &Stage, progress: &Progress) {
+async fn finish_work(state: &NodeState, stage: &Stage) {
     let end = state.clock.after(stage.borrow().time_left(state.now()).saturating_sub(DELIVERY_TIME));
     if timeout_at(end, stage.residents.call_roll()).await.is_err() {
         stage.note_cut_short();
     }
     let has_work = || stage.residents.work.unfinished() > 0 || state.budgets.has_messages_in_inbox();
     if has_work() {
-        progress.waits_for("handlers to finish their work");
         let conversations = async {
             stage.residents.work.split().until_idle().await;
             stage.earlier_in_inbox.until_idle().await;
@@ -160,15 +200,14 @@ async fn ask_all(
     state: &NodeState,
     members: Vec<NodeAddr>,
     asked: Acknowledgement,
-    progress: &Progress,
+    waits_for: impl Fn(String),
     noted: impl Fn(&NodeAddr),
 ) {
     let mut awaited: BTreeSet<String> = members.iter().map(NodeAddr::to_string).collect();
     let asking = stream::iter(members).map(async |member| (ask(state, &member, asked).await, member));
     let mut answers = asking.buffer_unordered(MAX_CONCURRENT_CALLS);
     while let Some(first) = awaited.first() {
-        let more = if awaited.len() > 1 { format!(" and {} more", awaited.len() - 1) } else { String::new() };
-        progress.waits_for(format!("the acknowledgement of {first}{more}"));
+        waits_for(format!("the acknowledgement of {first}{}", and_more(awaited.len())));
         let Some((answer, member)) = answers.next().await else { return };
         awaited.remove(&member.to_string());
         if answer.is_ok() {

@@ -182,6 +182,7 @@ pub fn start(environment: Environment) -> NodeHandle {
             has_threads: environment.threads,
             joins_at_start: !has_joined || state.returning.is_some() || state.settings.membership.min_members > 1,
             memory: state.settings.memory,
+            cluster_name: state.settings.membership.cluster.clone(),
         },
         time: NodeTime { clock, wall_clock: state.wall_clock.clone(), uptime: state.uptime },
         random: SharedRandom::new(&seed),

@@ -491,10 +491,19 @@ impl AnyOffer {
         AnyOffer { trait_key: Some(keyed_key), ..self }
     }
 
-    /// States that a program performs the messages. Callers then take its errors for failures of this member.
+    /// States that a program performs the messages. Callers then take its errors for failures of this member. It gets rumors and one-way
+    /// messages one at a time, and those that it [refuses](Incoming::refuse) wait for it.
     #[doc(hidden)]
     pub fn of_program(self) -> AnyOffer {
-        AnyOffer { trait_key: Some(program_key), ..self }
+        let start = self.start;
+        let start = move |scope: &Scope, service: &Text| {
+            let (mut offered, end) = start(scope, service);
+            if let Some(offered) = Arc::get_mut(&mut offered) {
+                offered.is_program = true;
+            }
+            (offered, end)
+        };
+        AnyOffer { trait_key: Some(program_key), start: Arc::new(start), ..self }
     }
 
     /// Checks what does not depend on the node.

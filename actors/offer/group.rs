@@ -5,6 +5,7 @@ use std::{
     fmt,
     marker::PhantomData,
     sync::{Arc, Mutex, OnceLock, PoisonError},
+    time::Duration,
 };
 
 use chinwag_protocol::{
@@ -198,6 +199,19 @@ impl ActorInGroup {
         Ok(turn)
     }
 
+    /// Waits until a node that has just started knows what its members offer, or no longer expects to.
+    async fn offering_with_facts(&self) -> Result<Arc<Offering<Endpoint>>, CallError> {
+        const POLL_INTERVAL: Duration = Duration::from_millis(10);
+        let wiring = self.caller.wiring();
+        loop {
+            let offering = self.offering()?;
+            if !offering.awaits_facts(&wiring.time) {
+                return Ok(offering);
+            }
+            wiring.wait_until(wiring.time.clock.after(POLL_INTERVAL), std::future::pending()).await?;
+        }
+    }
+
     fn find_offering(&self) -> Result<Arc<Offering<Endpoint>>, CallError> {
         let gid = self.gid()?;
         // a change after this is a reason to ask again
@@ -305,7 +319,10 @@ impl<M: RemoteMessage> GroupActor<M> {
     pub async fn gossip(&self, message: M) -> Result<(), CallError> {
         let turn = self.0.take_turn().await?;
         let wiring = self.0.caller.wiring();
-        let offering = self.0.offering()?;
+        let mut offering = self.0.offering()?;
+        if self.needs_facts(&offering, &message) {
+            offering = Box::pin(self.0.offering_with_facts()).await?;
+        }
         let to = (self.0.gid()?, &self.0.name);
         let message = match self.form_of(&offering, message)? {
             RumorForm::Letter(message) => {
@@ -358,7 +375,10 @@ impl<M: RemoteMessage> GroupActor<M> {
     pub async fn spread(&self, message: M) -> Result<(), CallError> {
         let turn = self.0.take_turn().await?;
         let caller = &self.0.caller;
-        let offering = self.0.offering()?;
+        let mut offering = self.0.offering()?;
+        if self.needs_facts(&offering, &message) {
+            offering = Box::pin(self.0.offering_with_facts()).await?;
+        }
         let to = (self.0.gid()?, &self.0.name);
         let message = match self.form_of(&offering, message)? {
             RumorForm::Letter(message) => message,
@@ -379,6 +399,12 @@ impl<M: RemoteMessage> GroupActor<M> {
             let _ = room.await;
         }
         Ok(())
+    }
+
+    /// Returns whether a rumor would leave as a value only because this node has just started, and a value would change its message.
+    fn needs_facts(&self, offering: &Offering<Endpoint>, message: &M) -> bool {
+        offering.awaits_facts(&self.0.caller.wiring().time)
+            && pack(message).is_ok_and(|message| message.to_equal_value().is_none())
     }
 
     /// Checks that a message may go to all members, and returns it in the form that they take.

@@ -3,13 +3,17 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use chinwag_protocol::{
-    call::{Aggregate, CallError, Remote, reply_from_result, result_from_reply},
+    call::{Aggregate, CallError, GroupReply, Remote, reply_from_result, result_from_reply},
     identity::Sid,
     tree::Reduce,
     value::{Text, Value},
 };
 
-use super::{Accepts, AllMembers, Incoming, Instance, Offer, RemoteMessage, group::unsendable, method};
+use super::{
+    Accepts, AllMembers, Incoming, Instance, Offer, RemoteMessage,
+    group::{pack, unsendable},
+    method,
+};
 use crate::outbound::fan_out::reduce_members;
 
 /// A message whose results become one on their way back, such as a sum. See [`AllMembers::reduce`].
@@ -88,6 +92,11 @@ impl<M: Reducible> AllMembers<M> {
         let called: BTreeSet<&Sid> = providers.chain(&offering.unknown).collect();
         if called.is_empty() {
             return Err(offering.no_offer());
+        }
+        if offering.unknown.is_empty() && pack(&message)?.to_equal_value().is_none() {
+            // the relays that reduce pass on values
+            let GroupReply { values, errors } = address.all().send(message).await?;
+            return Ok(Aggregate { errors, value: values.into_values().reduce(M::reduce) });
         }
         let members = Arc::new(actor.caller.members(gid).await?.among(called));
         let remote = Remote::new(actor.name.clone(), actor.method.clone());

@@ -150,7 +150,12 @@ impl<A> Offering<A> {
 
     /// Whether every member that may offer the actor performs bundles. A node that has just started may lack the facts of some.
     pub(crate) fn takes_bundles(&self, time: &NodeTime) -> bool {
-        self.takes_bundles && self.unknown.is_empty() && !(self.lacks_facts && time.now() < FACTS_TIME)
+        self.takes_bundles && self.unknown.is_empty() && !self.awaits_facts(time)
+    }
+
+    /// Whether this node has just started, and does not know yet what some member offers.
+    pub(crate) fn awaits_facts(&self, time: &NodeTime) -> bool {
+        self.lacks_facts && time.now() < FACTS_TIME
     }
 
     pub(super) fn remote(&self) -> Remote {

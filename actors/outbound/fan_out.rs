@@ -63,7 +63,13 @@ pub(crate) async fn call_members(
         } else {
             caller.clone()
         };
-        Box::pin(async move { (sid, caller.call_on(&node, call).await) })
+        let refusal = is_unreachable.then(|| caller.wiring().cluster.standing.refusal_of_foreigner(&node.key()));
+        Box::pin(async move {
+            match refusal.flatten() {
+                Some(refusal) => (sid, Err(refusal)),
+                None => (sid, caller.call_on(&node, call).await),
+            }
+        })
     });
     (stream::iter(calls).buffer_unordered(at_once), called)
 }

@@ -4,10 +4,12 @@
 //! accepted -> has its turn: stored as seen -> its service has room: begun -> ended
 //!     '------------------------'-> the node stops: written into the file, and accepted by the next process
 //! ```
+//!
+//! A message that its service has refused has not begun, and is left to the next process, too.
 
 use std::{
     cell::{Cell, RefCell},
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     rc::Rc,
     time::Duration,
 };
@@ -53,11 +55,21 @@ struct Waiting {
     is_at_risk: Cell<bool>,
     /// Whether the file has the whole rumor.
     is_in_file: Cell<bool>,
+    /// The indices of the messages that were begun, and were refused while the node stops.
+    refused: RefCell<BTreeSet<usize>>,
+    /// The index from which its messages have been left to the next process.
+    left_from: Cell<Option<usize>>,
 }
 
 impl Waiting {
     fn rest(&self) -> usize {
         self.count.saturating_sub(self.begun.get())
+    }
+
+    /// Returns the index from which none of its messages has run.
+    fn first_to_leave(&self) -> usize {
+        let refused = self.refused.borrow();
+        (0..self.begun.get()).rev().take_while(|index| refused.contains(index)).last().unwrap_or(self.begun.get())
     }
 }
 
@@ -100,17 +112,30 @@ impl Backlog {
         let (name, _, count) = message.calls();
         let service = self.services.borrow_mut().entry(name.into()).or_default().clone();
         let count = count as usize;
-        let begun = Cell::new(begun);
-        let is_at_risk = Cell::new(false);
-        let is_in_file = Cell::new(left.is_some());
-        let waiting = Rc::new(Waiting { number, gid: gid.clone(), id, message, count, begun, is_at_risk, is_in_file });
+        let waiting = Rc::new(Waiting {
+            number,
+            gid: gid.clone(),
+            id,
+            message,
+            count,
+            begun: Cell::new(begun),
+            is_at_risk: Cell::new(false),
+            is_in_file: Cell::new(left.is_some()),
+            refused: RefCell::default(),
+            left_from: Cell::new(None),
+        });
         self.waiting.borrow_mut().insert(number, waiting.clone());
         Rc::new(Receipt { backlog: self.clone(), waiting, service })
     }
 
-    /// Takes the rumors that have not begun, because the node stops. They count as seen from now on.
+    /// Returns the rumors that have not begun, because the node stops. They count as seen from now on. A further call returns those of
+    /// which more messages have been refused since.
     pub(crate) fn leave(&self) -> Vec<LeftRumor> {
-        let waiting = self.waiting.take().into_values().filter(|waiting| waiting.rest() > 0);
+        let all = Vec::from_iter(self.waiting.borrow().values().cloned());
+        let waiting = all.into_iter().filter(|waiting| {
+            let first = waiting.first_to_leave();
+            first < waiting.count && waiting.left_from.replace(Some(first)) != Some(first)
+        });
         let leave = |waiting: Rc<Waiting>| {
             if waiting.is_at_risk.take() {
                 self.saving.performed(waiting.rest());
@@ -126,7 +151,8 @@ impl Backlog {
                 size: Size::default(),
                 message: waiting.message.clone(),
             };
-            LeftRumor::new(waiting.number, waiting.gid.clone(), rumor, Purpose::Perform { begun: waiting.begun.get() })
+            let purpose = Purpose::Perform { begun: waiting.first_to_leave() };
+            LeftRumor::new(waiting.number, waiting.gid.clone(), rumor, purpose)
         };
         waiting.map(leave).collect()
     }
@@ -207,7 +233,15 @@ impl Drop for Receipt {
     fn drop(&mut self) {
         let backlog = &self.backlog;
         let waiting = &self.waiting;
-        if !backlog.saving.is_closed() || waiting.rest() == 0 {
+        let first = waiting.first_to_leave();
+        let overtaken = waiting.refused.borrow().range(..first).count();
+        if overtaken > 0 {
+            log::warn!(
+                target: "chinwag::data",
+                "this node stops, and gives up {overtaken} messages of gossip that their service has refused while it took later ones"
+            );
+        }
+        if !backlog.saving.is_closed() || first >= waiting.count {
             backlog.waiting.borrow_mut().remove(&waiting.number);
             release_if_empty(&mut backlog.waiting.borrow_mut());
             if waiting.is_at_risk.take() {
@@ -225,6 +259,18 @@ impl Drop for Receipt {
 pub(crate) struct Running {
     receipt: Rc<Receipt>,
     began: Instant,
+}
+
+impl Running {
+    /// Leaves the message with this index to the next process if the node stops. Its service has refused it.
+    ///
+    /// # Errors
+    /// [`Stopping`](chinwag_protocol::call::ErrorKind::Stopping) if it is left.
+    pub(crate) fn leave_if_stopping(&self, index: usize) -> Result<(), CallError> {
+        self.receipt.check_open().inspect_err(|_| {
+            self.receipt.waiting.refused.borrow_mut().insert(index);
+        })
+    }
 }
 
 impl Drop for Running {

@@ -19,6 +19,7 @@ use chinwag_protocol::{
     packed::Packed,
     peer,
     rumor::Ring,
+    value::Value,
 };
 use futures_util::FutureExt as _;
 use tokio::sync::oneshot;
@@ -195,6 +196,31 @@ impl Typed {
                 biased;
                 reply = reply => replier.reply(reply.and_then(Packed::of_answer).map(Bytes::from)),
                 () = replier.sender.closed() => {}
+            }
+        });
+    }
+
+    /// Makes the call as a request of its own, so that the message arrives as it would on a link. If a value would change it, it travels
+    /// packed in `comm.deliver`, unless the peer lacks that method.
+    #[doc(hidden)]
+    pub fn send_unlinked(self, mut replier: Replier, make: impl Fn(Call) -> TransportFuture<Reply> + 'static) {
+        if !self.call.gid.is_local() || self.message.to_equal_value().is_some() {
+            return self.send_as_value(replier, make);
+        }
+        let Call { gid, service, method, context, .. } = &self.call;
+        let arguments = [gid.as_str(), service, method].map(Value::from).into_iter().chain([self.message.to_text()]);
+        let delivering = make(Call::new(gid.clone(), "comm", "deliver", arguments.collect()).within(context.clone()));
+        spawn(async move {
+            let reply = tokio::select! {
+                biased;
+                reply = delivering => reply,
+                () = replier.sender.closed() => return,
+            };
+            match reply {
+                Err(why) if why.lacks_method() => self.send_as_value(replier, make),
+                reply => {
+                    replier.reply(reply.and_then(|answer| Packed::from_text(&answer.into_value())).map(Bytes::from))
+                }
             }
         });
     }

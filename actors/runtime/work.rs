@@ -14,7 +14,7 @@ use tokio::{sync::Notify, time::timeout};
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A count of unfinished messages. Any thread can add to it.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Work(Arc<IdleSignal>);
 
 /// Its references are the count, so a message costs no more than a clone.

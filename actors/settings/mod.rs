@@ -136,6 +136,12 @@ impl Settings {
         self.scripts.memory = self.fitted(self.scripts.memory);
     }
 
+    /// Returns the memory to which the bounds have been [fitted](Settings::fit_memory).
+    #[doc(hidden)]
+    pub const fn memory(&self) -> Option<usize> {
+        self.memory
+    }
+
     /// Returns the size of a bound within the [memory](Settings::fit_memory) of the node. It is at least a sixteenth of the full size,
     /// because a script engine needs as much.
     ///

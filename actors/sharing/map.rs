@@ -106,7 +106,11 @@ impl NameInGroup<Values> {
     fn write_key(&self, key: &impl Serialize) -> Result<Text, CallError> {
         match serde_json::to_value(key) {
             Ok(serde_json::Value::String(text)) => Ok(text.into()),
-            Ok(other) => Ok(other.to_string().into()),
+            Ok(mut other) => {
+                // with its feature `preserve_order`, serde_json would write another text than other nodes do
+                other.sort_all_objects();
+                Ok(other.to_string().into())
+            }
             Err(why) => Err(CallError::new(ErrorKind::BadArgument, format!("a key of {self}: {why}"))),
         }
     }

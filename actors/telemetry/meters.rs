@@ -18,6 +18,8 @@ use std::{
 use chinwag_protocol::{identity::Gid, value::Text};
 use serde::{Deserialize, Serialize};
 
+use crate::runtime::work::{Work, WorkToken};
+
 /// The longest times of the classes into which calls are counted, in microseconds. A last class has all calls that take longer.
 pub const BOUNDS: [u64; 16] = [
     100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 2_500_000,
@@ -69,6 +71,8 @@ pub(crate) struct Meter {
     times: TimeCounts,
     /// Whether the counts stay while no route has them, because further routes of that name come and go.
     is_lasting: AtomicBool,
+    /// The calls that a handler of the program has and has not answered.
+    unanswered: Work,
 }
 
 impl Meter {
@@ -79,6 +83,11 @@ impl Meter {
 
     fn is_in_use(self: &Arc<Meter>) -> bool {
         self.is_lasting.load(Relaxed) || Arc::strong_count(self) > 1
+    }
+
+    /// Counts a call as unanswered until the token is dropped.
+    pub(crate) fn begin(&self) -> WorkToken {
+        self.unanswered.begin()
     }
 
     /// Counts a call that was answered after this time.
@@ -140,6 +149,13 @@ impl Meters {
     /// The counts of calls on what does not exist.
     pub(crate) fn other(&self, gid: &Gid) -> Arc<Meter> {
         self.methods.borrow_mut().entry((!gid.is_local(), OTHER.into(), OTHER.into())).or_default().clone().lasting()
+    }
+
+    /// Returns the methods whose handlers have unanswered calls, as `service.method`.
+    pub(crate) fn unanswered(&self) -> Vec<String> {
+        let methods = self.methods.borrow();
+        let busy = methods.iter().filter(|(_, meter)| meter.unanswered.unfinished() > 0);
+        busy.map(|((_, service, method), _)| format!("{service}.{method}")).collect()
     }
 
     /// Reads the counts.

@@ -11,6 +11,7 @@ use actix::Recipient;
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Reply, Rights},
     identity::{Gid, Nid, NodeAddr},
+    join::other_name,
     monitor::Endings,
     packed::Packed,
     peer,
@@ -186,6 +187,15 @@ impl NodeWiring {
         // an error means that the node has ended, which the members hear from their membership
         let _ = self.post(Box::pin(async move { wiring.actors.spread_facts().await }));
     }
+
+    /// Refuses a request that states the name of another cluster.
+    pub(crate) fn check_cluster_name(&self, stated: Option<&str>) -> Result<(), CallError> {
+        let own = &self.settings.cluster_name;
+        match stated {
+            Some(name) if name != own => Err(other_name(&self.me, own, name)),
+            _ => Ok(()),
+        }
+    }
 }
 
 /// The settings that are read on any thread.
@@ -202,6 +212,8 @@ pub(crate) struct SharedSettings {
     pub joins_at_start: bool,
     /// The memory to which the node's bounds are fitted.
     pub memory: Option<usize>,
+    /// The name of the node's cluster.
+    pub cluster_name: String,
 }
 
 /// What a thread can reach without a message to another thread.

@@ -1,7 +1,7 @@
 //! [`Standing`]: what the membership publishes of this node's place in its cluster.
 
 use std::{
-    collections::VecDeque,
+    collections::{BTreeMap, VecDeque},
     sync::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -9,13 +9,16 @@ use std::{
     time::Duration,
 };
 
-use chinwag_protocol::identity::Nid;
+use chinwag_protocol::{call::CallError, identity::Nid};
 
 use super::group_changes::GroupChanges;
 use crate::runtime::owner::Owner;
 
 /// The most farewells that are kept for the calls under way. A guess: more than arrive during one call.
 const MAX_FAREWELLS: usize = 1_024;
+
+/// The most nodes of other clusters that are remembered. A guess: more than anybody puts into groups by mistake.
+const MAX_FOREIGNERS: usize = 1_024;
 
 /// This node's place in its cluster. The membership owns it.
 pub(crate) struct Standing {
@@ -24,6 +27,8 @@ pub(crate) struct Standing {
     unheard: AtomicBool,
     /// The members that have left, each with the time of that news. The latest is last.
     farewells: Mutex<VecDeque<(Duration, Nid)>>,
+    /// The addresses in groups at which a node of a cluster with another name has answered the last probe, with its refusal.
+    foreigners: Mutex<BTreeMap<Nid, CallError>>,
     changes: Arc<GroupChanges>,
 }
 
@@ -34,6 +39,7 @@ impl Standing {
             joined: has_joined.into(),
             unheard: false.into(),
             farewells: Mutex::default(),
+            foreigners: Mutex::default(),
             changes,
         }
     }
@@ -57,6 +63,11 @@ impl Standing {
     /// little time.
     pub(crate) fn has_unheard(&self) -> bool {
         self.unheard.load(Ordering::Relaxed)
+    }
+
+    /// Returns the refusal of a node that is in a cluster with another name.
+    pub(crate) fn refusal_of_foreigner(&self, node: &Nid) -> Option<CallError> {
+        self.foreigners.lock().unwrap_or_else(PoisonError::into_inner).get(node).cloned()
     }
 
     /// Returns the members that have left since a time of this node. They may be back.
@@ -85,6 +96,18 @@ impl Owner<Standing> {
             farewells.pop_front();
         }
         farewells.push_back((now, member));
+    }
+
+    /// Notes whether a node has refused a probe for the name of its cluster.
+    pub(crate) fn note_foreigner(&self, node: Nid, refusal: Option<&CallError>) {
+        let mut foreigners = self.foreigners.lock().unwrap_or_else(PoisonError::into_inner);
+        foreigners.remove(&node);
+        if let Some(refusal) = refusal {
+            if foreigners.len() == MAX_FOREIGNERS {
+                foreigners.pop_first();
+            }
+            foreigners.insert(node, refusal.clone());
+        }
     }
 
     pub(crate) fn set_unheard(&self, has_unheard: bool) {

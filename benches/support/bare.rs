@@ -72,7 +72,13 @@ fn bare(bytes: usize) {
         App::new().default_service(web::to(exchange))
     };
     actix_web::rt::System::new().block_on(async move {
-        let server = HttpServer::new(factory).workers(1).disable_signals().listen(listener).expect("a server").run();
+        let server = HttpServer::new(factory)
+            .auto_h2c(false)
+            .workers(1)
+            .disable_signals()
+            .listen(listener)
+            .expect("a server")
+            .run();
         announce(address);
         server.await.expect("it serves");
     });
@@ -99,7 +105,8 @@ fn application(on_worker: bool) {
             Arc::new(builder.start().await.expect("a node").mount())
         };
         let app = move || App::new().route("/mine", web::get().to(HttpResponse::Ok)).configure(|app| configure(app));
-        let server = HttpServer::new(app).workers(1).disable_signals().listen(listener).expect("a server").run();
+        let server =
+            HttpServer::new(app).auto_h2c(false).workers(1).disable_signals().listen(listener).expect("a server").run();
         announce(address);
         server.await.expect("it serves");
     });

@@ -37,14 +37,8 @@ pub(crate) fn scenario(file: &Path) -> Result<Scenario, String> {
 }
 
 fn parse_scenario(text: &str) -> Result<Scenario, String> {
-    match serde_json::from_str(text) {
-        Err(why) if !why.is_data() => {
-            // this bounds the nesting, and says where the text ends too early
-            read_json(text).map_err(|unreadable| unreadable.why)?;
-            json5::from_str(text).map_err(|why| why.to_string())
-        }
-        read => read.map_err(|why| why.to_string()),
-    }
+    // a value takes 1.0 for a whole number, and its errors name their field
+    read_json(text).map_err(|unreadable| unreadable.why)?.deserialize().map_err(|why| why.to_string())
 }
 
 #[cfg(test)]
@@ -59,5 +53,20 @@ mod tests {
             "// four nodes\n{seed: 1, nodes: 4, latency: 'constant:1', events: [{at: 5, do: 'tell', node: 0},],}";
         assert_eq!(parse_scenario(typed).unwrap(), parse_scenario(clean).unwrap());
         assert!(parse_scenario("{seed: 1,\n").unwrap_err().contains("line 2"));
+    }
+
+    #[test]
+    fn a_scenario_takes_whole_numbers_as_floats_and_names_the_field_that_it_refuses() {
+        let with = |seed: &str, at: &str, node: &str| {
+            let event = format!(r#"{{"at": {at}, "do": "tell", "node": {node}}}"#);
+            parse_scenario(&format!(r#"{{"seed": {seed}, "nodes": 4, "latency": "constant:1", "events": [{event}]}}"#))
+        };
+        assert_eq!(with("1.0", "5e0", "2.0").unwrap(), with("1", "5", "2").unwrap());
+        assert_eq!(with(&u64::MAX.to_string(), "5", "2").unwrap().seed, u64::MAX);
+        for (refused, field) in
+            [(with("1.5", "5", "2"), "seed"), (with("1", "-5", "2"), "at: "), (with("1", "5", "\"a\""), "node: ")]
+        {
+            assert!(refused.as_ref().is_err_and(|why| why.contains(field)), "{field}: {refused:?}");
+        }
     }
 }

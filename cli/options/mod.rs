@@ -3,6 +3,7 @@
 pub(crate) mod access;
 pub(crate) mod addresses;
 pub(crate) mod args;
+pub(crate) mod derived;
 pub(crate) mod files;
 pub(crate) mod interfaces;
 pub(crate) mod limits;

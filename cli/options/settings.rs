@@ -306,6 +306,18 @@ fn read(file: &Path, command: &Command) -> Result<File, String> {
             let inner = inner.next().map(|(inner, _)| format!(".{}", inner.name)).unwrap_or_default();
             format!("{shown}, line {}: {}{inner} cannot have this value", place(refused.start).max(line), key.name)
         })?;
+        for inner in value.as_table().into_iter().flat_map(|table| table.keys()) {
+            if is_misplaced(inner, value, &text, &known) {
+                note(&format_args!(
+                    "{shown}, line {}: {} stands below [{}], so it is a tag and no setting; move it above that line, or write the \
+                     tags as {} = {{ … }}",
+                    place(inner.span.start),
+                    inner.name,
+                    key.name,
+                    key.name
+                ));
+            }
+        }
         if let Some(other) = said.insert(name, Entry { key: key.name.to_string(), line, values }) {
             return Err(format!(
                 "{shown}, line {line}: {} is the same setting as {} in line {}",
@@ -314,6 +326,15 @@ fn read(file: &Path, command: &Command) -> Result<File, String> {
         }
     }
     Ok(said)
+}
+
+/// Returns whether a key has the name of a setting, and belongs to a table only because it follows the head of that table.
+fn is_misplaced(key: &toml_span::value::Key<'_>, table: &toml_span::Value<'_>, text: &str, settings: &[&str]) -> bool {
+    let is_inline = text.get(table.span.start..).is_some_and(|table| table.starts_with('{'));
+    let before = text.get(..key.span.start).unwrap_or_default();
+    let begins_line =
+        before.rsplit('\n').next().is_some_and(|indent| indent.trim_matches([' ', '\t', '"', '\'']).is_empty());
+    !is_inline && begins_line && settings.contains(&key.name.replace('_', "-").as_str())
 }
 
 /// Returns the key that a line of TOML belongs to. A list can begin in an earlier line.

@@ -18,7 +18,7 @@ use std::{collections::BTreeMap, num::NonZeroU16, sync::Arc, time::Duration};
 use chinwag::{AnyOffer, CallError, ErrorKind, Incoming, Limits, Value, protocol::wire};
 use hyper::Uri;
 use tokio::{
-    sync::{Mutex, Semaphore},
+    sync::Semaphore,
     time::{Instant, timeout},
 };
 
@@ -128,23 +128,20 @@ pub(crate) fn offers(methods: &[Outside], max_message: Option<usize>) -> Result<
         let running = |of: &&Outside| {
             (of.method.clone(), Method { handler: of.handler.clone(), places: Semaphore::new(AT_ONCE) })
         };
-        let service = Arc::new((methods.iter().map(running).collect::<BTreeMap<_, _>>(), Mutex::new(())));
+        let service = Arc::new(methods.iter().map(running).collect::<BTreeMap<_, _>>());
         let guardian = guardian.clone();
         AnyOffer::from_fn(name, methods.iter().map(|of| of.method.as_str()), move |incoming: Incoming| {
             let service = service.clone();
             let guardian = guardian.clone();
             let end = Instant::now() + incoming.context.time_left;
             async move {
-                let (methods, in_order) = &*service;
                 let method =
-                    methods.get(&incoming.method).ok_or_else(|| CallError::other("the method is not offered"))?;
+                    service.get(&incoming.method).ok_or_else(|| CallError::other("the method is not offered"))?;
                 if !incoming.is_one_way {
                     let _place = method.places.acquire().await;
                     let left = end.saturating_duration_since(Instant::now());
                     return method.handler.perform(&incoming, longest, left, &guardian).await;
                 }
-                // rumors keep the order of their origin, so they run one after another
-                let _turn = in_order.lock().await;
                 let late = |_| {
                     CallError::new(
                         ErrorKind::DeadlineExceeded,

@@ -63,6 +63,9 @@ pub(crate) async fn run(args: CallArgs) -> Result<(), Failure> {
     let json = connect.json;
     let client = Client::new(connect)?;
     let mut call = Call::new(gid, service, method, arguments);
+    if needs_members(&call) && cluster::is_empty(&client, &call.gid).await? {
+        return Err(cluster::no_members(&call.gid));
+    }
     if let Some(reduce) = reduce {
         return print_reduced(&client, call, with, reduce, json).await;
     }
@@ -92,6 +95,16 @@ pub(crate) async fn run(args: CallArgs) -> Result<(), Failure> {
                 None => Err(Failure::Printed),
             }
         }
+    }
+}
+
+/// Returns whether nothing comes of a call if its group has no members.
+fn needs_members(call: &Call) -> bool {
+    match (call.service.as_str(), call.method.as_str()) {
+        ("gossip", "send") => call.arguments.get(2).and_then(|options| options.get("replay")) != Some(&true.into()),
+        ("groups", "get") | ("status", "get" | "stop") | ("routes" | "comm", _) => true,
+        // spawns and edits have an effect, and other services say by themselves what they lack
+        _ => false,
     }
 }
 

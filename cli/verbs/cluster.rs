@@ -148,6 +148,30 @@ pub(crate) async fn targets(client: &Client, gid: &Gid) -> Result<Vec<Target>, F
     Ok(targets.into_values().collect())
 }
 
+/// Like [`targets`], for a command of which nothing comes if it reaches nobody.
+pub(crate) async fn some_targets(client: &Client, gid: &Gid) -> Result<Vec<Target>, Failure> {
+    let targets = targets(client, gid).await?;
+    if targets.is_empty() { Err(no_members(gid)) } else { Ok(targets) }
+}
+
+/// Returns whether the connected node knows a group, and sees no member in it once it has joined.
+pub(crate) async fn is_empty(client: &Client, gid: &Gid) -> Result<bool, Failure> {
+    let has_none = async || {
+        let set =
+            client.try_call(Call::new(Gid::local(), "groups", "get", vec![gid.as_str().into()]), client.timeout).await;
+        set.is_ok_and(|set| set.into_value().as_object().is_some_and(Object::is_empty))
+    };
+    if gid.is_local() || gid.is_all() || !has_none().await {
+        return Ok(false);
+    }
+    until_joined(client, gid).await?;
+    Ok(has_none().await)
+}
+
+pub(crate) fn no_members(gid: &Gid) -> Failure {
+    Failure::Refused(format!("the group {gid} has no members, so this reaches nobody"))
+}
+
 /// Returns the members of a group that have all of these tags, or an error if there is none.
 pub(crate) async fn targets_with(
     client: &Client,
@@ -155,7 +179,7 @@ pub(crate) async fn targets_with(
     members: &[Member],
     tags: &[(String, Value)],
 ) -> Result<Vec<Target>, Failure> {
-    let mut targets = targets(client, gid).await?;
+    let mut targets = some_targets(client, gid).await?;
     targets.retain(|target| {
         tags.is_empty() || members.iter().any(|member| member.node.is_same_node(&target.node) && member.has(tags))
     });

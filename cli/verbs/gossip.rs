@@ -17,6 +17,7 @@ use crate::{
     verbs::{
         call::arguments,
         client::{Client, ConnectArgs, Failure, print},
+        cluster,
     },
 };
 
@@ -118,6 +119,12 @@ async fn send(
 ) -> Result<(), Failure> {
     let json = connect.json;
     let client = Client::new(connect)?;
+    let is_for_nobody = cluster::is_empty(&client, &gid).await?;
+    if is_for_nobody && options.get("replay").is_none() {
+        let why =
+            format!("the group {gid} has no members, so the message was not sent; with --replay, later members get it");
+        return Err(Failure::Refused(why));
+    }
     let mut arguments = vec![Value::from(message), remote.to_value()];
     if !options.is_empty() {
         arguments.push(options.into());
@@ -143,7 +150,11 @@ async fn send(
     if json {
         print_json(&serde_json::json!({"mid": mid, "performed": first, "failed": failed.len()}))?;
     } else {
-        let mut told = format!("the message spreads; members that have performed it so far: {first}");
+        let mut told = if is_for_nobody {
+            format!("the group {gid} has no members; those that enter it while the message is retained perform it")
+        } else {
+            format!("the message spreads; members that have performed it so far: {first}")
+        };
         told.extend(
             failed
                 .iter()

@@ -67,7 +67,7 @@ pub(super) async fn run(args: PingArgs) -> Result<(), Failure> {
     })
     .await;
     let targets: Vec<NodeAddr> = match group {
-        Some(gid) => cluster::targets(&client, &gid).await?.into_iter().map(|Target { node, .. }| node).collect(),
+        Some(gid) => cluster::some_targets(&client, &gid).await?.into_iter().map(|Target { node, .. }| node).collect(),
         None if nodes.is_empty() => {
             shown.finish_and_clear();
             return print_all(&[direct], json);

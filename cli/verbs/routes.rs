@@ -166,7 +166,7 @@ async fn change(
         };
     };
     cluster::until_joined(&client, &gid).await?;
-    let targets = cluster::targets(&client, &gid).await?;
+    let targets = cluster::some_targets(&client, &gid).await?;
     let remote = Remote::new("routes", method);
     MemberAnswers::of(cluster::ask_each(&client, targets, &remote, &arguments)).await.report(outcome, json)
 }

@@ -55,7 +55,12 @@ pub async fn host(address: &str, seed: &str, url: &str, countdown: Duration) -> 
             .route("/live.js", file("text/javascript", include_str!("live.js")))
             .configure(mount.clone())
     };
-    let server = HttpServer::new(app).on_connect(node.on_connect()).workers(1).shutdown_timeout(1).bind(address)?;
+    let server = HttpServer::new(app)
+        .auto_h2c(false)
+        .on_connect(node.on_connect())
+        .workers(1)
+        .shutdown_timeout(1)
+        .bind(address)?;
     println!("process {} serves http://{address}/", process::id());
     let signal = shutdown_signal()?;
     let drained = async move {

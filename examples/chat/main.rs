@@ -120,7 +120,11 @@ pub(crate) fn run(address: &str, seed: Option<&String>) -> Result<(), Box<dyn Er
                 .configure(mount.clone())
         };
         // a visitor whose browser has closed its connection leaves at once
-        let server = HttpServer::new(app).on_connect(node.on_connect()).h1_allow_half_closed(false).shutdown_timeout(1);
+        let server = HttpServer::new(app)
+            .auto_h2c(false)
+            .on_connect(node.on_connect())
+            .h1_allow_half_closed(false)
+            .shutdown_timeout(1);
         println!("the chat is at http://{address}/");
         Ok(server.workers(2).bind(address)?.run().await?)
     })

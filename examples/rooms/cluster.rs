@@ -168,7 +168,8 @@ pub(crate) async fn serve(address: &str, seeds: &str) -> Result<(), Box<dyn Erro
         let app = App::new().route("/socket", web::get().to(visit));
         app.configure(page::files).configure(mount.clone())
     };
-    let server = HttpServer::new(app).on_connect(node.on_connect()).workers(2).shutdown_timeout(1).bind(address)?;
+    let server = HttpServer::new(app).on_connect(node.on_connect());
+    let server = server.auto_h2c(false).workers(2).shutdown_timeout(1).bind(address)?;
     println!("process {} serves http://{address}/", std::process::id());
     let signal = shutdown_signal()?;
     let drained = async move {

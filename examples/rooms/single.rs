@@ -155,7 +155,8 @@ pub(crate) async fn serve(address: &str) -> Result<(), Box<dyn Error>> {
         let app = App::new().app_data(shared.clone()).route("/socket", web::get().to(visit));
         app.configure(page::files)
     };
-    let server = HttpServer::new(app).workers(2).shutdown_timeout(1).bind(address)?;
+    let server = HttpServer::new(app);
+    let server = server.auto_h2c(false).workers(2).shutdown_timeout(1).bind(address)?;
     println!("process {} serves http://{address}/", std::process::id());
     Ok(server.run().await?)
 }

@@ -72,7 +72,7 @@ pub fn run(address: &str, city: &str, seeds: &[String]) -> Result<(), Box<dyn Er
         let shop = Shop::new(node.handle());
         let mount = node.mount();
         let app = move || App::new().app_data(Data::new(shop.clone())).configure(api::routes).configure(mount.clone());
-        let server = HttpServer::new(app).on_connect(node.on_connect()).workers(2).bind(address)?;
+        let server = HttpServer::new(app).auto_h2c(false).on_connect(node.on_connect()).workers(2).bind(address)?;
 
         // the node needs the server until it has drained, and `chinwag drain` ends it without a signal
         let signal = shutdown_signal()?;

@@ -31,6 +31,19 @@ pub(crate) const BIGINT: &str = "$chinwag::BigInt";
 /// The name of the struct, and of its only field, as which serde_json's `RawValue` passes its text.
 pub(crate) const RAW: &str = "$serde_json::private::RawValue";
 
+/// The same for a number, if some crate of the program has turned on serde_json's feature `arbitrary_precision`.
+pub(crate) const NUMBER: &str = "$serde_json::private::Number";
+
+/// Returns whether the first key of a map shows that serde_json passes a number as its text.
+pub(crate) fn is_number_key(key: &str) -> bool {
+    key == NUMBER && serde_json::Number::from_u128(u128::MAX).is_some()
+}
+
+/// Reads the text of such a number.
+pub(crate) fn float_of<E: serde::de::Error>(text: &str) -> Result<f64, E> {
+    text.parse().ok().filter(|number: &f64| number.is_finite()).ok_or_else(|| E::custom("number out of range"))
+}
+
 impl Serialize for Value {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_newtype_struct(VALUE, &Inside(self))
@@ -129,6 +142,9 @@ impl<'de> Visitor<'de> for ValueVisitor {
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Value, A::Error> {
         let mut object = Object::new();
         while let Some((key, member)) = map.next_entry::<String, Value>()? {
+            if let Some(text) = member.as_str().filter(|_| is_number_key(&key)) {
+                return float_of(text).map(Value::Number);
+            }
             object.insert(key, member);
         }
         Ok(object.into())

@@ -2,7 +2,7 @@
 
 use serde::ser::{self, Error as _, Serialize};
 
-use super::native::{BIGINT, DATE, ERROR, FUNCTION, RAW, VALUE};
+use super::native::{BIGINT, DATE, ERROR, FUNCTION, NUMBER, RAW, VALUE};
 use crate::value::{Array, ConversionError, Date, ErrorValue, Function, Limits, Object, Text, Value};
 use crate::wire;
 
@@ -175,7 +175,7 @@ impl ser::Serializer for ToValue {
     }
 
     fn serialize_struct(self, name: &'static str, _: usize) -> Result<Members, ConversionError> {
-        Ok(Members { is_raw: name == RAW, ..Members::default() })
+        Ok(Members { raw_key: [RAW, NUMBER].contains(&name).then_some(name), ..Members::default() })
     }
 
     fn serialize_struct_variant(
@@ -264,8 +264,8 @@ struct Members {
     variant: Option<&'static str>,
     object: Object,
     key: Text,
-    /// Whether the object only carries a text of JSON.
-    is_raw: bool,
+    /// The key of a text of JSON, if the object only carries that.
+    raw_key: Option<&'static str>,
 }
 
 impl Members {
@@ -310,7 +310,7 @@ macro_rules! members {
             }
 
             fn end(self) -> Made {
-                match self.is_raw.then(|| self.object.get(RAW)?.as_str()).flatten() {
+                match self.raw_key.and_then(|key| self.object.get(key)?.as_str()) {
                     Some(json) => wire::decode_plain(json.as_bytes(), &Limits::default()).map_err(ConversionError::custom),
                     None => Ok(tagged(self.variant, self.object.into())),
                 }

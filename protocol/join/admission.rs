@@ -13,6 +13,9 @@ use crate::{
 /// The name of the error for a node of another cluster.
 pub const STRANGER: &str = "Stranger";
 
+/// The words of such an error that tell another name from another id.
+const BEFORE_CLUSTER_NAME: &str = " is in the cluster ";
+
 /// How the refusal of a clock ends. Nodes of earlier releases mark that error in no other way.
 const CLOCK_ERROR_SUFFIX: &str = "at most an hour is accepted";
 
@@ -86,7 +89,13 @@ fn stranger(why: String) -> CallError {
 
 /// Returns the error for a node whose cluster has another name than that of `me`.
 pub fn other_name(me: &NodeAddr, own: &str, name: &str) -> CallError {
-    stranger(format!("{me} is in the cluster {own:?}, not {name:?}"))
+    stranger(format!("{me}{BEFORE_CLUSTER_NAME}{own:?}, not {name:?}"))
+}
+
+/// Returns whether an error is that of [`other_name`].
+#[doc(hidden)]
+pub fn is_other_name(error: &CallError) -> bool {
+    error.kind.name() == STRANGER && error.message.contains(BEFORE_CLUSTER_NAME)
 }
 
 /// Returns the error for a node whose cluster has another id than that of `me`.

@@ -1,6 +1,9 @@
 //! [`Joining`]: all that one node knows of its way into a cluster.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use rand::seq::SliceRandom as _;
 
@@ -63,6 +66,8 @@ struct Unsettled {
     awaited: Option<NodeAddr>,
     /// Whether the node was settled, and its check of the sponsor has failed.
     has_lost_sponsor: bool,
+    /// The former members whose last answer has refused the node's secret or the name of its cluster, each with what it has said.
+    refusers: BTreeMap<Nid, (NodeAddr, String)>,
 }
 
 /// How far one node has come, from its seeds to "settled".
@@ -355,6 +360,24 @@ impl Joining {
         Heard::Seeds(seeds)
     }
 
+    /// Notes that the answer which was last [heard](Self::hear) from a lead is that of a former member.
+    #[doc(hidden)]
+    pub fn note_former_member(&mut self, now: Duration, lead: &Lead, member: &NodeAddr) {
+        let row = self.table.row(now, lead);
+        let refusers = &mut self.unsettled.refusers;
+        if row.state == SeedState::Foreign && refusers.len() < SAMPLE {
+            refusers.insert(member.key(), (member.clone(), row.shown().text));
+        } else if row.state != SeedState::Foreign && !row.is_mute {
+            refusers.remove(&member.key());
+        }
+    }
+
+    /// Returns the former members that have refused this node. Each round asks them, even if the membership has removed them.
+    #[doc(hidden)]
+    pub fn refusers(&self) -> impl Iterator<Item = &NodeAddr> {
+        self.unsettled.refusers.values().map(|(member, _)| member)
+    }
+
     /// Takes the outcome of joining through a settled node. Returns whether this node has its members and their facts now.
     pub fn admitted(
         &mut self,
@@ -413,6 +436,16 @@ impl Joining {
 
     /// Ends a round. Returns the pause until the next one, or `None` if the node is settled.
     pub fn end_round(&mut self, now: Duration, has_company: bool) -> Option<Duration> {
+        let Unsettled { refusers, round, waits_for, .. } = &mut *self.unsettled;
+        if let Some((_, refusal)) = refusers.values().next()
+            && self.settling.stage() == Stage::Returning
+            && round.unsettled_member.is_none()
+        {
+            *waits_for = Some(format!(
+                "a former member to accept its secret and the name of its cluster; it has asked {refusal}"
+            ));
+            return self.settling.end_round(now, round.began, Finding::Refused);
+        }
         let gravest = self.table.gravest(self.rounds);
         self.unsettled.awaited = gravest.and_then(Row::silent_address);
         let gravest = gravest.map(Row::shown);
@@ -604,6 +637,32 @@ mod tests {
         assert_eq!(joining.settling().stage(), Stage::New);
         assert_eq!(joining.hear(LATE, &seed, sponsored(), (&me, "")), Heard::Seeds(Vec::new()));
         assert_eq!(joining.hear(LATE, &seed, ready(), (&me, "")), Heard::Settled);
+    }
+
+    #[test]
+    fn a_returning_node_waits_while_a_former_member_refuses_it_and_none_accepts_it() {
+        let me = NodeAddr::new("me.test", 1);
+        let members = [NodeAddr::new("10.0.0.2", 1), NodeAddr::new("10.0.0.3", 1)];
+        let settles = |rounds: Vec<[Result<Report, CallError>; 2]>| {
+            let mut joining = Joining::new(Start::Seeds { count: 1, has_names: true }, true);
+            rounds.into_iter().any(|answers| {
+                joining.begin_round(LATE);
+                for (member, answer) in members.iter().zip(answers) {
+                    let lead = Lead::Member(member.clone());
+                    joining.follows(LATE, &lead);
+                    joining.hear(LATE, &lead, answer, (&me, ""));
+                    joining.note_former_member(LATE, &lead, member);
+                }
+                joining.end_round(LATE, false).is_none()
+            })
+        };
+        let wrong_secret = || Err(CallError::new(ErrorKind::Unauthorized, "another secret"));
+        let wrong_name = || report(Stage::Settled, "10.0.0.2:1").map(|report| Report { name: "b".into(), ..report });
+        let stopped = || Err(CallError::refused("nobody"));
+        assert!(!settles(vec![[wrong_secret(), stopped()], [silence(), silence()]]));
+        assert!(!settles(vec![[wrong_name(), silence()]]));
+        assert!(settles(vec![[wrong_secret(), report(Stage::Returning, "10.0.0.3:1")]]));
+        assert!(settles(vec![[wrong_secret(), wrong_secret()], [stopped(), stopped()]]));
     }
 
     #[test]

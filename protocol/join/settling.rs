@@ -13,6 +13,7 @@
 //! |---|---|---|
 //! | any | a settled member has refused it for its clock | no |
 //! | remembers members, and no probe has reached it | a member has failed to call it back | no |
+//! | remembers members | one of them refuses its secret or the name of its cluster, and none accepts it | no |
 //! | remembers members | | yes |
 //! | is new | some node is silent, or is about to remember | no |
 //! | is new | every seed is the node itself | yes |
@@ -93,7 +94,7 @@ pub enum Finding {
     New,
     /// There may be a member, and there was no useful answer.
     Silent,
-    /// A member that does not accept the node's clock, or cannot call it back.
+    /// A member that does not accept the node's clock, secret or cluster, or cannot call it back.
     Refused,
 }
 

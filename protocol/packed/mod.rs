@@ -119,6 +119,14 @@ impl Packed {
         }
     }
 
+    /// Returns the message as a value if nothing is lost by that. A value does not tell `2.0` from `2`, or bytes from a list of numbers.
+    #[doc(hidden)]
+    pub fn to_equal_value(&self) -> Option<Value> {
+        let is_equal =
+            |value: &Value| self.as_blob().is_some() || Packed::write(value).is_ok_and(|again| again == self.0);
+        self.to_value().ok().filter(is_equal)
+    }
+
     /// Returns whether the message may contain a [`Value`], and so a function. It does not if this is false.
     pub fn may_embed_values(&self) -> bool {
         self.as_blob().is_none() && memchr::memmem::find(&self.0, &write::EMBEDDED).is_some()

@@ -10,7 +10,7 @@ use serde::ser::{self, Error as _, Impossible, Serialize};
 
 use crate::{
     bridge::{
-        native::{BIGINT, DATE, ERROR, FUNCTION, PASSAGE, RAW, VALUE},
+        native::{BIGINT, DATE, ERROR, FUNCTION, NUMBER, PASSAGE, RAW, VALUE, float_of},
         ser::key_text,
     },
     value::{
@@ -304,8 +304,23 @@ impl Container<'_> {
     #[inline]
     fn field<T: Serialize + ?Sized>(&mut self, key: &'static str, value: &T) -> Written {
         self.count += 1;
+        if key == NUMBER {
+            return self.replace_by_number(&key_text(value)?);
+        }
         self.writer.item(key)?;
         value.serialize(&mut *self.writer).map_err(|error| error.within(key))
+    }
+
+    /// Writes a number in place of the struct as which serde_json passes its text.
+    #[cold]
+    fn replace_by_number(&mut self, text: &str) -> Written {
+        self.writer.0.truncate(self.head.start);
+        let writer = &mut *self.writer;
+        match (text.parse::<u64>(), text.parse::<i64>()) {
+            (Ok(unsigned), _) => unsigned.serialize(writer),
+            (_, Ok(signed @ ..0)) => signed.serialize(writer),
+            _ => float_of::<ConversionError>(text)?.serialize(writer),
+        }
     }
 
     /// Ends the container. A type need not state its length, and JSON forgives a wrong one.

@@ -78,6 +78,10 @@ pub struct Order {
     pub(super) sets: Vec<u64>,
     /// The id of the caller's cluster, which a node takes that has none.
     pub cluster: u64,
+    /// The name of the caller's cluster. A caller of an earlier release states none.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cluster_name: Option<String>,
     /// The time of the last shared del that the caller knows, for a put.
     #[serde(skip_serializing_if = "is_zero")]
     pub(super) deleted: u64,

@@ -40,6 +40,7 @@ mod layers;
 mod listings;
 mod machine;
 mod members;
+mod parts;
 mod schedule;
 mod snapshot;
 mod stamp;
@@ -55,6 +56,8 @@ pub use declarations::{MemberTable, start_marker};
 pub use edit::{Audience, Edit, NodeSet, Order, objection_in};
 pub use exchange::{Purpose, RosterPage, RosterQuery};
 pub use machine::{RosterNews, Rosters, ServiceChanges};
+#[doc(hidden)]
+pub use parts::{PageParts, part_of_page};
 pub use schedule::Comparisons;
 pub use snapshot::Snapshot;
 pub use stamp::Stamp;

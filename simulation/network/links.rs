@@ -253,7 +253,8 @@ impl link::Network for NodeTransport {
     }
 
     fn send_plain(&self, to: &NodeAddr, typed: Typed, replier: Replier) {
-        typed.send_as_value(replier, |call| self.call(to, call));
+        let (transport, to) = (self.without_links(), to.clone());
+        typed.send_unlinked(replier, move |call| transport.call(&to, call));
     }
 }
 

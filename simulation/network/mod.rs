@@ -408,7 +408,10 @@ impl Transport for NodeTransport {
                 self.note_typed(to, &typed, &mut replier);
                 links.send(to, typed, replier);
             }
-            None => typed.send_as_value(replier, |call| self.call(to, call)),
+            None => {
+                let (transport, to) = (self.without_links(), to.clone());
+                typed.send_unlinked(replier, move |call| transport.call(&to, call));
+            }
         }
     }
 
@@ -444,6 +447,11 @@ impl NodeTransport {
         let id = (self.index as u64) << 32 | u64::from(self.life);
         let longest = self.limits.for_transfers().bytes;
         Links::new(self, longest, id, (KEPT_LINKS, Duration::MAX))
+    }
+
+    /// Returns a transport of the same node that makes only plain requests.
+    fn without_links(&self) -> NodeTransport {
+        NodeTransport { network: self.network.clone(), limits: self.limits.clone(), links: None, ..*self }
     }
 
     /// Runs `act`, whose tasks then belong to the node.

@@ -28,6 +28,7 @@ use std::{
 };
 
 use chinwag_actors::{local::membership, settings::Settings};
+use chinwag_protocol::value::{Object, Value};
 use chinwag_protocol::{group::GroupConfig, identity::Gid, overlay::Overlay};
 use serde::{Deserialize, Serialize, de::Error as _};
 
@@ -186,13 +187,31 @@ pub struct ScenarioEvent {
 impl<'de> Deserialize<'de> for ScenarioEvent {
     /// Deserializes in two steps, because a flattened enum would accept unknown keys.
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<ScenarioEvent, D::Error> {
-        let mut fields = serde_json::Map::deserialize(deserializer)?;
+        let Value::Object(mut fields) = <Value as Deserialize>::deserialize(deserializer)? else {
+            return Err(D::Error::custom("expected an event as an object"));
+        };
         let at = fields.remove("at").ok_or_else(|| D::Error::missing_field("at"))?;
-        let at = u64::deserialize(at).map_err(|why| D::Error::custom(format!("at: {why}")))?;
-        let what = Action::deserialize(serde_json::Value::Object(fields))
-            .map_err(|why| D::Error::custom(format!("the event at {at} ms: {why}")))?;
+        let at: u64 = at.deserialize().map_err(|why| D::Error::custom(format!("at: {why}")))?;
+        let what = read_action(&fields).map_err(|why| D::Error::custom(format!("the event at {at} ms: {why}")))?;
         Ok(ScenarioEvent { at, what })
     }
+}
+
+/// Reads an action. serde does not say which field of a tagged enum is wrong, so the error names the first one that causes it.
+fn read_action(fields: &Object) -> Result<Action, String> {
+    let read = |fields: &Object| Value::from(fields.clone()).deserialize::<Action>().map_err(|why| why.to_string());
+    read(fields).map_err(|why| {
+        let has_error_with = |key: &str| {
+            let alone = fields.iter().filter(|(other, _)| ["do", key].contains(other));
+            read(&alone.map(|(key, value)| (key, value.clone())).collect()).is_err_and(|alone| alone == why)
+        };
+        let keys = ["do"].into_iter().chain(fields.iter().map(|(key, _)| key));
+        let mut causes = keys.filter(|key| has_error_with(key));
+        match causes.next().filter(|key| *key != "do") {
+            Some(key) if !why.contains(&format!("`{key}`")) => format!("{key}: {why}"),
+            _ => why.clone(),
+        }
+    })
 }
 
 /// An action.

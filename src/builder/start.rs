@@ -65,7 +65,7 @@ impl Builder {
     /// let address = listener.local_addr()?.to_string();
     /// let node = chinwag::Node::builder().mounted(address).start_on_worker().await?;
     /// let mount = node.mount();
-    /// let server = HttpServer::new(move || App::new().configure(mount.clone())).workers(1).listen(listener)?.run();
+    /// let server = HttpServer::new(move || App::new().configure(mount.clone())).auto_h2c(false).workers(1).listen(listener)?.run();
     /// # let serving = actix_web::rt::spawn(server);
     /// # serving.abort();
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();

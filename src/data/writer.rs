@@ -114,6 +114,9 @@ pub(crate) fn open(folder: &Path, me: &NodeAddr) -> Result<(Durable, u64), DataE
     Ok((Durable { memory, values, epoch, storage }, life))
 }
 
+/// The file in the folder that a node locks.
+const LOCK: &str = "lock";
+
 /// Keeps other nodes away from a folder until it is dropped.
 struct FolderLock(File);
 
@@ -127,7 +130,7 @@ impl Drop for FolderLock {
 /// Opens and locks the file that keeps other nodes away.
 fn lock_file(folder: &Path) -> Result<FolderLock, DataError> {
     let opened = create_folder(folder).and_then(|()| {
-        let path = folder.join("lock");
+        let path = folder.join(LOCK);
         let created = OpenOptions::new().write(true).create(true).truncate(false).open(&path);
         // on a disk that takes no changes, the lock of an earlier start will do
         created.or_else(|why| OpenOptions::new().read(true).open(&path).map_err(|_| why))
@@ -172,14 +175,17 @@ fn read_state(folder: &Folder, entries: &Entries, me: &NodeAddr) -> Result<Store
     Ok(StoredState { memory, values, rosters, rumors })
 }
 
-/// Makes the checks of [`open`] without the lock, and writes nothing.
+/// Makes the checks of [`open`] without the lock, and checks that the node can save. It writes nothing.
 pub(crate) fn check(path: &Path, me: &NodeAddr) -> Result<(), DataError> {
     let (folder, entries) = Folder::open(path)?;
-    // a node that has a state also starts on a disk that takes no changes
-    if read_state(&folder, &entries, me)?.memory.node.is_none() {
-        check_folder(path).map_err(|why| DataError::Folder { folder: path.to_owned(), why })?;
+    read_state(&folder, &entries, me)?;
+    let failed = |why| DataError::Folder { folder: path.to_owned(), why };
+    match File::open(path.join(LOCK)) {
+        Err(why) if why.kind() != io::ErrorKind::NotFound => return Err(failed(why)),
+        _ => {}
     }
-    Ok(())
+    // a node that has a state would start without this, but save nothing
+    check_folder(path).map_err(failed)
 }
 
 /// Reads the state, and reserves the life of the process that begins.

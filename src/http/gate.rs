@@ -48,6 +48,10 @@ use super::dashboard::access::Dashboard;
 use super::{identity::Identity, kept::Connection, request::Head, response::refuse, stated::Stated};
 use crate::{clock::milliseconds, keys::Keys};
 
+/// What a sender is told whose session this node has not begun. It usually opens another one, and nobody reads this.
+const BALANCER_ADVICE: &str =
+    "; a session belongs to one node, so a load balancer in front of the nodes has to keep each client on one of them";
+
 /// The most sessions of a node. A guess: several for each thread of a thousand nodes. Each takes 200 bytes.
 const MAX_SESSIONS: usize = 16_384;
 
@@ -393,7 +397,9 @@ impl Gate {
         } else {
             String::new()
         };
-        let error = CallError::new(ErrorKind::Unauthorized, format!("{why}{clock}"));
+        let is_of_other_node = why == Refused::Unknown && stamp.session != Challenge::default();
+        let balancer = if is_of_other_node { BALANCER_ADVICE } else { "" };
+        let error = CallError::new(ErrorKind::Unauthorized, format!("{why}{clock}{balancer}"));
         Unauthorized { challenge: Some(challenge), ..Unauthorized::new(error) }
     }
 }

@@ -159,10 +159,13 @@ impl Part for Host {
 }
 
 /// Each alert, and how the series that contain some text change for it over an hour. `_` is a minute without the series.
-const INCIDENTS: [(&str, &[(&str, &str)]); 20] = [
+const INCIDENTS: [(&str, &[(&str, &str)]); 23] = [
     ("MemberFailed", &[("event=\"failed\",cause=\"silent\"", "0x9 1x50")]),
     ("MembersComeAndGo", &[("event=\"rejoined\"", "0+1x60")]),
     ("ViewsDiffer", &[("chinwag_members{status=\"alive\"", "2x60")]),
+    ("ClusterDown", &[("chinwag_members{status=\"alive\"", "1x9 stale")]),
+    ("RumorsLost", &[("reason=\"refused\"", "0x9 1x50")]),
+    ("RumorsLost", &[("reason=\"failed\"", "_x9 1x50"), ("chinwag_start_time_seconds", "_x9 530x50")]),
     ("NotReady", &[("phase=\"starting\"", "1x60")]),
     ("NodeFull", &[("chinwag_load_ratio{part=\"calls\"", "0.9x60")]),
     ("RumorsMissed", &[("reason=\"gap\"", "0x9 1x50")]),
@@ -192,6 +195,7 @@ async fn each_alert_fires_on_the_series_that_a_node_writes() {
     let _ = node.call(Gid::local(), "nobody", "nothing", ()).await.unwrap_err();
     let text = scrape(node.server().address(), &format!("Authorization: Bearer {CLUSTER}\r\n")).1;
     node.stop().await;
+    assert!(text.contains("le=\"1.0\""), "a bucket ends at the bound of the alerts for slow calls:\n{text}");
     let mut written =
         Vec::from_iter(text.lines().filter(|line| !line.starts_with('#')).flat_map(|line| line.rsplit_once(' ')));
     // only a node with TLS has these
@@ -209,9 +213,10 @@ async fn each_alert_fires_on_the_series_that_a_node_writes() {
             assert!(!matching.is_empty(), "{alert}: no series has {part} in\n{text}");
             changed.extend(matching.into_iter().map(|(series, value)| (*series, (*values, format!("{value}x60")))));
         }
-        // a second node stays as it was
-        let input =
-            changed.iter().flat_map(|(series, (values, same))| [of("a", series, values), of("b", series, same)]);
+        // a second node stays as it was, unless the incident is one of all nodes
+        let input = changed.iter().flat_map(|(series, (values, same))| {
+            [of("a", series, values), of("b", series, if alert == "ClusterDown" { values } else { same })]
+        });
         let fired = format!(
             "count(count_over_time(ALERTS{{alertname=\"Chinwag{alert}\",alertstate=\"firing\"}}[1h])) > bool 0"
         );

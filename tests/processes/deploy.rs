@@ -40,6 +40,65 @@ fn the_manifest_for_kubernetes_is_valid() {
 }
 
 #[test]
+fn the_services_of_the_manifest_suit_signed_calls_and_a_strict_mesh() {
+    let manifest = fs::read_to_string(file("deploy/kubernetes.yaml")).unwrap();
+    let service = |name: &str| {
+        let is_it = |part: &&str| part.contains("kind: Service\n") && part.contains(&format!("  name: {name}\n"));
+        Vec::from_iter(manifest.split("\n---\n").find(is_it).unwrap().lines().map(str::trim))
+    };
+    assert!(service("chinwag").contains(&"- {name: http, port: 8080, appProtocol: tcp}"));
+    assert!(service("chinwag-ready").contains(&"sessionAffinity: ClientIP"));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
+fn signed_calls_pass_the_balancer_of_the_manual_and_another_one_is_named_as_the_cause() {
+    use crate::{
+        support::{free, process::OwnedChild},
+        verbs::{succeeds, typed},
+    };
+
+    if !has_programs(&["nginx"]) {
+        return;
+    }
+    let (folder, port) = (Folder::new("balancer"), free().port().to_string());
+    let secret = format!("{}/secret", folder.path());
+    succeeds(&format!("keys generate {secret}"));
+    let _nodes = [1, 2, 3]
+        .map(|host| Process::start(&["--ip", &format!("127.0.7.{host}"), "--port", &port, "--secret-file", &secret]));
+    let recipes = include_str!("../../docs/deploying.md").split("```nginx\n").skip(1);
+    let [location, upstream] = Vec::from_iter(recipes.map(|recipe| recipe.split("```").next().unwrap()))[..] else {
+        panic!("the manual has two recipes");
+    };
+    let location = location.replace("10.0.0.1:8080", "nodes");
+    let sticky = upstream.replace("10.0.0.", "127.0.7.").replace("8080", &port);
+    let in_turn = sticky.replace("hash $remote_addr consistent;", "").replace("nodes", "in_turn");
+    let servers = format!(
+        "server {{ listen 127.0.7.8:{port}; {location} }} server {{ listen 127.0.7.9:{port}; {} }}",
+        location.replace("//nodes", "//in_turn")
+    );
+    let paths =
+        ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|kind| format!("{kind}_temp_path .;")).concat();
+    let http = format!("access_log off; {paths} {sticky} {in_turn} {servers}");
+    fs::write(
+        folder.0.join("nginx.conf"),
+        format!("daemon off; master_process off; pid pid; events {{}} http {{ {http} }}"),
+    )
+    .unwrap();
+    let mut nginx = Command::new("nginx");
+    nginx.args(["-e", "log", "-c", "nginx.conf", "-p"]).arg(&folder.0).stdin(Stdio::null());
+    let _nginx = OwnedChild::from(nginx.spawn().unwrap());
+    wait_for(|| std::net::TcpStream::connect(format!("127.0.7.9:{port}")).map_err(|why| why.to_string()));
+    let call = |host: u8| format!("call local status get sid --secret-file {secret} --connect 127.0.7.{host}:{port}");
+    for _ in 0..10 {
+        succeeds(&call(8));
+    }
+    let refused = typed(&call(9), 400);
+    assert!(refused.code == Some(1) && refused.err.contains("load balancer"), "{}", refused.err);
+}
+
+#[test]
 fn the_containerfile_passes_its_linter() {
     check("hadolint", &[&file("deploy/Containerfile")]);
 }

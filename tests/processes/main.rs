@@ -18,6 +18,7 @@ mod documents;
 mod endings;
 mod entities;
 mod handout;
+mod honesty;
 mod interfaces;
 mod interop;
 mod lifecycle;

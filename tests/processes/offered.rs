@@ -7,7 +7,12 @@ use std::{
     net::{TcpListener, TcpStream},
     os::unix::fs::PermissionsExt as _,
     process::Stdio,
-    time::Instant,
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+    thread::{self, JoinHandle},
+    time::{Duration, Instant},
 };
 
 use serde_json::{Value, json};
@@ -33,7 +38,7 @@ fn offering(offers: &[&str], options: &[&str]) -> Process {
 fn server(answer: &'static str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}/", listener.local_addr().unwrap());
-    std::thread::spawn(move || {
+    thread::spawn(move || {
         let mut socket = listener.accept().unwrap().0;
         // the message is an array
         BufReader::new(&socket).read_until(b']', &mut Vec::new()).unwrap();
@@ -141,5 +146,114 @@ fn a_starting_node_does_not_deny_its_own_offer() {
         }
         let answer = raw(address, &put("/chat/t/e", "[1]"));
         assert!(answer.ends_with("[null,1]") || answer.contains("Busy"), "{answer}");
+    }
+}
+
+/// A server that notes the number in each message. It answers all connections that it has before it ends.
+struct Diary {
+    is_ending: Arc<AtomicBool>,
+    thread: JoinHandle<()>,
+}
+
+impl Diary {
+    fn start(address: &str, numbers: Arc<Mutex<Vec<u64>>>) -> Diary {
+        let listener = TcpListener::bind(address).unwrap();
+        listener.set_nonblocking(true).unwrap();
+        let is_ending = Arc::new(AtomicBool::new(false));
+        let ends = is_ending.clone();
+        let note = move |socket: &TcpStream| {
+            let mut request = Vec::new();
+            socket.set_nonblocking(false).unwrap();
+            BufReader::new(socket).read_until(b']', &mut request).unwrap();
+            let request = String::from_utf8(request).unwrap();
+            numbers.lock().unwrap().push(request.rsplit('[').next().unwrap().trim_end_matches(']').parse().unwrap());
+        };
+        let thread = thread::spawn(move || {
+            let mut last = loop {
+                let Ok((mut socket, _)) = listener.accept() else {
+                    thread::sleep(Duration::from_millis(1));
+                    continue;
+                };
+                note(&socket);
+                if ends.load(Ordering::SeqCst) {
+                    break socket;
+                }
+                socket.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").unwrap();
+            };
+            // the node sends one message at a time, so no connection waits while this one has no answer
+            drop(listener);
+            last.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").unwrap();
+        });
+        Diary { is_ending, thread }
+    }
+
+    /// Ends the server with its next message.
+    fn end(self) {
+        self.is_ending.store(true, Ordering::SeqCst);
+        self.thread.join().unwrap();
+    }
+}
+
+#[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
+fn a_rolling_restart_of_nodes_and_their_programs_loses_and_repeats_no_rumor() {
+    let folder = Folder::new("rolling");
+    let origin = offering(&[], &[]);
+    let [nodes, programs] = [(); 2].map(|()| [(); 3].map(|()| free()));
+    let numbers: [Arc<Mutex<Vec<u64>>>; 3] = Default::default();
+    let start_program = |index: usize| Diary::start(&programs[index].to_string(), numbers[index].clone());
+    let start_node = |index: usize| {
+        let (port, data) = (nodes[index].port().to_string(), format!("{}/{index}", folder.path()));
+        let (seed, offer) = (origin.node.to_string(), format!("diary.add=http://{}/", programs[index]));
+        let node = Process::start(&[
+            "--port",
+            &port,
+            "--group",
+            "chat",
+            "--data-dir",
+            &data,
+            "--join",
+            &seed,
+            "--offer",
+            &offer,
+        ]);
+        wait_for(|| {
+            Some(send(&node, "GET /readyz HTTP/1.1", "")).filter(|is| is.contains(" 200 ")).ok_or("readiness".into())
+        });
+        node
+    };
+    let running = [0, 1, 2].map(|index| (start_program(index), start_node(index)));
+    let sent = AtomicU64::new(0);
+    let until_more_are_sent = || {
+        let count = sent.load(Ordering::SeqCst) + 10;
+        wait_for(|| (sent.load(Ordering::SeqCst) >= count).then_some(()).ok_or("further rumors".into()));
+    };
+    let _running = thread::scope(|scope| {
+        let rolling = scope.spawn(|| {
+            let restart = |(index, (program, mut node)): (usize, (Diary, Process))| {
+                program.end();
+                until_more_are_sent();
+                node.signal("-TERM");
+                assert!(node.ended().success());
+                until_more_are_sent();
+                let node = start_node(index);
+                until_more_are_sent();
+                (start_program(index), node)
+            };
+            Vec::from_iter(running.into_iter().enumerate().map(restart))
+        });
+        while !rolling.is_finished() {
+            let number = sent.fetch_add(1, Ordering::SeqCst);
+            call(&origin, "chat/gossip/send", json!([[[number]], {"service": "diary", "method": "add"}]));
+            thread::sleep(Duration::from_millis(10));
+        }
+        rolling.join().unwrap()
+    });
+    let all = Vec::from_iter(0..sent.load(Ordering::SeqCst));
+    for numbers in &numbers {
+        wait_for(|| {
+            let got = numbers.lock().unwrap();
+            (*got == all).then_some(()).ok_or_else(|| format!("{} rumors, and not {got:?}", all.len()))
+        });
     }
 }

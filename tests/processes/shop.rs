@@ -155,3 +155,12 @@ async fn two_processes_are_one_shop_and_one_goes_on_when_the_other_dies() {
     assert_eq!(drained.code, Some(0), "{}", drained.err);
     assert!(wait_for(|| basel.child.try_wait().unwrap().ok_or("it still runs".to_owned())).success());
 }
+
+#[tokio::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
+async fn the_server_of_the_guide_does_not_speak_http_2() {
+    let (at, folder) = (free(), Folder::new("h2"));
+    let shop = Shop::start(&at, "bern", [&at, &at], &format!("sqlite:{}/shop.db", folder.path())).await;
+    let answer = tokio::task::spawn_blocking(move || raw(shop.at, b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")).await.unwrap();
+    assert!(answer.starts_with("HTTP/1.1 400"), "{answer:?}");
+}

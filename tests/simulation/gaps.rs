@@ -148,3 +148,33 @@ fn a_member_that_is_added_again_has_missed_nothing_of_the_time_between() {
         });
     }
 }
+
+#[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
+fn a_gap_leaves_out_the_writes_of_values_and_counts_a_rumor_among_them() {
+    let absences: [[fn(&Net); 2]; 2] =
+        [[|net| net.stop(ABSENT), |net| net.restart(ABSENT)], [|net| net.partition([[ABSENT]]), Net::heal]];
+    for (way, [leave, come_back]) in absences.into_iter().enumerate() {
+        for (earlier, rumors) in [(0, 0), (1, 0), (1, 1), (0, 2)] {
+            on_nodes(async |net| {
+                let map = |node| net.node(node).group(net.group()).map::<u32, u32>("flags");
+                let write = async |keys: std::ops::Range<u32>| {
+                    for key in keys {
+                        map(0).set(key, key).await.unwrap();
+                        net.advance(SECOND / 10).await;
+                    }
+                };
+                write(0..earlier).await;
+                leave(net);
+                net.advance(20 * SECOND).await;
+                write(earlier..5).await;
+                send(net, 0, rumors).await;
+                write(5..10).await;
+                net.advance(outage()).await;
+                come_back(net);
+                assert_eq!(gaps(net).await[ABSENT], rumors as u64, "way {way}, after {earlier} writes");
+                assert_eq!(map(ABSENT).get(9_u32), Ok(Some(9)));
+            });
+        }
+    }
+}

@@ -1,9 +1,15 @@
 //! Rumors across restarts, stops and cut links.
 
-use std::time::Duration;
+use std::{
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use actix::Actor as _;
-use chinwag::{GroupActor, Offer, Remote, Settings};
+use chinwag::{AnyOffer, GroupActor, Incoming, Offer, Remote, Settings, Value};
 use chinwag_simulation::{Disk, Latency, Net, Simulation};
 use futures_util::future::join_all;
 
@@ -440,4 +446,84 @@ fn a_new_process_does_not_perform_the_pushes_that_waited_for_its_host() {
     )
     .unwrap();
     assert_eq!(scenario.run(false).unwrap().violations, []);
+}
+
+#[test]
+fn a_drain_reports_a_rumor_that_no_member_has_although_members_have_taken_earlier_ones() {
+    with_sinks(Simulation::new(8), 3, async |net, _| {
+        send(&net, 2, "note", 0).await;
+        net.crash(0);
+        net.crash(1);
+        send(&net, 2, "note", 1).await;
+        let node = net.node(2);
+        node.begin_drain().await.unwrap();
+        net.advance(10 * SECOND).await;
+        let left = format!("{:?}", node.not_handed_over());
+        assert!(left.contains("rumors that this node has sent"), "{left}");
+    });
+}
+
+#[test]
+fn rumors_that_an_actor_has_refused_are_performed_after_a_restart() {
+    with_sinks(with_disks(2), 2, async |net, sinks| {
+        sinks[1].pause(20);
+        let all = typed(&net, 0);
+        for number in 0..200 {
+            all.spread(Note(number, Vec::new())).await.unwrap();
+        }
+        net.advance(SECOND).await;
+        net.node(1).withdraw("sink").await.unwrap();
+        net.advance(10 * SECOND).await;
+        assert!(sinks[1].count() < 200, "some rumors wait for the actor");
+        stop(&net, 1).await;
+        restart(&net, 1, &sinks[1]).await;
+        assert!(net.until(MINUTE, |_| sinks[1].has_all(200)).await, "{:?}", sinks[1].got());
+    });
+}
+
+#[test]
+fn rumors_wait_in_order_while_a_program_refuses_them() {
+    with_sinks(with_disks(2), 2, async |net, _| {
+        let is_up = Arc::new(AtomicBool::new(false));
+        let got = Arc::new(Mutex::new(Vec::new()));
+        let program = || {
+            let (is_up, got) = (is_up.clone(), got.clone());
+            let perform = move |incoming: Incoming| {
+                let is_taken = is_up.load(Ordering::SeqCst);
+                got.lock().unwrap().extend(is_taken.then(|| incoming.message.as_f64().unwrap() as usize));
+                std::future::ready(if is_taken { Ok(Value::Null) } else { Err(incoming.refuse("it is down")) })
+            };
+            AnyOffer::from_fn("diary", ["add"], perform).of_program()
+        };
+        let send = async |numbers: std::ops::Range<usize>| {
+            for number in numbers {
+                let group = net.node(0).group(net.group());
+                drop(group.gossip().send((number,), &Remote::new("diary", "add")).await.unwrap());
+            }
+        };
+        let has = |expected: Vec<usize>| *got.lock().unwrap() == expected;
+        net.node(1).offer(program()).await.unwrap();
+        send(0..10).await;
+        net.advance(25 * SECOND).await;
+        is_up.store(true, Ordering::SeqCst);
+        assert!(net.until(SECOND, |_| has((0..10).collect())).await, "{got:?}");
+
+        // a stop saves them
+        is_up.store(false, Ordering::SeqCst);
+        send(10..20).await;
+        stop(&net, 1).await;
+        is_up.store(true, Ordering::SeqCst);
+        net.restart(1);
+        net.node(1).offer(program()).await.unwrap();
+        assert!(net.until(10 * SECOND, |_| has((0..20).collect())).await, "{got:?}");
+
+        // all wait at the same time, and are then counted
+        is_up.store(false, Ordering::SeqCst);
+        send(20..30).await;
+        net.advance(35 * SECOND).await;
+        assert_eq!(failures(&net.node(1), "rumor", "refused").await, 10);
+        is_up.store(true, Ordering::SeqCst);
+        send(30..31).await;
+        assert!(net.until(SECOND, |_| has((0..20).chain([30]).collect())).await, "{got:?}");
+    });
 }

@@ -3,13 +3,14 @@
 use std::{
     fmt,
     sync::{Mutex, MutexGuard, Once},
+    thread::{self, ThreadId},
 };
 
 /// The warnings and errors since a moment. All tests of a program share the log, so a test has to look for texts that only its own
 /// nodes log.
 pub struct Logged(usize);
 
-static LINES: Mutex<Vec<String>> = Mutex::new(Vec::new());
+static LINES: Mutex<Vec<(ThreadId, String)>> = Mutex::new(Vec::new());
 
 struct Logger;
 
@@ -19,13 +20,13 @@ impl log::Log for Logger {
     }
 
     fn log(&self, record: &log::Record<'_>) {
-        lines().push(record.args().to_string());
+        lines().push((thread::current().id(), record.args().to_string()));
     }
 
     fn flush(&self) {}
 }
 
-fn lines() -> MutexGuard<'static, Vec<String>> {
+fn lines() -> MutexGuard<'static, Vec<(ThreadId, String)>> {
     LINES.lock().expect("nobody panics")
 }
 
@@ -42,12 +43,19 @@ impl Logged {
 
     /// Whether a line contains this text.
     pub fn contains(&self, text: &str) -> bool {
-        lines()[self.0..].iter().any(|line| line.contains(text))
+        lines()[self.0..].iter().any(|(_, line)| line.contains(text))
+    }
+
+    /// Returns the lines of this thread, and so those of the simulations that it has run.
+    pub fn of_this_thread(&self) -> Vec<String> {
+        let lines = lines();
+        let own = lines[self.0..].iter().filter(|(thread, _)| *thread == thread::current().id());
+        own.map(|(_, line)| line.clone()).collect()
     }
 }
 
 impl fmt::Debug for Logged {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(&lines()[self.0..]).finish()
+        f.debug_list().entries(lines()[self.0..].iter().map(|(_, line)| line)).finish()
     }
 }

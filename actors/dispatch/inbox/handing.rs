@@ -11,7 +11,7 @@ use std::{
 };
 
 use chinwag_protocol::{
-    call::{Call, ErrorKind, Performed, Reply},
+    call::{Call, CallError, ErrorKind, Performed, Reply},
     value::Value,
 };
 use futures_util::{
@@ -69,6 +69,10 @@ impl Inbox {
     /// Puts the messages into the pipeline, and leaves those that take a while to a task.
     pub(super) async fn hand_over(self: &Rc<Inbox>, mut queued: Queued, pace: &mut Pace, absence: &Absence) {
         let message = queued.message.clone();
+        if let Some(program) = self.program_of(&message) {
+            spawn(self.clone().hand_to_program(queued, program));
+            return;
+        }
         let mut later = None::<FuturesUnordered<_>>;
         let mut alike = queued.first()..queued.first();
         let mut last = value(Value::Null);
@@ -168,7 +172,7 @@ impl Inbox {
             let began = started.began;
             let running = started.running.pop();
             async move {
-                let reply = inbox.retry(&message, index, began, reply, &absence).await;
+                let reply = inbox.retry(&message, index, began, reply, &absence, running.as_ref()).await;
                 inbox.end(&message, 1, reply.as_ref().err().map(|why| (index, why)));
                 drop(running);
                 reply
@@ -214,31 +218,49 @@ impl Inbox {
         Started { message: message.clone(), began, outcomes, meter, running: Vec::new() }
     }
 
-    /// Tries a message again for as long as its service is full, or the program may replace its actor. It was `tried` at that time.
-    async fn retry(
+    /// Puts one message into the pipeline, and waits for its end. A drain waits for that, even if the message has been set aside.
+    pub(super) async fn attempt(&self, message: &Rc<Accepted>, index: usize) -> Reply {
+        let _work = self.pipeline.caller.wiring().stage.residents.work.begin();
+        let mut started = self.start(message, index..index + 1, None);
+        let ended = |task: &mut Context<'_>| match started.poll(task) {
+            (mut ended, true) => Poll::Ready(ended.others.pop()),
+            _ => Poll::Pending,
+        };
+        poll_fn(ended).await.map_or_else(|| value(Value::Null), |(_, reply)| reply)
+    }
+
+    /// Tries a message again for as long as its service is full, or its actor or program may come back. It was `tried` at that time.
+    /// A node that stops leaves it to its next process instead.
+    pub(super) async fn retry(
         &self,
         message: &Rc<Accepted>,
         index: usize,
         tried: Instant,
         mut reply: Reply,
         absence: &Absence,
+        running: Option<&Running>,
     ) -> Reply {
+        let leave = |reply: &Reply| match running {
+            Some(running) if reply.as_ref().is_err_and(may_be_taken_later) => running.leave_if_stopping(index),
+            _ => Ok(()),
+        };
         let clock = self.pipeline.state.clock;
         let began = self.pipeline.state.now();
         // it was refused together with an earlier message, which has waited for the actor meanwhile
         let mut is_outdated = clock.since(tried) >= RETRY_PAUSE;
         loop {
+            leave(&reply)?;
             let may_pass = match &reply {
                 Err(why) if why.is_refused_as(&ErrorKind::Busy) => self.running_time_since(began) < RETRY_TIME,
                 // no other actor ever gets such a name
                 Err(_) if is_unlisted(&message.call.service) => false,
-                Err(why) if is_missing(why) && !self.has_ended() && self.is_gone(message) => {
+                Err(why) if is_missing(why) && !self.has_ended() && self.may_come_back(message, why) => {
                     let since = absence.get().unwrap_or_else(|| self.pipeline.state.now());
                     absence.set(Some(since));
                     self.running_time_since(since.max(message.added)) < METHOD_WAIT
                 }
-                Err(why) => is_outdated && is_missing(why) && !self.has_ended(),
-                Ok(_) => {
+                Err(why) if why.performed() == Performed::No => is_outdated && is_missing(why) && !self.has_ended(),
+                Ok(_) | Err(_) => {
                     absence.set(None);
                     false
                 }
@@ -250,13 +272,20 @@ impl Inbox {
             debug_assert_eq!(why.performed(), Performed::No, "a message that may have run is not tried again");
             is_outdated = false;
             self.wait(RETRY_PAUSE, pending::<()>()).await;
-            let mut started = self.start(message, index..index + 1, None);
-            let ended = |task: &mut Context<'_>| match started.poll(task) {
-                (mut ended, true) => Poll::Ready(ended.others.pop()),
-                _ => Poll::Pending,
-            };
-            reply = poll_fn(ended).await.map_or_else(|| value(Value::Null), |(_, reply)| reply);
+            leave(&reply)?;
+            reply = self.attempt(message, index).await;
         }
         reply
     }
+
+    /// Returns whether a message was refused because its actor is gone, or its program is not running.
+    fn may_come_back(&self, message: &Accepted, why: &CallError) -> bool {
+        let is_of_program = || self.program_of(message).is_some() && !self.is_for_others(message);
+        self.is_gone(message) || why.kind == ErrorKind::NoOffer && is_of_program()
+    }
+}
+
+/// Returns whether a message has not run, for a reason that can be over in the node's next process.
+fn may_be_taken_later(why: &CallError) -> bool {
+    is_missing(why) || [ErrorKind::Busy, ErrorKind::Stopping].iter().any(|kind| why.is_refused_as(kind))
 }

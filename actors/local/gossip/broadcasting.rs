@@ -20,7 +20,7 @@ use super::{
     host::{FlowInput, OwnRumor},
     outcomes::not_finished,
     pending::BroadcastReplies,
-    performing::to_call,
+    performing::{is_write, to_call},
 };
 use crate::{
     dispatch::rights::check_rights,
@@ -100,6 +100,7 @@ impl Gossip {
                 messages: message.calls().2,
                 bytes: message.memory_bytes(),
                 replay,
+                is_write: is_write(&call, letters.as_deref()),
             };
             self.tell_flow(&gid, group, entry, started);
         }

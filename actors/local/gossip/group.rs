@@ -92,7 +92,7 @@ pub(crate) struct GroupGossip {
     pub(super) deadlines: Deadlines,
     /// Whether the machine's timers have stopped because the group was gone. It is started again if the group is back.
     pub stopped: bool,
-    /// Whether another node has taken part in the group's gossip.
+    /// Whether the group has had another member, or another node has taken part in its gossip.
     has_had_peers: bool,
     /// Whether a stay has begun or ended since the group was last recorded.
     has_unrecorded_stay: bool,
@@ -512,6 +512,7 @@ impl GroupGossip {
         act: impl FnOnce(&mut rumor::Gossip<Nid, Shared>, &mut Context<'_, GroupView<'_>>) -> T,
     ) -> T {
         let members = entry.members.len();
+        self.has_had_peers |= members > 1;
         let fanout = self.fanout(members);
         let reference_nodes = &self.reference_nodes;
         let lives = &self.lives;
@@ -602,7 +603,7 @@ impl GroupGossip {
         match &rumor.id {
             _ if self.machine.awaits_receipt(token) => None,
             RumorId::Numbered { origin, incarnation, sequence } if *origin == me => {
-                Some(self.broadcasts.get(&(*incarnation, *sequence))?.push_to(members.sid_of(to).cloned()))
+                Some(self.broadcasts.get(&(*incarnation, *sequence))?.push_to(members.sid_of(to).cloned(), *sequence))
             }
             _ => None,
         }

@@ -131,8 +131,8 @@ impl PendingBroadcast {
     }
 
     /// A push of the broadcast's rumor to a peer. `sid` is `None` if the peer is not a member.
-    pub(super) fn push_to(&self, sid: Option<Sid>) -> OwnPush {
-        OwnPush { broadcast: self.clone(), sid }
+    pub(super) fn push_to(&self, sid: Option<Sid>, sequence: u64) -> OwnPush {
+        OwnPush { broadcast: self.clone(), sid, sequence }
     }
 }
 
@@ -140,6 +140,8 @@ impl PendingBroadcast {
 pub(crate) struct OwnPush {
     broadcast: PendingBroadcast,
     sid: Option<Sid>,
+    /// The sequence of the rumor.
+    pub sequence: u64,
 }
 
 impl OwnPush {

@@ -173,9 +173,13 @@ pub(super) fn to_call(message: &Message, rights: Rights) -> Result<(Call, Option
     let mut call = Call::new(message.remote.gid.clone(), service, method, arguments);
     // Rumors carry the news of membership and shared values. They make no other requests of the protocols, because nobody could check their sender.
     let is_news = letters.is_none() && call.is_protocol() && matches!(call.method.as_str(), "changes" | "news");
-    let is_write =
-        |letters: &Vec<Letter>| call.service == "comm" && letters.iter().all(|letter| letter.method == "merge");
-    let is_own = is_news || call.gid.is_local() && letters.as_ref().is_some_and(is_write);
+    let is_own = is_news || is_write(&call, letters.as_deref());
     call.context.rights = rights.and(message.rights).and(if is_own { Rights::ALL } else { Rights::TOOL });
     Ok((call, letters))
+}
+
+/// Returns whether a rumor has nothing but writes of shared values.
+pub(super) fn is_write(call: &Call, letters: Option<&[Letter]>) -> bool {
+    let are_writes = |letters: &[Letter]| letters.iter().all(|letter| letter.method == "merge");
+    call.gid.is_local() && call.service == "comm" && letters.is_some_and(are_writes)
 }

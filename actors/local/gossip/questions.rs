@@ -9,6 +9,8 @@
 //!     [life, [[origin, "life/sequence/number", age], …]]: all that it knows, none if they have that digest, or without a digest its own
 //! gossip.positions(gid, asker, null, null, age)
 //!     the same form: its own last positions that have at least this age, the youngest first
+//! gossip.positions(gid, asker, null, true, age)
+//!     the same with a third element, [[first place, place after], …]: its rumors with nothing but writes. Earlier releases leave it out.
 //! ```
 //!
 //! Nodes are NIDs, and ages are milliseconds.
@@ -30,8 +32,8 @@ use crate::{
     wiring::{node_wiring::NodeWiring, state::NodeState},
 };
 
-/// The life of a peer, and its positions.
-type WrittenPositions = (u64, Vec<(String, String, u64)>);
+/// An origin, its place, and the age of its last rumor.
+type WrittenPosition = (String, String, u64);
 
 /// Asks a peer, also through third members if its path has stalled.
 pub(super) fn ask(
@@ -48,8 +50,8 @@ pub(super) fn ask(
         }
         Question::Positions { digest, is_mutual } => ("positions", vec![digest.to_string().into(), is_mutual.into()]),
         Question::OwnPosition => ("positions", Vec::new()),
-        Question::EarlierPositions { age } => {
-            ("positions", vec![Value::Null, Value::Null, (age.as_millis() as f64).into()])
+        Question::EarlierPositions { age, with_writes } => {
+            ("positions", vec![Value::Null, with_writes.into(), (age.as_millis() as f64).into()])
         }
     };
     let arguments = [gid.as_str().into(), state.nid.to_string().into()].into_iter().chain(rest).collect();
@@ -72,13 +74,15 @@ pub(super) fn read_question(call: Call) -> Result<(Gid, Nid, Question), CallErro
         return Ok((gid, asker, Question::Progress { mark: parse(METHOD, 3, "place", &mark)?, age }));
     }
     const METHOD: &str = "gossip.positions";
-    let (gid, asker, digest, is_mutual, age) =
+    let (gid, asker, digest, flag, age) =
         <(Gid, String, Option<String>, Option<bool>, Option<u64>)>::from_arguments(METHOD, call.arguments)?;
     let question = match (digest, age) {
         (Some(digest), _) => {
-            Question::Positions { digest: parse(METHOD, 3, "digest", &digest)?, is_mutual: is_mutual == Some(true) }
+            Question::Positions { digest: parse(METHOD, 3, "digest", &digest)?, is_mutual: flag == Some(true) }
         }
-        (None, Some(age)) => Question::EarlierPositions { age: Duration::from_millis(age) },
+        (None, Some(age)) => {
+            Question::EarlierPositions { age: Duration::from_millis(age), with_writes: flag == Some(true) }
+        }
         (None, None) => Question::OwnPosition,
     };
     Ok((gid, parse(METHOD, 2, "asker", &asker)?, question))
@@ -91,13 +95,24 @@ fn parse<T: FromStr<Err: Display>>(method: &str, number: usize, name: &str, text
 pub(super) fn write_reply(reply: Reply<Nid>) -> call::Reply {
     match reply {
         Reply::Behind(number) => value(number % (1 << 53)),
-        Reply::Positions { life, positions } => {
-            let write = |of: &Position<Nid>| (of.origin.to_string(), of.place.to_string(), of.age.as_millis() as u64);
-            let written: WrittenPositions = (life, positions.iter().map(write).collect());
-            value(Value::from_serialize(&written)?)
+        Reply::Positions { life, positions } => value(Value::from_serialize(&(life, write_positions(&positions)))?),
+        Reply::History { life, positions, writes } => {
+            let runs = Vec::from_iter(writes.runs().map(|run| run.map(|place| place.to_string())));
+            value(Value::from_serialize(&(life, write_positions(&positions), runs))?)
         }
         Reply::Reached | Reply::Unable | Reply::Silent => value(Value::Null),
     }
+}
+
+fn write_positions(positions: &[Position<Nid>]) -> Vec<WrittenPosition> {
+    positions.iter().map(|of| (of.origin.to_string(), of.place.to_string(), of.age.as_millis() as u64)).collect()
+}
+
+fn read_positions(written: &[WrittenPosition]) -> Vec<Position<Nid>> {
+    let positions = written.iter().take(MAX_POSITIONS).filter_map(|(origin, place, age)| {
+        Some(Position { origin: origin.parse().ok()?, place: place.parse().ok()?, age: Duration::from_millis(*age) })
+    });
+    positions.collect()
 }
 
 pub(super) fn read_reply(question: Question, reply: call::Reply) -> Reply<Nid> {
@@ -111,9 +126,12 @@ pub(super) fn read_reply(question: Question, reply: call::Reply) -> Reply<Nid> {
     if matches!(question, Question::Progress { .. }) {
         return answer.as_f64().map_or(Reply::Reached, |number| Reply::Behind(number as u64));
     }
-    let Ok((life, written)) = answer.deserialize::<WrittenPositions>() else { return Reply::Unable };
-    let positions = written.iter().take(MAX_POSITIONS).filter_map(|(origin, place, age)| {
-        Some(Position { origin: origin.parse().ok()?, place: place.parse().ok()?, age: Duration::from_millis(*age) })
-    });
-    Reply::Positions { life, positions: positions.collect() }
+    if matches!(question, Question::EarlierPositions { .. })
+        && let Ok((life, written, runs)) = answer.clone().deserialize::<(u64, Vec<WrittenPosition>, Vec<[String; 2]>)>()
+    {
+        let writes = runs.iter().filter_map(|[start, end]| Some([start.parse().ok()?, end.parse().ok()?])).collect();
+        return Reply::History { life, positions: read_positions(&written), writes };
+    }
+    let Ok((life, written)) = answer.deserialize::<(u64, Vec<WrittenPosition>)>() else { return Reply::Unable };
+    Reply::Positions { life, positions: read_positions(&written) }
 }

@@ -206,7 +206,8 @@ impl Gossip {
                 "{} to {}: {why}", method.name(), to.sid()
             );
         }
-        let is_taken = own_push.is_some() && reply.as_ref().err().is_none_or(CallError::is_answer);
+        let is_taken = reply.as_ref().err().is_none_or(CallError::is_answer);
+        let taken = own_push.as_ref().filter(|_| is_taken).map(|push| push.sequence);
         if let Some(own_push) = own_push {
             own_push.record(&reply);
         }
@@ -230,8 +231,8 @@ impl Gossip {
             if let Some(id) = missing.filter(|id| denies(&reply, id)) {
                 self.tell_flow(&gid, group, entry, FlowInput::Denied { id: *id, is_refusal: reply.is_err() });
             }
-            if is_taken {
-                self.tell_flow(&gid, group, entry, FlowInput::Taken);
+            if let Some(sequence) = taken {
+                self.tell_flow(&gid, group, entry, FlowInput::Taken { sequence });
             }
             // A node of the previous version knows every method but `enter`, so a failed `enter` proves nothing.
             if outcome == Outcome::Unsupported && !matches!(method, Method::Recv | Method::Enter) {

@@ -1,4 +1,4 @@
-//! Compares rosters with peers, by the method `gossip.rosters({from}, stated, query)`. [`Comparisons`] decides with whom.
+//! Compares rosters with peers, by the method `gossip.rosters({from}, stated, query, offset)`. [`Comparisons`] decides with whom.
 //!
 //! [`Comparisons`]: chinwag_protocol::roster::Comparisons
 
@@ -9,7 +9,7 @@ use chinwag_protocol::{
     call::{Call, CallError, Rights},
     identity::{Gid, Nid, NodeAddr},
     peer::{self, Stated},
-    roster::{Purpose, RosterPage, RosterQuery},
+    roster::{PageParts, Purpose, RosterPage, RosterQuery, part_of_page},
     swim::Status,
     value::{Object, Value},
 };
@@ -44,7 +44,12 @@ impl Membership {
             membership.comparisons.note_query(peer);
             self.compare_rosters(&mut membership);
         }
-        rosters.answer(&peer, &query, &self.state.groups.borrow()).to_value()
+        let page = rosters.answer(&peer, &query, &self.state.groups.borrow()).to_value()?;
+        // a node of an earlier release states no offset, and takes no parts
+        Ok(match argument(3).as_f64() {
+            Some(offset) => part_of_page(page, offset as usize),
+            None => page,
+        })
     }
 
     fn set_clock_of_rosters(&self) {
@@ -92,8 +97,7 @@ pub(super) async fn fetch_rosters(
     let mut after = None;
     loop {
         let call = handle.ask(BeginQuery { peer: from.key(), purpose, after: after.clone() }).await??;
-        let answer = state.call(from, call, state.patience(from).long_timeout()).await?;
-        let page = RosterPage::from_value(&answer.into_value(), state.time_of_day())?;
+        let page = RosterPage::from_value(&fetch_page(state, from, &call).await?, state.time_of_day())?;
         let next = if page.has_more { page.rosters.last().map(|last| last.gid.clone()) } else { None };
         handle.ask(TakeRosters { page, purpose, from: from.clone() }).await??;
         // A page that does not advance would cause an endless loop.
@@ -101,6 +105,19 @@ pub(super) async fn fetch_rosters(
             return Ok(());
         }
         after = next;
+    }
+}
+
+/// Asks for the parts of a page until it is whole.
+async fn fetch_page(state: &NodeState, from: &NodeAddr, query: &Call) -> Result<Value, CallError> {
+    let mut parts = PageParts::default();
+    loop {
+        let mut call = query.clone();
+        call.arguments.push((parts.offset() as u64).into());
+        let answer = state.call(from, call, state.patience(from).long_timeout()).await?;
+        if let Some(page) = parts.add(answer.into_value())? {
+            return Ok(page);
+        }
     }
 }
 

@@ -263,7 +263,7 @@ impl Rounds {
         }
         let mut members = Vec::from_iter(asked.iter().map(|member| member.node.clone()));
         self.asked.replace(asked);
-        members.extend(membership.joining.welcomed_by().cloned());
+        members.extend(membership.joining.welcomed_by().into_iter().chain(membership.joining.refusers()).cloned());
         drop(membership);
         let seeds = state.seeds.names();
         // a seed is asked as such, because joining through it merges clusters
@@ -334,7 +334,11 @@ impl Rounds {
             Found::Report(asked, node, report) => {
                 self.asked.borrow_mut().retain(|member| report.is_ok() || !member.node.is_same_node(&node));
                 let me = (&state.me, state.settings.membership.cluster.as_str());
-                match self.tell(|joining, now| joining.hear(now, &asked.1, report, me)) {
+                let heard = self.tell(|joining, now| joining.hear(now, &asked.1, report, me));
+                if let Some(member) = self.former_member(&asked.1) {
+                    self.tell(|joining, now| joining.note_former_member(now, &asked.1, &member));
+                }
+                match heard {
                     Heard::Settled => return Some((asked.1, node)),
                     Heard::Myself(again) => {
                         state.transport.disconnect(&node);
@@ -351,6 +355,20 @@ impl Rounds {
             }
         }
         None
+    }
+
+    /// Returns the member that a lead stands for, if this node remembers one there. A seed can be a member by its address or its name.
+    fn former_member(&self, lead: &Lead) -> Option<NodeAddr> {
+        let membership = self.membership.borrow();
+        let is_known = |node: &NodeAddr| {
+            membership.swim.status(&node.key()).is_some()
+                || membership.joining.refusers().any(|refuser| refuser.is_same_node(node))
+        };
+        match lead {
+            Lead::Member(member) => Some(member.clone()),
+            Lead::Address(address, name) => [address.clone()].into_iter().chain(name.parse().ok()).find(is_known),
+            _ => None,
+        }
     }
 
     /// Joins through a settled node. Returns whether this node has its members and their facts now.

@@ -49,7 +49,7 @@ pub(super) async fn ask(
     is_first: bool,
     has_substitute: bool,
 ) -> Result<ComparisonReply, CallError> {
-    let sealed = envelope::seal(gid, &wiring.me.key(), &question);
+    let sealed = envelope::seal(gid, &wiring.me.key(), &(question, &wiring.settings.cluster_name));
     let target = target.clone();
     // the answer to the first question of a comparison is small
     let (answer_bytes, time_left) = if is_first {

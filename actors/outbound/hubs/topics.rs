@@ -50,7 +50,7 @@ async fn run(mut view: View<Topics>) {
             topics.requests(now)
         });
         for Sending { to, token, request } in requests {
-            let sealed = envelope::seal(&view.hub.gid, &view.me, &request);
+            let sealed = envelope::seal(&view.hub.gid, &view.me, &(&request, &view.wiring.settings.cluster_name));
             let hub = Arc::downgrade(&view.hub);
             let moves = move || {
                 if let Some(hub) = hub.upgrade() {

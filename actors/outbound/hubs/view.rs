@@ -1,6 +1,6 @@
 //! [`View`]: what the task of a hub learns of its group, and how it asks the members.
 
-use std::{collections::BTreeMap, future::pending, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, future::pending, pin::pin, sync::Arc, time::Duration};
 
 use chinwag_protocol::{
     call::{CallError, Client, ErrorKind},
@@ -10,7 +10,8 @@ use chinwag_protocol::{
     topics::PATIENCE,
     zone::Distance,
 };
-use tokio::time::timeout;
+use futures_util::future::select;
+use tokio::time::{Instant, timeout};
 
 use crate::{
     cluster::{
@@ -26,6 +27,9 @@ use crate::{
         stage::Stage,
     },
 };
+
+/// How often those who wait for a hub try again, and look at their deadlines.
+const SOON: Duration = Duration::from_millis(20);
 
 /// Why the task of a hub has to look at the members.
 pub(super) enum Notice {
@@ -94,7 +98,17 @@ impl<M: Machine> View<M> {
                 () = self.wiring.stage.until(|machine| machine.phase() != Phase::Starting) => {}
             }
         };
-        let _ = timeout(self.wiring.time.clock.to_real(PATIENCE), joined).await;
+        // those who wait look at their deadlines meanwhile
+        let waking = async {
+            loop {
+                tokio::select! {
+                    biased;
+                    () = self.hub.work.notified(), if !self.hub.is_awaited() => {}
+                    () = self.wiring.time.clock.sleep(SOON), if self.hub.is_awaited() => self.hub.note_progress(),
+                }
+            }
+        };
+        let _ = timeout(self.wiring.time.clock.to_real(PATIENCE), select(pin!(joined), pin!(waking))).await;
         self.changes.mark_changed();
     }
 
@@ -169,7 +183,6 @@ impl<M: Machine> View<M> {
 
     /// Waits until a time of the hub, or for ever. While others wait for the hub, it returns soon, so that they can try again.
     pub(super) fn sleep_until(&self, time: Option<Duration>) -> impl Future<Output = ()> + Send + use<M> {
-        const SOON: Duration = Duration::from_millis(20);
         let time = time.into_iter().chain(self.hub.is_awaited().then_some(self.looked + SOON)).min();
         let clock = self.wiring.time.clock;
         let left = time.map(|time| time.saturating_sub(self.hub.now()));
@@ -211,15 +224,20 @@ pub(super) fn target(node: &NodeAddr, method: &str, gid: &Gid) -> Arc<Target> {
 /// Waits until a hub knows that its node is a member of the group.
 ///
 /// # Errors
-/// [`ErrorKind::UnknownGroup`] if the node is none, and [`ErrorKind::Stopping`].
+/// [`ErrorKind::UnknownGroup`] if the node is none, [`ErrorKind::Busy`] if it is still joining at the caller's deadline, and
+/// [`ErrorKind::Stopping`].
 pub(crate) async fn require_member<M: Machine>(caller: &Caller, hub: &Hub<M>) -> Result<(), CallError> {
     caller.refuse_new_work()?;
     let gid = &hub.gid;
     let me = &caller.wiring().me;
+    let end = caller.is_joining().then(|| caller.time_limit().instant());
     loop {
         refuse_after_leaving(&caller.wiring().me, &caller.wiring().stage, gid)?;
         if hub.with(|machine| machine.is_member()) {
             return Ok(());
+        }
+        if end.is_some_and(|end| Instant::now() >= end) {
+            return Err(caller.not_known(&format_args!("the members of {gid}"), "a seed, or for --min-members"));
         }
         if !Box::pin(caller.members(gid)).await?.contains(&me.key()) {
             let why = format!(

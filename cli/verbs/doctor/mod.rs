@@ -208,7 +208,18 @@ async fn reachable(client: &Client, me: &NodeAddr, members: &[Member], findings:
     let send = Remote::new("comm", "send");
     let back = Remote::new("status", "get").on(me.clone()).to_value();
     let arguments = [Value::from(vec![Value::from("sid")]), back];
-    let outcome = MemberAnswers::of(cluster::ask_each(client, callers, &send, &arguments)).await;
+    let mut outcome = MemberAnswers::of(cluster::ask_each(client, callers, &send, &arguments)).await;
+    // a caller that does not answer by itself says nothing about this node's address
+    let failed = Vec::from_iter(outcome.failed.iter().map(|(target, _)| target.clone()));
+    let mut quick = client.of(client.node.clone());
+    quick.timeout = quick.timeout.min(CALL_BACK_TIMEOUT);
+    let direct =
+        MemberAnswers::of(cluster::ask_each(&quick, failed, &Remote::new("status", "get"), &["sid".into()])).await;
+    for (target, why) in direct.failed.iter().filter(|(_, why)| remedy_for_access(why).is_none()) {
+        outcome.failed.retain(|(failed, _)| failed.sids != target.sids);
+        let what = format!("{} cannot call {} at {}: {}", client.node, target.sids.join(", "), target.node, named(why));
+        findings.wrong(what, SILENT_MEMBER_ADVICE);
+    }
     for (target, why) in &outcome.failed {
         findings.wrong(
             format!(
@@ -219,7 +230,7 @@ async fn reachable(client: &Client, me: &NodeAddr, members: &[Member], findings:
             remedy_for_access(why).unwrap_or("Correct --advertise, or open the port between the machines."),
         );
     }
-    if outcome.failed.is_empty() {
+    if outcome.failed.is_empty() && !outcome.done.is_empty() {
         findings.well(format!("other members reach the node at {me}, the address that it tells them"));
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::positions::Position;
+use super::{positions::Position, writes::Writes};
 use crate::rumor::{Gossip, Id, Place, Progress, View};
 
 /// The node on which a flow runs. `T` is what performs a rumor, and `W` an own rumor that waits to start.
@@ -67,10 +67,11 @@ pub enum Input<P, T, W> {
     Arrived { id: Id<P>, place: Option<Place>, replayed: u64, messages: u64, bytes: usize, is_news: bool, rumor: T },
     /// This node wants to start a rumor. At `due`, it starts even if a member is too far behind.
     Submitted { rumor: W, due: Option<Duration> },
-    /// This node has started a rumor, at the [place](super::Flow::next_place) that it was given.
-    Started { id: Id<P>, place: Place, messages: u64, bytes: usize, replay: bool },
-    /// A peer has taken an own rumor.
-    Taken,
+    /// This node has started a rumor, at the [place](super::Flow::next_place) that it was given. It `is_write` if it has nothing but
+    /// writes of shared values.
+    Started { id: Id<P>, place: Place, messages: u64, bytes: usize, replay: bool, is_write: bool },
+    /// A peer has taken the own rumor with this `sequence`.
+    Taken { sequence: u64 },
     /// The former process of this node has come this far, and perhaps no member knows.
     Recalled(Position<P>),
     /// The origin of a [missing](super::Flow::note_request) rumor does not hold it, or has refused the request.
@@ -121,8 +122,8 @@ pub enum Question {
     Positions { digest: u64, is_mutual: bool },
     /// How far have you come yourself?
     OwnPosition,
-    /// How far had you come with the rumors that have at least this `age`?
-    EarlierPositions { age: Duration },
+    /// How far had you come with the rumors that have at least this `age`? `with_writes`: and which of your rumors were only writes?
+    EarlierPositions { age: Duration, with_writes: bool },
 }
 
 /// How a question ends.
@@ -135,6 +136,8 @@ pub enum Reply<P> {
     Behind(u64),
     /// It is in this `life`, and knows these `positions`.
     Positions { life: u64, positions: Vec<Position<P>> },
+    /// The same, with its own rumors that were only `writes`.
+    History { life: u64, positions: Vec<Position<P>>, writes: Writes },
     /// It has ended, is not in the group, or is of a release that cannot tell.
     Unable,
     /// It has not answered.

@@ -98,7 +98,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
                 return Some(Output::Perform(rumor));
             }
             Input::Submitted { rumor, due } => return self.sending().submit(rumor, due).err().map(Output::Refuse),
-            Input::Started { id, place, messages, bytes, replay } => {
+            Input::Started { id, place, messages, bytes, replay, is_write } => {
                 let Id::Numbered { origin, incarnation, sequence } = id else { return None };
                 let place =
                     if place.life == incarnation { place } else { Place { life: incarnation, ..Place::default() } };
@@ -108,18 +108,26 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
                 }
                 self.sending().window.started(now, (place, sequence), messages, bytes);
                 let next = place.after(sequence, messages);
+                if is_write {
+                    self.sending().writes.note([place, next]);
+                }
                 let most = self.max_milestones;
                 self.sending().milestones.note(now, next, most);
                 self.positions.advance(Record::new(origin, next, micros(now)));
             }
-            Input::Taken => self.sending.as_mut()?.is_taken = true,
+            Input::Taken { sequence } => {
+                let last = self.last_milestone()?;
+                self.sending().is_taken |= sequence >= last.place.previous;
+            }
             Input::Recalled(position) => self.positions.advance(Record::stated(position, now)),
             Input::Denied { id, is_refusal } => return self.denied(context, &id, is_refusal),
             Input::Answered { from, question: Question::Progress { mark, .. }, reply, .. } => {
                 let progress = match reply {
                     Reply::Behind(number) => Progress::Behind(number),
                     Reply::Silent => Progress::Silent,
-                    Reply::Reached | Reply::Unable | Reply::Positions { .. } => Progress::Reached,
+                    Reply::Reached | Reply::Unable | Reply::Positions { .. } | Reply::History { .. } => {
+                        Progress::Reached
+                    }
                 };
                 self.sending().has_changed = true;
                 let is_left_behind =
@@ -134,7 +142,14 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
             }
             Input::Answered { from, question: Question::EarlierPositions { .. }, reply, .. } => {
                 self.order.note_end_of_dating(from, reply != Reply::Silent);
-                self.count_from_entry(context, from, reply);
+                match reply {
+                    Reply::Positions { positions, .. } => self.count_from_entry(context, from, positions),
+                    Reply::History { positions, writes, .. } => {
+                        self.count_from_entry(context, from, positions);
+                        self.order.note_writes(from, writes);
+                    }
+                    Reply::Reached | Reply::Behind(_) | Reply::Unable | Reply::Silent => {}
+                }
             }
             Input::PeerEntered(_) if self.current_positions(context).next().is_none() => {}
             Input::PeerEntered(peer) => self.survey().request_mutual_question(peer),
@@ -163,9 +178,12 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
             Question::OwnPosition => {
                 self.positions.get((context.gossip.me, life)).map_or(&[][..], std::slice::from_ref)
             }
-            Question::EarlierPositions { age } => {
+            Question::EarlierPositions { age, with_writes } => {
                 let Some(sending) = &self.sending else { return Reply::Unable };
                 let positions = sending.milestones.older_than(context.now, age, context.gossip.me);
+                if with_writes {
+                    return Reply::History { life, positions, writes: sending.writes.clone() };
+                }
                 return Reply::Positions { life, positions };
             }
             Question::Positions { digest, .. } if digest == digest_of(self.current_positions(context)) => &[],
@@ -243,7 +261,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         self.sending.as_ref()?.window.mark(now, config)
     }
 
-    /// Returns whether a peer has [taken](Input::Taken) an own rumor since the last one was started.
+    /// Returns whether a peer has [taken](Input::Taken) the last own rumor.
     pub fn is_taken(&self) -> bool {
         self.sending.as_ref().is_some_and(|sending| sending.is_taken)
     }

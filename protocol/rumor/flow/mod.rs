@@ -8,6 +8,7 @@
 //! | `survey.rs` | whom a member asks for positions, so that it notices the loss of an origin's last rumors |
 //! | `claims.rs` | which of these positions it believes |
 //! | `milestones.rs` | how far this node had come when a newcomer entered, so that its gap counts no earlier rumor |
+//! | `writes.rs` | which own rumors were only writes of values, which no gap counts |
 //!
 //! The driver gives each [`Input`] to [`handle`](Flow::handle), and each [`Question`] of a peer to [`respond`](Flow::respond). After that,
 //! and after each call of the [spreading](super::Gossip), it takes outputs from [`poll`](Flow::poll) until there is none. They come one at
@@ -26,8 +27,10 @@ mod survey;
 #[cfg(test)]
 mod tests;
 pub(crate) mod window;
+mod writes;
 
 pub use interface::{Context, Host, Input, Output, Question, Reply};
 pub use machine::Flow;
 pub use milestones::Milestone;
 pub use positions::{MAX_POSITIONS, Position};
+pub use writes::{MAX_WRITE_RUNS, WriteRun, Writes};

@@ -14,6 +14,7 @@
 
 use std::{collections::BTreeMap, fmt, ops::Bound, str::FromStr, time::Duration};
 
+use super::writes::Writes;
 use crate::{
     life::MOST,
     peer_id::PeerId,
@@ -29,6 +30,9 @@ const MAX_DATE_QUESTIONS: u8 = 2;
 
 /// How many messages an origin can be ahead of its first peers. A guess: what a stream brings while one rumor spreads.
 const MAX_MESSAGES_AHEAD: u64 = 8_192;
+
+/// How many missing rumors are looked at one by one, to count a gap.
+const MAX_COUNTED_RUMORS: usize = 1 << 16;
 
 /// Where a rumor stands among those of its origin in its group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -112,6 +116,8 @@ struct Held<T> {
     dating: Dating,
     /// The last of them that the node performs even if it stops.
     promised: Option<(u64, u64)>,
+    /// What the origin has said to be writes of values.
+    writes: Writes,
 }
 
 /// How far the origin has been asked which of the missing rumors precede the stay. Without its answer, a gap counts these, too.
@@ -124,7 +130,14 @@ enum Dating {
 
 impl<T> Held<T> {
     fn since(now: Duration) -> Held<T> {
-        Held { rumors: BTreeMap::new(), since: now, denials: 0, dating: Dating::Due { failures: 0 }, promised: None }
+        Held {
+            rumors: BTreeMap::new(),
+            since: now,
+            denials: 0,
+            dating: Dating::Due { failures: 0 },
+            promised: None,
+            writes: Writes::default(),
+        }
     }
 
     /// Notes that another rumor is the first now.
@@ -285,14 +298,14 @@ impl<P: Copy, T> Head<'_, P, T> {
         (passed < previous && previous < self.sequence && !past.has_seen(&self.id(previous))).then_some(missing)
     }
 
-    /// Stops waiting for earlier rumors. Returns how many messages before this one are lost.
-    fn give_up(&mut self, missing: Option<Missing>, past: &mut impl Past<P>) -> u64 {
-        let Place { life, previous, number } = self.waiting.arrival.place;
-        let lost = match (self.done.number, missing) {
-            _ if self.sequence <= self.done.lost => 0,
-            (Some(next), _) => number.saturating_sub(next),
-            (None, Some(Missing::Owed)) => self.count_missing(past),
-            (None, Some(Missing::Replayed) | None) => 0,
+    /// Stops waiting for earlier rumors. Returns how many messages before this one are lost, without the writes among them.
+    fn give_up(&mut self, missing: Option<Missing>, writes: &Writes, past: &mut impl Past<P>) -> u64 {
+        let place @ Place { life, previous, number } = self.waiting.arrival.place;
+        let (lost, written) = match (self.done.number, missing) {
+            _ if self.sequence <= self.done.lost => (0, 0),
+            (Some(next), _) => (number.saturating_sub(next), writes.count(next, place)),
+            (None, Some(Missing::Owed)) => self.count_missing(writes, past),
+            (None, Some(Missing::Replayed) | None) => (0, 0),
         };
         self.done.has_overtaken |= missing == Some(Missing::Replayed);
         self.done.has_counted_earlier |= lost > 0 && lost == number;
@@ -307,24 +320,37 @@ impl<P: Copy, T> Head<'_, P, T> {
         if missing == Some(Missing::Owed) || lost > 0 {
             past.pass((self.origin, life), self.done.lost);
         }
-        lost
+        lost.saturating_sub(written)
     }
 
     /// Counts the lost messages of a stream in which this process has no number to count from. Unless the loss begins with the stream, or
-    /// where the former process has ended, each missing rumor counts as one.
+    /// where the former process has ended, each missing rumor counts as one. Returns them, and how many are known to be writes.
     ///
     /// The former process can have performed rumors between the missing ones, while these waited for their actor.
-    fn count_missing(&self, past: &impl Past<P>) -> u64 {
-        let Place { life, previous, number } = self.waiting.arrival.place;
-        let earlier = (self.done.lost + 1..=previous).rev().take(1 << 16).map(|sequence| self.id(sequence));
-        let left_to_this_process = earlier.filter(|id| !matches!(past.part(id), Part::Former(_)));
-        let missing =
-            left_to_this_process.take_while(|id| !past.has_seen(id) && past.part(id) != Part::Earlier).count() as u64;
-        match past.former_count((self.origin, life)) {
-            _ if missing == previous => number,
-            Some(count) if count.sequence == previous - missing => number.saturating_sub(count.messages).max(missing),
-            _ => missing.min(number),
+    fn count_missing(&self, writes: &Writes, past: &impl Past<P>) -> (u64, u64) {
+        let place @ Place { life, previous, number } = self.waiting.arrival.place;
+        let earlier = (self.done.lost + 1..=previous).rev().take(MAX_COUNTED_RUMORS);
+        let left_to_this_process =
+            earlier.filter(|sequence| !matches!(past.part(&self.id(*sequence)), Part::Former(_)));
+        let (missing, first) = left_to_this_process
+            .take_while(|sequence| {
+                !past.has_seen(&self.id(*sequence)) && past.part(&self.id(*sequence)) != Part::Earlier
+            })
+            .fold((0, previous), |(count, _), sequence| (count + 1, sequence));
+        let (lost, first_number) = match past.former_count((self.origin, life)) {
+            _ if missing == previous => (number, Some(0)),
+            Some(count) if count.sequence == previous - missing => {
+                (number.saturating_sub(count.messages).max(missing), Some(count.messages))
+            }
+            _ => (missing.min(number), None),
+        };
+        let is_counted_to_end = previous - first + 1 < MAX_COUNTED_RUMORS as u64;
+        // uncounted ones are covered only if the writes begin with the stream
+        let first = if is_counted_to_end { first } else { self.done.lost + 1 };
+        if writes.cover(life, &(first..=previous)) {
+            return (lost, lost);
         }
+        (lost, first_number.map_or(0, |first| writes.count(first, place)))
     }
 
     /// Returns whether this rumor must not run, and no gap has counted it: it is doubtful, or a later one has overtaken its replay.
@@ -477,6 +503,13 @@ impl<P: Copy + Ord, T> Order<P, T> {
         }
     }
 
+    /// Takes what an origin has said to be writes, which its gaps then leave out.
+    pub(crate) fn note_writes(&mut self, origin: P, writes: Writes) {
+        if let Some(held) = self.held.get_mut(&origin) {
+            held.writes = writes;
+        }
+    }
+
     /// Returns the origins whose rumors wait.
     pub fn origins(&self) -> Vec<P> {
         self.held.keys().copied().collect()
@@ -522,7 +555,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
                 self.save(origin, life, done, config);
                 return None;
             }
-            let step = match head.give_up(missing, past) {
+            let step = match head.give_up(missing, &held.writes, past) {
                 0 if head.is_uncounted_loss(past) => {
                     head.waiting.is_counted = true;
                     Some(Step::Gap(head.waiting.arrival.messages))

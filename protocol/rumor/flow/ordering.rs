@@ -1,6 +1,6 @@
 //! Passes the rumors of other origins on in their order, and seeks those that are missing.
 
-use std::ops::Bound;
+use std::{ops::Bound, time::Duration};
 
 use super::{
     interface::{Context, Host, Output, Question, Reply},
@@ -22,6 +22,9 @@ const EAGER_TICKS: u32 = 50;
 /// The ticks between two further requests, and between two to an origin that has ended and is silent. Both are guesses.
 const PAUSE_TICKS: u32 = 10;
 const SILENT_PAUSE_TICKS: u32 = 100;
+
+/// An age that no rumor has.
+const BEFORE_EVERY_RUMOR: Duration = Duration::from_secs(1 << 32);
 
 impl<P: PeerId, T, W> Flow<P, T, W> {
     /// Takes a rumor that has a place. Returns it if nothing is ahead of it.
@@ -151,20 +154,20 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         }
     }
 
-    /// Asks an origin how far it had come before this node's stay, if a gap is about to count its rumors.
+    /// Asks an origin how far it had come before this node's stay, and for its writes, if a gap is about to count its rumors.
     fn ask_for_dates<M: Content>(
         &mut self,
         context: &Context<'_, P, M, impl Host<P, T, W>>,
         origin: P,
     ) -> Option<Output<P, T, W>> {
-        let age = context.gossip.length_of_stay(context.now)?;
         if !self.order.begin_dating(context.now, origin, &context.gossip.config) {
             return None;
         }
         let (id @ Id::Numbered { incarnation, sequence, .. }, _) = self.order.missing(origin)? else { return None };
         let is_missing = sequence > 0 && !context.gossip.knows(&id);
         if is_missing && context.host.can_ask(origin) && !context.host.has_ended(origin, incarnation) {
-            return Some(Output::Ask { to: origin, question: Question::EarlierPositions { age } });
+            let age = context.gossip.length_of_stay(context.now).unwrap_or(BEFORE_EVERY_RUMOR);
+            return Some(Output::Ask { to: origin, question: Question::EarlierPositions { age, with_writes: true } });
         }
         let is_answered = true;
         self.order.note_end_of_dating(origin, is_answered);
@@ -282,9 +285,8 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         &mut self,
         context: &Context<'_, P, M, H>,
         origin: P,
-        reply: Reply<P>,
+        positions: Vec<Position<P>>,
     ) {
-        let Reply::Positions { positions, .. } = reply else { return };
         // a delayed answer makes rumors look younger, so that none that is owed is left out
         let mut records = positions.into_iter().map(|position| Record::stated(position, context.now));
         let is_earlier = |record: &Record<P>| context.gossip.claim(&record.last_rumor(), record.born) == Claim::Earlier;

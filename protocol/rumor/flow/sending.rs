@@ -5,6 +5,7 @@ use std::{collections::VecDeque, time::Duration};
 use super::{
     interface::{Context, Host, Output, Question},
     milestones::Milestones,
+    writes::Writes,
 };
 use crate::{
     peer_id::PeerId,
@@ -18,8 +19,9 @@ const MAX_WAITING: usize = 8_192;
 pub(super) struct Sending<P, W> {
     pub window: Window<P>,
     pub milestones: Milestones,
+    pub writes: Writes,
     pub last_replayed: Option<Id<P>>,
-    /// Whether a peer has answered a push since the last rumor was started.
+    /// Whether a peer has answered a push of the last rumor.
     pub is_taken: bool,
     /// Whether anything has happened that may let a rumor start, or make a question due.
     pub has_changed: bool,
@@ -38,6 +40,7 @@ impl<P, W> Default for Sending<P, W> {
         Sending {
             window: Window::default(),
             milestones: Milestones::default(),
+            writes: Writes::default(),
             last_replayed: None,
             is_taken: false,
             has_changed: false,

@@ -5,8 +5,9 @@ use std::fmt;
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
 use crate::{
+    bridge::native::{float_of, is_number_key},
     value::{Array, BigInt, Value, number::exact_integer},
-    wire::{context::Context, object, wide::is_wide},
+    wire::{context::Context, object, text::ReadText, wide::is_wide},
 };
 
 /// Reads a plain value that is `depth` levels below the root.
@@ -72,8 +73,12 @@ impl<'de> Visitor<'de> for Plain<'_, '_> {
         Ok(Array::from_slots(slots).into())
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Value, A::Error> {
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Value, A::Error> {
+        let first = map.next_key_seed(ReadText)?;
+        if first.as_deref().is_some_and(is_number_key) {
+            return self.visit_f64(float_of(&map.next_value_seed(ReadText)?)?);
+        }
         let Self { context, depth } = self;
-        object::read(context, map, || Self { context, depth: depth + 1 })
+        object::read_from(first, context, map, || Self { context, depth: depth + 1 })
     }
 }

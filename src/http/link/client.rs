@@ -103,7 +103,8 @@ impl Network for Requests {
     fn send_plain(&self, to: &NodeAddr, typed: Typed, replier: Replier) {
         let requests = self.clone();
         let to = to.clone();
-        typed.send_as_value(replier, |call| {
+        typed.send_unlinked(replier, move |call| {
+            let (requests, to) = (requests.clone(), to.clone());
             let deadline = Instant::now() + call.context.time_left;
             Box::pin(async move {
                 let (body, _held) = requests.body(&to, &call)?;

@@ -23,6 +23,9 @@ use crate::heap::resident_memory;
 /// Every second bound of the node's own classes, because each bound is one more series for each method.
 const STEP: usize = 2;
 
+/// The bound of the alerts for slow calls, in microseconds. Prometheus interpolates within a bucket, so one has to end there.
+const ALERT_BOUND: u64 = 1_000_000;
+
 /// A load entry that counts events, and is therefore exported as a counter of its own.
 const UNAUTHORIZED: &str = "unauthorizedRequests";
 
@@ -175,10 +178,12 @@ impl Families {
             (vec![("kind", failures.kind.clone()), ("reason", failures.reason.clone())], failures.count)
         });
         // a monitoring system only notices that a count grows if it has seen the count before
-        let has_gap = self.metrics.message_failures.iter().any(|failures| failures.reason == "gap");
-        let no_gap = (!has_gap).then(|| (vec![("kind", "rumor".to_owned()), ("reason", "gap".to_owned())], 0));
+        let is_counted =
+            |reason: &str| self.metrics.message_failures.iter().any(|of| of.kind == "rumor" && of.reason == reason);
+        let uncounted = ["gap", "failed", "refused", "unknown"].into_iter().filter(|reason| !is_counted(reason));
+        let zeros = uncounted.map(|reason| (vec![("kind", "rumor".to_owned()), ("reason", reason.to_owned())], 0));
         let help = "Rumors and one-way messages that this node could not perform or deliver, or whose handlers failed.";
-        counter(to, "chinwag_message_failures", help, None, failures.chain(no_gap))
+        counter(to, "chinwag_message_failures", help, None, failures.chain(zeros))
     }
 
     fn zones(&self, to: &mut DescriptorEncoder<'_>) -> fmt::Result {
@@ -264,11 +269,15 @@ fn histogram<'a>(
     times: impl IntoIterator<Item = (Labels, u64, &'a [u64])>,
 ) -> fmt::Result {
     let mut family = to.encode_descriptor(name, help, Some(&Unit::Seconds), MetricType::Histogram)?;
-    let bounds = BOUNDS.iter().skip(STEP - 1).step_by(STEP).map(|bound| *bound as f64 / 1e6);
-    let bounds: Vec<f64> = bounds.chain([f64::INFINITY]).collect();
+    let is_exported = |(class, bound): &(usize, &u64)| (class + 1).is_multiple_of(STEP) || **bound == ALERT_BOUND;
+    let bounds = BOUNDS.iter().enumerate().filter(is_exported).map(|(class, bound)| (class + 1, *bound as f64 / 1e6));
+    let ends = Vec::from_iter(bounds.chain([(BOUNDS.len() + 1, f64::INFINITY)]));
     times.into_iter().try_for_each(|(labels, micros, classes)| {
-        let counts = classes.chunks(STEP).map(|counts| counts.iter().sum());
-        let buckets: Vec<(f64, u64)> = bounds.iter().copied().zip(counts).collect();
+        let mut first = 0;
+        let bucket = |&(end, bound): &(usize, f64)| {
+            (bound, classes.iter().take(end).skip(std::mem::replace(&mut first, end)).sum())
+        };
+        let buckets: Vec<(f64, u64)> = ends.iter().map(bucket).collect();
         let sum = micros as f64 / 1e6;
         let count = classes.iter().sum();
         family.encode_family(&labels)?.encode_histogram::<NoLabelSet>(sum, count, &buckets, None)
