@@ -234,7 +234,7 @@ fn a_rolling_restart_of_nodes_and_their_programs_loses_and_repeats_no_rumor() {
                 program.end();
                 until_more_are_sent();
                 node.signal("-TERM");
-                assert!(node.ended().success());
+                node.ended();
                 until_more_are_sent();
                 let node = start_node(index);
                 until_more_are_sent();

@@ -3,7 +3,7 @@
 use chinwag_simulation::{
     Disk, Latency,
     kinds::Kind,
-    scenario::{Action, Scenario},
+    scenario::{Action, Operation, Scenario},
 };
 
 use crate::support::{form::sized, logged::Logged};
@@ -17,8 +17,12 @@ fn without_faults(seed: u64) -> Scenario {
     healthy.seeds = vec![0, 1, 2];
     healthy.disks = (0..healthy.nodes).map(|node| Disk::new(node, Latency::Constant(2))).collect();
     let is_healthy = |action: &Action| {
-        matches!(action, Action::Tell { .. } | Action::Share { .. } | Action::Client { .. } | Action::Roll { .. })
-            && action.nodes().iter().all(|node| *node < healthy.nodes)
+        let is_traffic = match action {
+            // the actors of this client panic and stop on purpose
+            Action::Client { what, .. } => *what != Operation::Chain,
+            _ => matches!(action, Action::Tell { .. } | Action::Share { .. } | Action::Roll { .. }),
+        };
+        is_traffic && action.nodes().iter().all(|node| *node < healthy.nodes)
     };
     healthy.events = drawn.events.into_iter().filter(|event| is_healthy(&event.what)).collect();
     healthy
