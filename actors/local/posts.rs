@@ -42,6 +42,10 @@ use crate::{
 /// The time within which letters for an unnamed actor are answered. Their sender starts only so many streams until then. A guess.
 const PROMPT_ANSWER: Duration = Duration::from_millis(100);
 
+/// How much longer the answer to the last post of a burst waits for the rest of that burst to be passed on. What it does not acknowledge
+/// takes up credit for a further round trip. A guess: less than a quick actor needs for a full window, so that none runs out of work.
+const BURST_TIME: Duration = Duration::from_millis(10);
+
 /// The most streams whose senders are told at once when their actor goes on. Further ones ask again, and leave half of their link to others.
 const MAX_HELD: usize = 4_096;
 
@@ -138,8 +142,13 @@ impl Posts {
         if is_question && self.held.borrow().len() >= MAX_HELD && window.passed() < window.taken() {
             return Err(busy("the messages of too many streams wait for their actors"));
         }
-        if !self.until_passed(&arrived, awaited).await? && !is_windowed {
+        let has_progressed = self.until_passed(&arrived, awaited).await?;
+        if !has_progressed && !is_windowed {
             return Err(busy("earlier messages wait for the actor"));
+        }
+        if has_progressed && is_windowed {
+            let due = arrived.due.min(self.state.clock.after(BURST_TIME));
+            self.until_passed(&Arrived { due, ..arrived }, window.taken()).await?;
         }
         self.answer(stream, origin, is_windowed)
     }
