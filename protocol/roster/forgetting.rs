@@ -38,6 +38,7 @@ impl Rosters {
         let named = BTreeSet::from_iter(forgotten.flat_map(|declaration| &declaration.groups).cloned());
         self.declarations.retain(is_kept);
         self.absent.retain(|nid, _| is_kept(nid));
+        self.withdrawn.retain(is_kept);
         self.retired.retain(|nid, _| is_kept(nid));
         self.undeclared.retain(|nid, _| is_kept(nid));
         for roster in self.rosters.values_mut().filter(|roster| !roster.barred.is_empty()) {

@@ -37,6 +37,10 @@ pub struct Rosters {
     pub(super) expelled: BTreeSet<Nid>,
     /// Those of them that `all` would list otherwise. The membership watches them like any member.
     pub(super) hidden: BTreeMap<Nid, NodeAddr>,
+    /// The nodes that edits may have taken out of their last group. See `strays.rs`.
+    pub(super) unseated: BTreeSet<Nid>,
+    /// The addresses that have left `all` with their last group, and that the membership has yet to ask.
+    pub(super) withdrawn: BTreeSet<Nid>,
     /// The last farewell of each node that has stopped without a data directory.
     pub(super) retired: BTreeMap<Nid, Stamp>,
     /// How many records of the membership had expired when the rosters last followed that.
@@ -132,6 +136,8 @@ impl Rosters {
             absent: BTreeMap::new(),
             expelled: BTreeSet::new(),
             hidden: BTreeMap::new(),
+            unseated: BTreeSet::new(),
+            withdrawn: BTreeSet::new(),
             retired: BTreeMap::new(),
             pruned_at: 0,
             forget_after: SwimConfig::default().forget_after,

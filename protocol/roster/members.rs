@@ -22,11 +22,16 @@ impl Rosters {
         let nid = node.key();
         let absence = self.absent.remove(&nid);
         let has_returned = absence.is_some();
+        let was_withdrawn = self.withdrawn.remove(&nid);
         if self.is_expelled(&nid) {
             self.hide_in_all(node.clone());
         } else if !groups.has_met(&nid) {
             groups.seat(&Gid::all(), &absence.map_or_else(|| Seat::from(node.clone()), |absence| absence.seat));
-            self.note_change(&Gid::all());
+            if was_withdrawn {
+                self.version += 1;
+            } else {
+                self.note_change(&Gid::all());
+            }
         }
         let is_due = |gid: &&Gid| has_returned || !groups.lists(gid, &nid);
         for gid in Vec::from_iter(groups.names().filter(is_due).cloned()) {
@@ -85,6 +90,9 @@ impl Rosters {
         let seat = in_all.or_else(|| Some(self.absent.remove(&nid)?.seat)).unwrap_or_else(|| node.clone().into());
         self.absent.insert(nid, Absence { seat, named_in: BTreeSet::new() });
         self.hidden.remove(&nid);
+        if self.withdrawn.remove(&nid) {
+            self.note_change(&Gid::all());
+        }
         let views = groups.forget(&nid);
         for (gid, _) in &views {
             self.note_change(gid);

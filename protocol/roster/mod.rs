@@ -45,6 +45,7 @@ mod schedule;
 mod snapshot;
 mod stamp;
 mod storing;
+mod strays;
 mod tenures;
 mod views;
 mod written;

@@ -64,6 +64,7 @@ impl Rosters {
     /// Merges edits into a layer, within the bounds. Returns the nodes whose seats may have changed although the base has not.
     pub(super) fn merge(&mut self, gid: &Gid, side: Side, edits: Layer, groups: &Groups) -> Vec<Nid> {
         self.make_room_for_roster(gid, groups);
+        self.note_unseated(gid, &edits);
         let mut touched: Vec<Nid> = edits.marked().collect();
         let roster = self.roster_mut(gid);
         let drops_removals = edits.horizon > roster.layer(side).horizon;

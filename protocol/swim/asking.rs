@@ -281,12 +281,19 @@ impl<P: PeerId> Swim<P> {
         }
     }
 
+    /// Returns whether a peer is only an address that an operator has put, at which no node has ever answered.
+    pub(crate) fn has_never_answered(&self, peer: &P) -> bool {
+        self.find(peer).is_some_and(|member| {
+            matches!(member.contact, Contact::Pending(Past::Unknown) | Contact::Unreachable(Past::Unknown))
+                && !member.expelled
+        })
+    }
+
     /// Stops asking an address at which no node has ever answered.
     #[doc(hidden)]
     pub fn stop_asking(&mut self, peer: &P) {
         if let Ok(at) = self.position(peer)
-            && matches!(self.members[at].contact, Contact::Pending(Past::Unknown) | Contact::Unreachable(Past::Unknown))
-            && !self.members[at].expelled
+            && self.has_never_answered(peer)
         {
             self.end_wait(at);
             self.members.remove(at);

@@ -63,6 +63,7 @@ mod sink;
 mod slow_links;
 mod spawning;
 mod storms;
+mod strays;
 #[path = "../support/mod.rs"]
 mod support;
 mod testbed;

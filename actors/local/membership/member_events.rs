@@ -26,6 +26,9 @@ impl Membership {
             }
             MemberEvent::Unreachable { peer } => {
                 let Some(named) = named(peer, Incarnation::default()) else { return };
+                if membership.owned.groups.change(|rosters, views| rosters.note_unanswered(&peer, views)) {
+                    return;
+                }
                 log::warn!(
                     target: "chinwag::members", peer:% = named.node;
                     "{} was put in a group, does not answer, and was never heard from; it stays in the group",

@@ -427,6 +427,9 @@ impl MembershipState {
         if self.owned.groups.rosters().outlasts(&self.swim) {
             self.change_groups(|rosters, views, swim| rosters.prune(swim, views));
         }
+        if self.owned.groups.rosters().may_have_strays() {
+            self.drop_strays();
+        }
         let mut news = self.owned.groups.change(|rosters, _| rosters.take_news());
         let has_expulsions = !news.hidden.is_empty() || !news.readmitted.is_empty();
         for node in news.hidden {
@@ -459,6 +462,18 @@ impl MembershipState {
             self.notify(Event::GroupChanged { gid });
         }
         has_expulsions || !self.operator_inputs.is_empty()
+    }
+
+    /// Takes the addresses out of `all` that have never answered and are in no group, once the machine has heard of all additions.
+    fn drop_strays(&mut self) {
+        self.look_at_all(&self.owned.groups.change(|_, views| views.get(&Gid::all()).unwrap_or_default()));
+        if !self.operator_inputs.is_empty() {
+            return;
+        }
+        for node in self.change_groups(|rosters, views, swim| rosters.drop_strays(swim, views)) {
+            // it may still be asked once
+            self.addresses.keep(node);
+        }
     }
 
     /// Watches a peer that `all` does not list, unless it has never answered and is in no group.

@@ -21,7 +21,8 @@ async fn groups_can_be_put_read_changed_and_deleted() {
     assert_eq!(groups.get("all").await.unwrap().len(), 3);
     assert_eq!(groups.rem("g", a.sid().as_str()).await.unwrap().len(), 1);
     assert_eq!(groups.rem("g", "nobody").await.unwrap().len(), 1);
-    assert_eq!(groups.get("all").await.unwrap().len(), 3);
+    // nothing has ever answered at the address that was removed
+    assert_eq!(groups.get("all").await.unwrap().len(), 2);
     assert_eq!(groups.del("g").await.unwrap().len(), 1);
     for refused in [
         kind(groups.get("g").await),
