@@ -22,8 +22,8 @@ use crate::{
   chinwag trace
   chinwag trace 8bc87195543731af41b69c3e253ebb111bff7122f9e1b323d35a18cbbb3d79ee/1763841270123/7
 
-Each node remembers how its last 64 messages came to it. HOP says how many nodes had passed the message on, AFTER how long nodes had held \
-it by then, without the time on the network, and AGAIN how many times it came once more. Each group numbers its own messages, \
+Each node remembers how its last 64 messages came to it. HOP says how many nodes had passed the message on, AFTER how long after its \
+start it came, by the clocks of the nodes, and AGAIN how many times it came once more. Each group numbers its own messages, \
 so one id can have a table for each of several groups.")]
 pub(crate) struct TraceArgs {
     /// Id of the message; without it, the last messages of the node are listed
@@ -100,20 +100,43 @@ async fn trace(client: &Client, mid: &str, json: bool) -> Result<(), Failure> {
 /// How one message came to each node, by SID.
 type Way = BTreeMap<String, Value>;
 
-/// Returns the nodes of a way in the order of their hops, and then of the message's age.
-fn steps(way: &Way) -> Vec<(&String, &Value)> {
-    let mut steps = Vec::from_iter(way);
-    steps.sort_by_key(|(_, rumor)| (number(rumor, "hop") as u64, (number(rumor, "age") * 1_000.0) as u64));
+/// How a message came to one node.
+struct Step<'a> {
+    sid: &'a str,
+    rumor: &'a Value,
+    hop: u64,
+    /// The milliseconds since the message was started.
+    after: f64,
+}
+
+/// Returns the steps of a way in the order of their hops, and then of their times.
+///
+/// The times are those of the dashboard (`timed` in `actors/page/ring.js`). Clocks differ, so a node has the message no sooner than the
+/// one that told it, and no sooner than the age of the message says. If the origin is no member, the first node stands in for it.
+fn steps(way: &Way) -> Vec<Step<'_>> {
+    let sender = |rumor: &Value| rumor.get("from").and_then(Value::as_str).map(str::to_owned);
+    let first = way.values().min_by(|one, other| number(one, "at").total_cmp(&number(other, "at")));
+    let Some(origin) = way.values().find(|rumor| sender(rumor).is_none()).or(first) else { return Vec::new() };
+    let mut steps = Vec::new();
+    for (sid, rumor) in way {
+        // two nodes that have restarted can name each other as senders
+        let senders = std::iter::successors(Some(rumor), |told| way.get(&sender(told)?)).take(way.len());
+        let times = senders
+            .take_while(|told| !std::ptr::eq(*told, origin))
+            .map(|told| (number(told, "at") - number(origin, "at")).max(number(told, "age")));
+        let after = (times.fold(0.0, f64::max) * 1_000.0).round() / 1_000.0;
+        steps.push(Step { sid, rumor, hop: number(rumor, "hop") as u64, after });
+    }
+    steps.sort_by(|one, other| one.hop.cmp(&other.hop).then(one.after.total_cmp(&other.after)));
     steps
 }
 
 fn print_steps(way: &Way) -> Result<(), Failure> {
-    for (sid, rumor) in steps(way) {
+    for Step { sid, rumor, hop, after } in steps(way) {
         let [gid, from] = ["gid", "from"].map(|key| rumor.get(key).and_then(Value::as_str));
-        let [hop, after, again] = ["hop", "age", "again"].map(|key| number(rumor, key));
-        let hop = hop as u64;
+        let [age, again] = ["age", "again"].map(|key| number(rumor, key));
         print_json(
-            &serde_json::json!({"gid": gid, "hop": hop, "sid": sid, "from": from, "after": after, "again": again}),
+            &serde_json::json!({"gid": gid, "hop": hop, "sid": sid, "from": from, "after": after, "age": age, "again": again}),
         )?;
     }
     Ok(())
@@ -121,9 +144,44 @@ fn print_steps(way: &Way) -> Result<(), Failure> {
 
 fn table(way: &Way) -> Listing {
     let mut listing = Listing::new(&[("HOP", 0), ("SID", 0), ("FROM", 0), ("AFTER", 0), ("AGAIN", 1)]);
-    for (sid, rumor) in steps(way) {
-        let [hop, after, again] = ["hop", "age", "again"].map(|key| number(rumor, key));
-        listing.row(Tone::Plain, [hop.to_string(), sid.clone(), text(rumor, "from"), millis(after), again.to_string()]);
+    for Step { sid, rumor, hop, after } in steps(way) {
+        let again = number(rumor, "again").to_string();
+        listing.row(Tone::Plain, [hop.to_string(), sid.to_owned(), text(rumor, "from"), millis(after), again]);
     }
     listing
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn times(hearings: serde_json::Value) -> Vec<(String, f64)> {
+        let hearings = hearings.as_object().unwrap().iter();
+        let way = Way::from_iter(hearings.map(|(sid, rumor)| (sid.clone(), Value::from_json(rumor.clone()))));
+        steps(&way).into_iter().map(|step| (step.sid.to_owned(), step.after)).collect()
+    }
+
+    #[test]
+    fn a_time_counts_from_the_origin_and_is_not_before_that_of_the_sender_or_the_age() {
+        let found = times(json!({
+            "origin": {"at": 1_000.0, "hop": 0, "age": 0},
+            "relay": {"at": 1_010.5, "hop": 1, "age": 0, "from": "origin"},
+            "slow clock": {"at": 900.0, "hop": 2, "age": 0, "from": "relay"},
+            "old": {"at": 1_012.0, "hop": 2, "age": 30, "from": "relay"},
+        }));
+        let expected = [("origin", 0.0), ("relay", 10.5), ("slow clock", 10.5), ("old", 30.0)];
+        assert_eq!(found, expected.map(|(sid, time)| (sid.to_owned(), time)));
+    }
+
+    #[test]
+    fn without_its_origin_a_way_counts_from_its_first_node_even_if_senders_form_a_circle() {
+        let found = times(json!({
+            "a": {"at": 1_004.0, "hop": 1, "age": 0, "from": "outsider"},
+            "b": {"at": 1_006.0, "hop": 2, "age": 0, "from": "c"},
+            "c": {"at": 1_009.0, "hop": 3, "age": 0, "from": "b"},
+        }));
+        assert_eq!(Vec::from_iter(found.into_iter().map(|(_, time)| time)), [0.0, 5.0, 5.0]);
+    }
 }

@@ -381,6 +381,9 @@ fn a_trace_keeps_apart_the_messages_of_two_groups_that_have_one_id() {
     let expected = serde_json::json!([["pair", 0, origin], ["pair", 1, other], ["single", 0, origin]]);
     assert_eq!(serde_json::Value::from_iter(steps.lines().map(step)), expected);
 
+    let after = |line| serde_json::from_str::<serde_json::Value>(line).unwrap()["after"].as_f64().unwrap();
+    assert_eq!(Vec::from_iter(steps.lines().map(|line| after(line) > 0.0)), [false, true, false], "{steps}");
+
     let shown = succeeds(&command);
     let summary =
         Vec::from_iter(shown.lines().filter(|line| line.starts_with("status") || line.ends_with("remember it")));
