@@ -39,7 +39,10 @@ use crate::{
         owner::Published,
         time_limit::{TimeLimit, wait},
     },
-    telemetry::{meters::Meter, reports::is_missing},
+    telemetry::{
+        meters::{Meter, is_of_dashboard},
+        reports::is_missing,
+    },
     wiring::{
         caller::Caller,
         messages::Reconcile,
@@ -352,6 +355,9 @@ impl Pipeline {
     /// Returns the counts of a call's method. Callbacks and addresses have random names, so each kind counts as one.
     fn meter(&self, routed: &Result<Routed, CallError>, call: &Call) -> Arc<Meter> {
         let meters = &self.state.meters;
+        if is_of_dashboard(call) {
+            return meters.of_dashboard();
+        }
         let (route, method) = match routed {
             Ok(Routed::Here(route, method)) => (route, method),
             Ok(Routed::Unnamed(_)) => return self.meter_of_unnamed(&call.method),

@@ -17,9 +17,6 @@ const SHAPES = {
 SHAPES.expelled = SHAPES.failed;
 SHAPES.pending = SHAPES.unreachable;
 
-// The words for the states of members, where they differ from the names that nodes use.
-export const WORDS = { suspect: "suspected", pending: "not heard from yet" };
-
 const rounded = (number) => Math.round(number * 10) / 10;
 
 export class Ring {

@@ -3,9 +3,10 @@
 
 import { Axis } from "./axis.js";
 import { $, duration, h, text, whole } from "./dom.js";
-import { Ring, WORDS, timed } from "./ring.js";
+import { Ring, timed } from "./ring.js";
 
-Object.assign(WORDS, { failed: "down", suspect: "paused", unreachable: "host gone" });
+// What the shapes of the ring stand for in a recorded run.
+const WORDS = { failed: "down", suspect: "paused", unreachable: "host gone" };
 
 // What an event of the test makes of a node.
 const STATES = { crash: "failed", stopped: "failed", vanish: "unreachable", restart: "alive", join: "alive", arrive: "alive", pause: "suspect", resume: "alive" };

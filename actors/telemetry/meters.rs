@@ -15,7 +15,11 @@ use std::{
     time::Duration,
 };
 
-use chinwag_protocol::{identity::Gid, value::Text};
+use chinwag_protocol::{
+    call::{Call, Rights},
+    identity::Gid,
+    value::Text,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::runtime::work::{Work, WorkToken};
@@ -31,6 +35,15 @@ pub const MOST_METHODS: usize = 256;
 
 /// What is counted under no name of its own.
 const OTHER: &str = "other";
+
+/// The request id with which the page of a dashboard reads, and the service under which these calls are counted. The page leaves them out.
+#[doc(hidden)]
+pub const DASHBOARD: &str = "(dashboard)";
+
+/// Returns whether the page of a dashboard makes a call to show the node. Any caller can state that id, so it counts only for reads.
+pub(crate) fn is_of_dashboard(call: &Call) -> bool {
+    call.context.request.as_deref() == Some(DASHBOARD) && call.needs() == Rights::READ
+}
 
 /// Returns the microseconds of a duration, and its class.
 fn classify(took: Duration) -> (u64, usize) {
@@ -156,6 +169,11 @@ impl Meters {
         let methods = self.methods.borrow();
         let busy = methods.iter().filter(|(_, meter)| meter.unanswered.unfinished() > 0);
         busy.map(|((_, service, method), _)| format!("{service}.{method}")).collect()
+    }
+
+    /// The counts of what dashboards read.
+    pub(crate) fn of_dashboard(&self) -> Arc<Meter> {
+        self.of(&Gid::local(), DASHBOARD, "read").lasting()
     }
 
     /// Reads the counts.

@@ -144,7 +144,10 @@ const tests = {
     // the page opens on the group of the latest message
     await shows("#group-name", "town");
     await shows("#rumors", "status.get");
-    await shows("#calls", "status.get", "membership.list");
+    // the rates count from the page's first look
+    await shows("#calls", "routes.put");
+    await fetch(`${url}local/math/double`, { method: "POST", body: "[21]" });
+    await shows("#calls", "math.double");
     await until(page, () => document.querySelector("#rate").textContent !== "0" && document.querySelector("#tail").textContent.endsWith("s"));
     await shows("#holds", "http.connections", "http.streams");
     assert(!(await page.textContent("#holds")).includes("children"), "a limit that is not in use is shown");
@@ -158,6 +161,32 @@ const tests = {
     await picture(page, "panels");
     await page.click("#services button");
     await shows("#source", "(x) => 2 * x");
+    await page.unrouteAll({ behavior: "ignoreErrors" });
+  },
+
+  // an idle node shows no calls, however long pages look at it; the page says why it sends nothing, and names states as `members` does
+  async idle(page, url, other) {
+    let [looks, changed] = [0, "alive"];
+    page.on("request", (request) => (looks += request.postData() === '["calls"]'));
+    await page.route("**/local/membership/list", async (route) => {
+      const response = await route.fetch({ maxRetries: 3 });
+      const [error, members] = await response.json();
+      if (members) members[other].status = changed;
+      await route.fulfill({ response, json: [error, members] });
+    });
+    for (const query of ["", `?node=${other}`]) {
+      await page.goto(url + query);
+      for (const enough = looks + 4; looks < enough; ) await page.waitForRequest(() => true);
+      const shown = await Promise.all(["#rate", "#median", "#calls tbody"].map((place) => page.textContent(place)));
+      assert(shown[0] === "0" && !/\d/.test(shown[1]) && !shown[2].includes("dashboard"), `an idle node shows ${shown}`);
+    }
+    assert(await page.isDisabled("#send"), "a page that only reads offers to send");
+    assert((await page.locator("#group").innerText()).includes("--control"), "the page does not say how to send");
+    await picture(page, "idle");
+    for (changed of ["suspect", "pending", "unreachable"]) {
+      await until(page, ([sid, word]) => document.querySelector(`#members [data-sid="${sid}"] td:nth-child(4)`).textContent.split(" ")[0] === word, [other, changed]);
+      assert((await page.textContent(`#ring [data-sid="${other}"] title`)).endsWith(`: ${changed}`), `the ring has another word for ${changed}`);
+    }
     await page.unrouteAll({ behavior: "ignoreErrors" });
   },
 

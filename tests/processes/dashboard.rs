@@ -245,6 +245,19 @@ async fn a_page_shows_calls_queues_services_timers_offers_tags_and_disagreements
 
 #[test]
 #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
+fn a_page_leaves_out_its_own_calls_says_why_it_cannot_send_and_has_the_words_of_members() {
+    let Some(browser) = browser() else { return };
+    let first = Process::start(&["--port", "0"]);
+    let other = Process::start(&["--port", "0", "--join", &first.node.to_string()]);
+    wait_for(|| {
+        let members = process::text(&process::run(&["members", "--connect", &first.node.to_string()]).stdout);
+        members.contains(other.node.sid().as_str()).then_some(()).ok_or(members)
+    });
+    look(&browser, "idle", &[&format!("http://{}/", first.node), other.node.sid().as_str()]);
+}
+
+#[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_page_follows_the_colours_and_the_width_of_the_device_and_a_restart_of_its_node() {
     let Some(browser) = browser() else { return };
     let first = Process::start(&["--port", "0", "--tag", "zone=b", "--zone", "north"]);

@@ -178,7 +178,10 @@ async fn relay(call: &str, context: CallContext, body: &mut Payload, node: &Node
     let body = timeout(BODY_TIMEOUT, whole(body)).await.ok().flatten();
     let body = body.ok_or_else(|| bad(format!("the arguments did not arrive, or have more than {MAX_BODY} bytes")))?;
     let arguments = wire::decode_arguments(&body, limits).map_err(|why| bad(why.to_string()))?;
-    let call = Call::new(Gid::new(&**gid)?, &**service, &**method, arguments.values).within(context);
+    let mut call = Call::new(Gid::new(&**gid)?, &**service, &**method, arguments.values).within(context);
+    if call.needs() == Rights::READ {
+        call.context.request = Some(chinwag_actors::meters::DASHBOARD.into());
+    }
     if **sid == *node.sid().as_str() {
         return node.dispatch(call).await;
     }

@@ -4,7 +4,7 @@ import { SignedOut, call, session, signIn, signOut } from "./api.js";
 import { $, attribute, bytes, clock, duration, figure, frame, h, list, shown, text, whole } from "./dom.js";
 import { Matrix } from "./matrix.js";
 import { Meters } from "./meters.js";
-import { Ring, WORDS } from "./ring.js";
+import { Ring } from "./ring.js";
 import { Rumor } from "./rumor.js";
 
 // The events that the page keeps.
@@ -23,7 +23,6 @@ const entities = new Meters($("#entities"));
 const events = [];
 
 const status = (key, ...more) => call(state.node, "local", "status", "get", key, ...more);
-const word = (name) => WORDS[name] ?? name;
 
 // Shows another node or another group.
 function choose({ node = state.node, gid = state.gid }, remember = true) {
@@ -69,7 +68,7 @@ async function members() {
   const zoneOf = ([sid, { zone, status }]) => [sid, zone ?? (status === "alive" ? "" : (state.zones[sid] ?? ""))];
   const zones = (state.zones = Object.fromEntries(Object.entries(known).map(zoneOf)));
   const sids = [...state.groups[gid]].filter(isShown).sort().sort((a, b) => (zones[a] > zones[b]) - (zones[a] < zones[b]));
-  const title = (sid) => `${sid} at ${address(known[sid])}${zones[sid] && ` in ${zones[sid]}`}: ${word(known[sid].status)}`;
+  const title = (sid) => `${sid} at ${address(known[sid])}${zones[sid] && ` in ${zones[sid]}`}: ${known[sid].status}`;
   ring.members(sids.map((sid) => ({ sid, zone: zones[sid], state: known[sid].status, title: title(sid), here: sid === node })));
   await frame();
   if (node !== state.node || gid !== state.gid) return;
@@ -102,7 +101,7 @@ function table(sids) {
     attribute(row, "class", sid === state.node ? "here" : "");
     text(place, address(state.members[sid]));
     text(zone, state.zones[sid] ?? "");
-    text(standing, since ? `${word(status)} since ${clock(since)}` : word(status));
+    text(standing, since ? `${status} since ${clock(since)}` : status);
     attribute(standing, "class", status === "alive" ? "still" : status === "suspect" ? "warn" : "bad");
     text(calls, load === undefined ? "" : String(load));
     text(tagged, Object.entries(tags).map(([name, value]) => `${name}=${shown(value)}`).join("  "));
@@ -139,7 +138,10 @@ async function calls() {
   const metered = await status("calls");
   await frame();
   if (node !== state.node) return;
-  const { rate, errors, median, tail } = meters.take(metered);
+  // the node counts apart what pages like this one read
+  const methods = metered.methods.filter(({ service }) => service !== "(dashboard)");
+  const { rate, errors, median, tail } = meters.take({ ...metered, methods });
+  $("#calls").classList.toggle("none", !methods.length);
   figures("#rate", figure(rate));
   figures("#errors", figure(errors));
   attribute($("#errors"), "class", errors ? "bad" : "");
@@ -300,7 +302,7 @@ function note(event) {
   events.unshift({ at: Date.now(), number: (events[0]?.number ?? 0) + 1, ...event });
   events.length = Math.min(events.length, MOST_EVENTS);
   const make = ({ at, event, sid, by, gid, missed }) => {
-    const kind = { failed: "bad", suspected: "warn", unreachable: "warn", gap: "bad", lagged: "warn" }[event] ?? "";
+    const kind = { failed: "bad", suspect: "warn", suspected: "warn", unreachable: "warn", gap: "bad", lagged: "warn" }[event] ?? "";
     const name = { groupChanged: "group changed", addressTaken: "address taken", lagged: "missed events" }[event] ?? event;
     const more = by ? `by ${by.slice(0, 5)}` : event === "gap" ? `${missed} missed in ${gid}` : (gid ?? missed ?? "");
     return h("tr", {}, h("td", { class: "still" }, clock(at)), h("td", { class: kind }, name), h("td", { class: "sid" }, sid ?? ""), h("td", { class: "wide still" }, more));
@@ -312,7 +314,7 @@ function note(event) {
 function noteChanges(before, after) {
   if (!Object.keys(before).length) return;
   for (const [sid, { status }] of Object.entries(after)) {
-    if (before[sid]?.status !== status) note({ event: before[sid] || status !== "alive" ? word(status) : "joined", sid });
+    if (before[sid]?.status !== status) note({ event: before[sid] || status !== "alive" ? status : "joined", sid });
   }
 }
 
@@ -415,7 +417,7 @@ function controls({ control, login }) {
     location.reload();
   });
   $("#send").disabled = !control;
-  if (!control) $("#send").title = "This page only reads. With --control, the node lets it send messages.";
+  $("#read-only").hidden = control;
   document.addEventListener("keydown", (event) => {
     const typing = event.target.closest("input, select, button, a, dialog");
     if (event.ctrlKey || event.metaKey || event.altKey || !keys[event.key] || (typing && (event.key === " " || typing.tagName !== "BUTTON"))) return;

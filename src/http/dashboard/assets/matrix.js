@@ -1,11 +1,10 @@
 // Who sees whom: a row for each node, with what it says of every other one. Where nodes agree there is almost nothing to see.
 
 import { $, attribute, frame, text } from "./dom.js";
-import { WORDS } from "./ring.js";
 
 // How each state is drawn. Any other one is left empty.
 const COLOURS = { alive: "--quiet", suspect: "--warn", failed: "--bad", expelled: "--bad", left: "--muted", unreachable: "--muted" };
-const name = (state) => WORDS[state] ?? state ?? "unknown";
+const name = (state) => state ?? "unknown";
 
 export class Matrix {
   constructor(panel) {
