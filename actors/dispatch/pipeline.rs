@@ -169,13 +169,30 @@ impl Pipeline {
                 None if was_keyed(&self.caller.wiring().cluster.facts.known(), &call.gid, &call.service) => {
                     return Ok(Routed::Member(unknown));
                 }
-                None => return Err(unknown),
+                None => return Err(self.point_to_local(unknown, call, &table)),
             },
         };
         let method = route.methods.iter().position(|method| *method == call.method);
         method
             .map(|method| Routed::Here(route.clone(), method))
             .ok_or_else(|| unknown_method(&call.service, &call.method))
+    }
+
+    /// Tells the caller of a service that a group lacks how to call one that each member has for itself. `routes.put` on a group makes
+    /// such a service. A node outside of the group does not know what the members have.
+    fn point_to_local(&self, mut unknown: CallError, call: &Call, table: &Table) -> CallError {
+        let gid = &call.gid;
+        if unknown.kind != ErrorKind::UnknownService || self.caller.wiring().stage.is_being_built() {
+            return unknown;
+        }
+        if table.has(&Gid::local(), &call.service) {
+            unknown.message +=
+                &format!(", but has one in local; call it there, or on all members by comm.send of {gid}");
+        } else if !self.state.groups.borrow().lists(gid, &self.state.nid) {
+            unknown.message +=
+                &format!("; to call a service that routes.put has given each member, use comm.send of {gid}");
+        }
+        unknown
     }
 
     /// Returns why a call would find no service or method now, if that is so.
