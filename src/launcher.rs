@@ -16,14 +16,14 @@
 
 use std::{
     cell::RefCell,
-    collections::VecDeque,
+    collections::{BTreeMap, VecDeque},
     env,
     ffi::OsString,
     fmt, io,
     path::PathBuf,
     process::{ExitStatus, Stdio},
     rc::Rc,
-    sync::Arc,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
@@ -105,6 +105,24 @@ impl fmt::Display for ChildExit {
     }
 }
 
+/// The spawned nodes that are up, as far as their parent has seen. The list outlasts that node.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct RunningChildren(Arc<Mutex<AddressesByProcess>>);
+
+type AddressesByProcess = BTreeMap<Option<u32>, NodeAddr>;
+
+impl RunningChildren {
+    /// Returns their addresses.
+    pub fn list(&self) -> Vec<NodeAddr> {
+        self.lock().values().cloned().collect()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, AddressesByProcess> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 type OnExit = Rc<dyn Fn(&ChildExit)>;
 
 /// Called with the end of each spawned node. It is sent to the node's thread once.
@@ -120,6 +138,7 @@ pub(crate) struct Children {
     pub detached: bool,
     pub store: Option<PathBuf>,
     pub on_exit: Option<OnChildExit>,
+    pub running: RunningChildren,
     pub keys: Option<Arc<Keys>>,
     pub heritage: Heritage,
 }
@@ -132,6 +151,7 @@ impl Children {
         }
         let mut launcher = ChildLauncher::new(self.program).detached(self.detached).store(self.store);
         launcher.grandchildren = grandchildren;
+        launcher.running = self.running;
         launcher.keys = self.keys;
         launcher.heritage = self.heritage;
         if let Some(output) = self.output {
@@ -157,6 +177,7 @@ pub(crate) struct ChildLauncher {
     pub grandchildren: usize,
     store: Option<PathBuf>,
     on_exit: OnExit,
+    running: RunningChildren,
     keys: Option<Arc<Keys>>,
     heritage: Heritage,
 }
@@ -179,7 +200,18 @@ impl ChildLauncher {
         });
         let output = Output::stderr();
         let heritage = Heritage::default();
-        ChildLauncher { program, output, detached: false, grandchildren: 0, store: None, on_exit, keys: None, heritage }
+        let running = RunningChildren::default();
+        ChildLauncher {
+            program,
+            output,
+            detached: false,
+            grandchildren: 0,
+            store: None,
+            on_exit,
+            running,
+            keys: None,
+            heritage,
+        }
     }
 
     /// Sets the output that gets the lines that children write. Default: this process's standard error.
@@ -277,12 +309,13 @@ impl Launcher for ChildLauncher {
         let (died, dead) = oneshot::channel();
         let output = self.output.clone();
         let on_exit = self.on_exit.clone();
+        let running = self.running.clone();
         task::spawn(async move {
             match starting.await {
                 Ok(mut child) => {
                     // it is taken from the child, because waiting for the child's end closes what the child holds
                     let feeding = feed(child.stdin.take());
-                    attend(child, feeding, said, died, output, on_exit).await;
+                    attend(child, feeding, said, died, output, on_exit, running).await;
                 }
                 Err(why) => {
                     // nobody receives it if the caller has given up
@@ -336,6 +369,7 @@ async fn attend(
     died: oneshot::Sender<String>,
     output: Output,
     on_exit: OnExit,
+    running: RunningChildren,
 ) {
     let process = child.id();
     let stdout = child.stdout.take();
@@ -385,7 +419,10 @@ async fn attend(
                 match word {
                     // an error means that the child has ended by itself
                     Ok(Word::Kill) => drop(child.start_kill()),
-                    Ok(Word::Born(node)) => born = Some(node),
+                    Ok(Word::Born(node)) => {
+                        running.lock().insert(process, node.clone());
+                        born = Some(node);
+                    }
                     Err(_) => {}
                 }
             }
@@ -394,6 +431,7 @@ async fn attend(
             status = child.wait() => break status,
         }
     };
+    running.lock().remove(&process);
     heard = heard || timeout(LAST_WORDS, &mut listening).await.is_ok();
     let mut text: Vec<String> = last.borrow_mut().drain(..).collect();
     if text.is_empty() {

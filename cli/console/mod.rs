@@ -19,6 +19,7 @@ mod modules;
 mod names;
 mod piped;
 mod prompt;
+mod spawned;
 mod terminal;
 
 use std::{path::PathBuf, process::ExitCode, sync::Arc, time::Duration};
@@ -31,6 +32,7 @@ use clap::Args;
 use self::{
     errors::{READER_TIMEOUT, ended_with_its_node, uncaught},
     prompt::Prompt,
+    spawned::SpawnedNodes,
 };
 use crate::{
     node,
@@ -86,6 +88,7 @@ async fn start(
     args: NodeArgs,
     connect: Option<&NodeAddr>,
     names: Script,
+    spawned: &SpawnedNodes,
     settings: &[Setting],
     outputs: &Outputs,
     console: impl Fn(ConsoleLevel, &str) + Send + Sync + 'static,
@@ -103,8 +106,8 @@ async fn start(
     }
     let joins = !config.settings.membership.seeds.is_empty();
     // what a person or a script starts is there to be used afterwards
-    let builder =
-        offers.into_iter().fold(node::builder(config, outputs).children_outlive_it(), chinwag::Builder::offer);
+    let builder = node::builder(config, outputs).children_outlive_it().list_children_in(spawned.running.clone());
+    let builder = offers.into_iter().fold(builder, chinwag::Builder::offer);
     let node = builder.start().await.map_err(|why| mistakes::of_start(&why, settings))?;
     tokio::task::spawn_local(memory::give_back());
     if joins && tokio::time::timeout(JOIN_TIMEOUT, node.joined()).await.is_err() {
@@ -175,7 +178,8 @@ pub(super) async fn run(mut args: RunArgs, settings: &[Setting], outputs: &Outpu
     };
     args.arguments.insert(0, args.file.display().to_string());
     let names = names::for_script(args.connect.as_ref(), &args.arguments);
-    let node = match start(args.node, args.connect.as_ref(), names, settings, outputs, console).await {
+    let spawned = SpawnedNodes::new(&args.node.access);
+    let node = match start(args.node, args.connect.as_ref(), names, &spawned, settings, outputs, console).await {
         Ok(node) => node,
         Err(why) => return fail(&why).into(),
     };
@@ -205,7 +209,7 @@ pub(super) async fn run(mut args: RunArgs, settings: &[Setting], outputs: &Outpu
         ));
     }
     node.stop().await;
-    match (outcome, cause) {
+    let ended = match (outcome, cause) {
         (_, Some(cause)) => Ended::By(cause),
         (Ok(None), None) => ExitCode::SUCCESS.into(),
         _ if has_ended_with_it => ExitCode::SUCCESS.into(),
@@ -215,7 +219,9 @@ pub(super) async fn run(mut args: RunArgs, settings: &[Setting], outputs: &Outpu
             outputs.err.line(format_args!("Uncaught {}", uncaught(&why)));
             ExitCode::FAILURE.into()
         }
-    }
+    };
+    spawned.report(outputs).await;
+    ended
 }
 
 /// Reads lines until there are no more, the node is stopped, or a signal ends the program.
@@ -227,7 +233,9 @@ pub(super) async fn repl(args: ReplArgs, settings: &[Setting], outputs: &Outputs
     }
     let names = names::for_prompt(args.connect.as_ref());
     let prompt = Prompt::new(outputs, names.clone());
-    let node = match start(args.node, args.connect.as_ref(), names, settings, outputs, prompt.console()).await {
+    let spawned = SpawnedNodes::new(&args.node.access);
+    let node = match start(args.node, args.connect.as_ref(), names, &spawned, settings, outputs, prompt.console()).await
+    {
         Ok(node) => node,
         Err(why) => return fail(&why).into(),
     };
@@ -260,5 +268,6 @@ pub(super) async fn repl(args: ReplArgs, settings: &[Setting], outputs: &Outputs
         end_elsewhere(&node).await;
     }
     node.stop().await;
+    spawned.report(outputs).await;
     ended
 }

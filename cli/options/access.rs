@@ -6,7 +6,7 @@ use clap::Args;
 use crate::options::{secret::SecretArgs, tls::TlsArgs};
 
 /// What a program needs to call nodes that do not answer everybody.
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(crate) struct AccessArgs {
     #[command(flatten)]
     pub(crate) secret: SecretArgs,

@@ -14,7 +14,7 @@ use crate::options::{files, values};
 const MAX_LINE: u64 = 64 << 10;
 
 /// Where the secret of the cluster is.
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(crate) struct SecretArgs {
     /// File with the secret of the cluster, with which all requests are signed; - reads it from the first line of standard input
     #[arg(long, value_name = "FILE", value_parser = values::path())]

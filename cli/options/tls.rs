@@ -8,7 +8,7 @@ use clap::Args;
 use crate::options::values;
 
 /// The files for mutual TLS on the command line.
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(crate) struct TlsArgs {
     /// Use TLS, with the certificate in this PEM file
     #[arg(long, value_name = "FILE", requires = "tls_key", requires = "tls_ca", value_parser = values::path())]

@@ -3,7 +3,11 @@
 use std::{ffi::OsString, path::PathBuf};
 
 use super::Builder;
-use crate::{launcher::ChildExit, output::Output, program::Program};
+use crate::{
+    launcher::{ChildExit, RunningChildren},
+    output::Output,
+    program::Program,
+};
 
 impl Builder {
     /// Sets the program that `status.spawn` starts. It must take `--config`, `--end-with-stdin` and `--children` as `chinwag` does.
@@ -57,6 +61,13 @@ impl Builder {
     /// ```
     pub fn children_outlive_it(mut self) -> Builder {
         self.children.detached = true;
+        self
+    }
+
+    /// Sets the list in which the node keeps the spawned nodes that are up.
+    #[doc(hidden)]
+    pub fn list_children_in(mut self, running: RunningChildren) -> Builder {
+        self.children.running = running;
         self
     }
 
