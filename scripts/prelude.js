@@ -83,6 +83,26 @@
   const defineHidden = (object, name, value) =>
     defineProperty(object, name, { value, writable: true, enumerable: false, configurable: true });
 
+  // QuickJS does not say which function is missing, nor which object is undefined. So the name that the owner's code has last missed in
+  // a built-in object is kept until its turn ends, and shown with such an error.
+  let missed;
+  const miss = (path, key) => { if (isOwned && typeof key === 'string' && key !== 'then') missed = { path, key }; };
+  const notingMisses = (path, object) => Object.setPrototypeOf(object, new Proxy({}, {
+    get: (inherited, key, self) => reflectHas(inherited, key) ? reflectGet(inherited, key, self) : miss(path, key),
+  }));
+  // the names of the services that the owner's code has put on groups
+  const putOnGroups = create(null);
+  const explainMissed = (error) => {
+    if (!missed || error.name !== 'TypeError') return '';
+    if (!/^not a (function|constructor)$|^cannot (read|set) property .* of undefined$/.test(error.message)) return '';
+    const { path, key } = missed;
+    const gid = /^distribution\.([^.]+)$/.exec(path)?.[1];
+    const isOnMembers = gid && gid !== 'local' && (putOnGroups[key] || host.services('local', key));
+    if (!isOnMembers) return ` (there is no ${path}.${key})`;
+    return ` (there is no ${path}.${key}: routes.put gives each member a service of its own; call distribution.local.${key}, ` +
+      `or all members by ${path}.comm.send)`;
+  };
+
   // ---- closing the server ----
 
   // The course's programs close a leftover server before they start their node, and go on calling other nodes after their last close. So
@@ -145,6 +165,7 @@
     const call = (...args) => {
       if (putting[gid]) return void putting[gid].calls.push(() => call(...args));
       if (isOwned && gid === 'local' && service === 'groups' && name === 'put') return put(args);
+      if (isOwned && service === 'routes' && name === 'put' && typeof args[1] === 'string') putOnGroups[args[1]] = true;
       let callback = 0;
       const last = args.length - 1;
       if (typeof args[last] === 'function' && last > taken) {
@@ -185,7 +206,7 @@
       get: (object, key, self) => {
         if (listed(object, key)) return make(key);
         provide(key);
-        return reflectHas(object, key) ? reflectGet(object, key, self) : otherwise(key);
+        return reflectHas(object, key) ? reflectGet(object, key, self) : otherwise(key) ?? miss(path, key);
       },
       has: (object, key) => {
         if (listed(object, key)) return true;
@@ -346,6 +367,9 @@
   const startNode = (callback) => {
     afterClose = undefined;
     followsClose = false;
+    for (const given of isOwned ? [distribution.node.config, global.nodeConfig] : []) {
+      if (given !== null && typeof given === 'object') warnOfSettings(given, asStarted);
+    }
     if (typeof callback === 'function') callback(null, server);
   };
   const distribution = lookup(
@@ -387,14 +411,35 @@
   const isAdopted = new WeakSet();
   const hasAdopted = isAdopted.has;
   const addAdopted = isAdopted.add;
+  const warned = create(null);
+  const warnOnce = (text) => {
+    if (!warned[text]) console.warn(text);
+    warned[text] = true;
+  };
+  // the keys of a configuration that only the start of a node can use, with their options
+  const optionsOfStart = { advertise: '--advertise', membership: '--membership', join: '--join', groups: '--group', tags: '--tag',
+    cluster: '--cluster', inZone: '--zone' };
+  const warnOfSettings = (given, own) => {
+    const { ip = own.ip, port = own.port } = given;
+    const remedy = own !== asStarted ? 'name that node in --connect'
+      : `to run it there, start chinwag with ${ip === own.ip ? '' : `--ip ${ip} `}--port ${port}`;
+    if (ip !== own.ip || port !== own.port) warnOnce(`nodeConfig names ${ip}:${port}, but this node runs at ${own.ip}:${own.port}; ${remedy}`);
+    for (const key of ownKeys(optionsOfStart)) {
+      if (given[key] === undefined || given[key] === own[key]) continue;
+      warnOnce(`nodeConfig.${key} has no effect, because the node runs already; start it with ${optionsOfStart[key]}`);
+    }
+  };
+  // the node's own configuration, before code can change it
+  let asStarted;
   const adopt = (given, own) => {
     const isObject = given !== null && typeof given === 'object';
     // a shipped function only gets the module
-    if (!isOwned || !isObject || given === own || given === config || apply(hasAdopted, isAdopted, [given])) return;
-    const { ip, port, onStart } = given;
-    const isElsewhere = (ip !== undefined && ip !== own.ip) || (port !== undefined && port !== own.port);
-    if (isElsewhere) console.warn(`nodeConfig names ${ip}:${port}, but this node runs at ${own.ip}:${own.port}`);
-    const adopted = { ...given, ip: own.ip, port: own.port };
+    if (!isOwned || !isObject) return;
+    const actual = own === config ? asStarted : own;
+    if (given !== config || own === config) warnOfSettings(given, actual);
+    if (given === own || given === config || apply(hasAdopted, isAdopted, [given])) return;
+    const { onStart } = given;
+    const adopted = { ...given, ip: actual.ip, port: actual.port };
     apply(addAdopted, isAdopted, [given]);
     apply(addAdopted, isAdopted, [adopted]);
     defineHidden(global, 'nodeConfig', adopted);
@@ -542,7 +587,8 @@
     if (places && !placesOf(thrown)) {
       reflectDefine(thrown, 'stack', { value: places.slice(1), writable: true, enumerable: false, configurable: true });
     }
-    return inspect(thrown);
+    const explained = explainMissed(thrown);
+    return explained ? inspect(thrown).replace(/$/m, () => explained) : inspect(thrown);
   };
   const plain = (value) => typeof value === 'string' ? value : inspect(value);
   const format = (args) => {
@@ -568,11 +614,77 @@
     for (; next < args.length; next++) out += (next ? ' ' : '') + plain(args[next]);
     return out;
   };
-  const print = (level) => (...args) => host.print(level, format(args));
+  let indentation = '';
+  const write = (level, text) => host.print(level, indentation ? indentation + text.replaceAll('\n', '\n' + indentation) : text);
+  const print = (level) => (...args) => write(level, format(args));
+  const indent = (...args) => {
+    if (args.length) write(0, format(args));
+    indentation += '  ';
+  };
+  // what `time` and `count` keep, by label
+  const started = create(null);
+  const counts = create(null);
+  const precise = global.performance;
+  const clock = precise ? precise.now.bind(precise) : DateOf.now;
+  const timeText = (ms) => {
+    if (ms < 1000) return `${Number(ms.toFixed(3))}ms`;
+    if (ms < 60_000) return `${(ms / 1000).toFixed(3)}s`;
+    const [hours, minutes] = [Math.floor(ms / 3_600_000), Math.floor(ms / 60_000) % 60];
+    const seconds = ((ms % 60_000) / 1000).toFixed(3).padStart(6, '0');
+    return hours ? `${hours}:${String(minutes).padStart(2, '0')}:${seconds} (h:mm:ss.mmm)` : `${minutes}:${seconds} (m:ss.mmm)`;
+  };
+  const printTime = (method, label, args) => {
+    if (!(label in started)) return write(2, `Warning: No such label '${label}' for console.${method}()`);
+    write(0, format(['%s: %s', label, timeText(clock() - started[label]), ...args]));
+  };
+  const table = (data, chosen) => {
+    if (data === null || typeof data !== 'object') return write(0, format([data]));
+    const isObject = (row) => row !== null && typeof row === 'object';
+    const cell = (value) => show(value, 1, [], 1).replace(/\s*\n\s*/g, ' ');
+    const isCollection = data instanceof Map || data instanceof Set;
+    const entries = Object.entries(isCollection ? [...data] : data);
+    const keys = isCollection ? [] : chosen ?? [...new Set(entries.flatMap(([, row]) => isObject(row) ? Object.keys(row) : []))];
+    const hasValues = isCollection || entries.some(([, row]) => !isObject(row));
+    const cells = (row) => {
+      if (isCollection) return data instanceof Map ? row.map(cell) : [cell(row)];
+      const named = keys.map((key) => isObject(row) && hasOwn(row, key) ? cell(row[key]) : '');
+      return hasValues ? [...named, isObject(row) ? '' : cell(row)] : named;
+    };
+    const head = [isCollection ? '(iteration index)' : '(index)', ...keys.map(String)];
+    if (data instanceof Map) head.push('Key');
+    if (hasValues) head.push('Values');
+    const rows = entries.map(([index, row]) => [index, ...cells(row)]);
+    const widths = head.map((title, column) => rows.reduce((most, row) => Math.max(most, row[column].length), title.length));
+    const line = (row) => `│ ${row.map((text, column) => text.padEnd(widths[column])).join(' │ ')} │`;
+    const rule = (left, middle, right) => left + widths.map((width) => '─'.repeat(width + 2)).join(middle) + right;
+    for (const text of [rule('┌', '┬', '┐'), line(head), rule('├', '┼', '┤'), ...rows.map(line), rule('└', '┴', '┘')]) write(0, text);
+  };
   const console = {
-    log: print(0), info: print(0), debug: print(1), warn: print(2), error: print(3), trace: print(3),
+    log: print(0), info: print(0), debug: print(1), warn: print(2), error: print(3), trace: print(3), dirxml: print(0),
     assert: (condition, ...args) => { if (!condition) console.error('Assertion failed', ...args); },
-    dir: (value) => host.print(0, inspect(value)),
+    dir: (value) => write(0, inspect(value)),
+    table,
+    group: (...args) => indent(...args),
+    groupCollapsed: (...args) => indent(...args),
+    groupEnd: () => { indentation = indentation.slice(2); },
+    time: (label = 'default') => {
+      if (label in started) return write(2, `Warning: Label '${label}' already exists for console.time()`);
+      host.keepsState();
+      started[label] = clock();
+    },
+    timeLog: (label = 'default', ...args) => printTime('timeLog', label, args),
+    timeEnd: (label = 'default') => {
+      printTime('timeEnd', label, []);
+      delete started[label];
+    },
+    count: (label = 'default') => {
+      host.keepsState();
+      counts[label] = (counts[label] ?? 0) + 1;
+      write(0, `${label}: ${counts[label]}`);
+    },
+    countReset: (label = 'default') => { delete counts[label]; },
+    // in Node.js, these need a terminal or an inspector
+    clear: () => {}, profile: () => {}, profileEnd: () => {}, timeStamp: () => {},
   };
 
   // ---- globals ----
@@ -638,6 +750,14 @@
       else delete global[name];
     }
   };
+  // The course's handout names the template of a service `gossip`, and then goes on to call the service by that name.
+  const keepGossip = (line) => {
+    const service = line.before.gossip?.value;
+    if (!service || typeof global.gossip !== 'function') return;
+    for (const key of ['send', 'at', 'del']) {
+      if (!(key in global.gossip)) reflectDefine(global.gossip, key, { value: service[key], writable: true, configurable: true });
+    }
+  };
   const keepLast = () => defineProperty(global, '_', {
     get: () => last,
     set: (value) => {
@@ -655,6 +775,7 @@
     // calls a shipped function and awaits its answer; `usesCallback` tells whether it answers through its callback
     invoke: (func, self, args, usesCallback) => {
       followsClose = false;
+      missed = undefined;
       const result = apply(func, self, args);
       if (result !== null && (typeof result === 'object' || typeof result === 'function')) {
         const next = result.then;
@@ -671,6 +792,7 @@
       const callback = callbacks[number];
       delete callbacks[number];
       followsClose = releaseStop(number);
+      missed = undefined;
       if (callback) callback(error, value);
     },
     forgetCallback: (number) => { delete callbacks[number]; afterClose?.delete(number); },
@@ -679,6 +801,7 @@
       if (!timer) return;
       if (!timer[2]) delete timers[number];
       followsClose = releaseStop(number);
+      missed = undefined;
       apply(timer[0], global, timer[1]);
     },
     forgetTimer: (number) => { delete timers[number]; afterClose?.delete(number); },
@@ -749,8 +872,20 @@
     show: (result, answer, fail) => { apply(then, resolve(result), [(done) => answer(undefined, inspect(done.value)), fail]); },
     // a script of the node's owner begins
     beginScript: () => {
-      if (!isOwned) defineHidden(global, 'process', { argv: [], memoryUsage: () => host.memoryUsage() });
+      if (!isOwned) {
+        const process = notingMisses('process', { argv: [], memoryUsage: () => host.memoryUsage() });
+        asStarted = { ...config };
+        let exitCode;
+        const setExitCode = (code) => {
+          if (code) console.warn('process.exitCode has no effect here; to end with the status 1, throw an error');
+          exitCode = code;
+        };
+        defineProperty(process, 'exitCode', { get: () => exitCode, set: setExitCode, configurable: true });
+        defineHidden(global, 'process', process);
+        notingMisses('console', console);
+      }
       isOwned = true;
+      missed = undefined;
     },
     // a line of the prompt begins; until `lineBegan`, its script can declare names
     beginLine: (declares) => {
@@ -762,7 +897,7 @@
     lineBegan: () => { delete global.__declare; },
     showLine: (result, answer, fail, line) => {
       apply(then, resolve(result), [
-        (done) => { line.isDone = true; last = done.value; answer(undefined, inspect(done.value)); },
+        (done) => { line.isDone = true; keepGossip(line); last = done.value; answer(undefined, inspect(done.value)); },
         (error) => { endLine(line); fail(error); },
       ]);
     },

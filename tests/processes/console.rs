@@ -274,6 +274,147 @@ fn a_script_requires_its_own_files_and_shipped_functions_cannot() {
     assert_eq!(text(&output.stdout), expected, "{output:?}");
 }
 
+/// Programs, as their files. The first is `main.js`, and its last line says what it prints under Node.js 20.
+const PROGRAMS: &[&[(&str, &str)]] = &[
+    &[
+        (
+            "main.js",
+            "const lib = require('./lib'); const distribution = 1, kind = 'own'; console.log(lib.type, lib.read());\n// object global",
+        ),
+        (
+            "lib.js",
+            "globalThis.distribution ??= {}; global.kind = 'global'; exports.type = typeof distribution; exports.read = () => kind;",
+        ),
+    ],
+    &[
+        (
+            "main.js",
+            "var kind = 'own'; function tell() { return 'own'; } const read = require('./lib'); console.log(read(), kind, tell());\n// a b own own",
+        ),
+        (
+            "lib.js",
+            "global.kind = 'a'; Object.assign(globalThis, {tell: () => 'b'}); module.exports = () => `${kind} ${global.tell()}`;",
+        ),
+    ],
+    &[
+        (
+            "main.js",
+            "function escape() { return 'own'; } class Map {} console.log(require('./lib'), escape());\n// a%20b 0 own",
+        ),
+        ("lib.js", "module.exports = `${escape('a b')} ${new Map().size}`;"),
+    ],
+    &[
+        (
+            "main.js",
+            "exports.early = 1; const lib = require('./lib'); console.log(lib, require.main === module, module.parent, module.id);\n// [ 1, true, false, true ] true null .",
+        ),
+        (
+            "lib.js",
+            "module.exports = [require('./main').early, module.parent === require.main, module.loaded, __dirname === require.main.path];",
+        ),
+    ],
+    &[
+        ("main.js", "console.log(require('./a'), require('./b'), require('./c'));\n// start folder index"),
+        ("a/package.json", r#"{"main": "src/start"}"#),
+        ("a/src/start.js", "module.exports = 'start'"),
+        ("a/index.js", "module.exports = 'index'"),
+        ("b/package.json", r#"{"main": "./src"}"#),
+        ("b/src/index.js", "module.exports = 'folder'"),
+        ("c/package.json", r#"{"name": "c"}"#),
+        ("c/index.js", "module.exports = 'index'"),
+    ],
+    &[
+        (
+            "main.js",
+            "require('./lib'); require('./lib'); delete require.cache[require.resolve('./lib')]; require('./lib'); console.log(loads);\n// 2",
+        ),
+        ("lib.js", "global.loads = (global.loads ?? 0) + 1"),
+    ],
+];
+
+/// Writes the files of a program into a folder, and returns the path of the first.
+fn write_program(folder: &crate::support::folder::Folder, files: &[(&str, &str)]) -> String {
+    for (name, source) in files {
+        let file = folder.0.join(name);
+        std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+        std::fs::write(file, source).unwrap();
+    }
+    folder.0.join(files[0].0).to_str().unwrap().to_owned()
+}
+
+#[test]
+fn programs_of_several_files_print_what_they_print_under_nodejs() {
+    let has_node = crate::support::needs::has_programs(&["node"]);
+    for files in PROGRAMS {
+        let folder = crate::support::folder::Folder::new("modules");
+        let main = write_program(&folder, files);
+        let expected = files[0].1.rsplit("// ").next().unwrap();
+        let output = run(&["run", &main, "--port", "0"]);
+        assert_eq!(text(&output.stdout).trim(), expected, "{output:?}");
+        if has_node {
+            assert_eq!(text(&Command::new("node").arg(&main).output().unwrap().stdout).trim(), expected);
+        }
+    }
+}
+
+#[test]
+fn a_required_file_sees_the_other_names_of_the_program() {
+    let main = "let count = 1; var total = 1; var unset; const id = 'own'; function twice(x) { return 2 * x; }
+                if (typeof module === 'undefined') console.log(require('./lib'), count, total, unset);";
+    let lib = "count++; total++; global.unset = 3; module.exports = [twice(count), global.twice(1), id, typeof local]";
+    let folder = crate::support::folder::Folder::new("names");
+    let output = run(&["run", &write_program(&folder, &[("main.js", main), ("lib.js", lib)]), "--port", "0"]);
+    assert_eq!(text(&output.stdout), "[ 4, 2, 'own', 'object' ] 2 2 3\n", "{output:?}");
+}
+
+#[test]
+fn the_console_times_counts_groups_and_prints_tables_as_that_of_nodejs() {
+    let script = "console.count(); console.count(); console.countReset(); console.count(); console.count('a');
+                  console.group('outer'); console.log('one\\ntwo'); console.groupEnd(); console.clear();
+                  console.table([{a: 1, b: 'x'}, {a: [2]}, 3]); console.table({r: {a: 1, b: 2}}, ['b']);
+                  console.table(new Map([['k', 1]])); console.table('plain');";
+    let (output, _) = run_file(script);
+    let shown = text(&output.stdout);
+    assert!(shown.starts_with("default: 1\ndefault: 2\ndefault: 1\na: 1\nouter\n  one\n  two\n┌"), "{output:?}");
+    if crate::support::needs::has_programs(&["node"]) {
+        assert_eq!(shown, text(&Command::new("node").args(["-e", script]).output().unwrap().stdout));
+    }
+
+    let script = "console.time('launch'); setTimeout(() => { console.timeLog('launch', 7); console.timeEnd('launch'); console.timeEnd('launch') }, 20)";
+    let output = run_script(script);
+    let shown = text(&output.stdout);
+    let lines =
+        Vec::from_iter(shown.lines().map(|line| line.replace(|letter: char| "0123456789.m".contains(letter), "")));
+    assert_eq!(lines, ["launch: s ", "launch: s"], "{output:?}");
+    assert!(text(&output.stderr).contains("No such label 'launch'"), "{output:?}");
+}
+
+#[test]
+fn an_error_names_the_function_or_the_service_that_is_missing() {
+    let put = "await new Promise((done) => distribution.all.routes.put({double: (x) => 2 * x}, 'math', done));";
+    for (script, says) in [
+        ("console.tiem('launch')".to_owned(), "not a function (there is no console.tiem)"),
+        ("setTimeout(() => process.exit(0), 1)".to_owned(), "(there is no process.exit)"),
+        ("local.grups.get()".to_owned(), "(there is no distribution.local.grups)"),
+        ("local.status.gte('sid')".to_owned(), "(there is no distribution.local.status.gte)"),
+        (
+            format!("{put} distribution.all.math.double(21)"),
+            "call distribution.local.math, or all members by distribution.all.comm.send",
+        ),
+        (
+            format!(
+                "{put} local.comm.send([21], {{node: nodeConfig, gid: 'all', service: 'math', method: 'double'}}, (e) => {{ throw e }})"
+            ),
+            "in group all, but has one in local; call it there, or on all members by comm.send of all",
+        ),
+        // what was missed in an earlier turn explains nothing
+        ("console.none; setTimeout(() => ({}).f(), 1)".to_owned(), "not a function\n"),
+    ] {
+        let said = text(&run_script(&script).stderr);
+        assert!(said.contains(says), "{script}: {said}");
+    }
+}
+
 #[test]
 fn closing_the_server_stops_the_node_after_what_follows_unless_that_starts_it() {
     let script = "const call = () => new Promise((done) => local.status.get('ip', (error, ip) => done(error ?? ip)));
