@@ -15,8 +15,9 @@ use chinwag::NodeAddr;
 use crate::support::{
     form::sized,
     free,
-    process::{PROGRAM, Process, StreamReader, node_command, text},
-    put, raw,
+    needs::has_programs,
+    process::{OwnedChild, PROGRAM, Process, StreamReader, is_unshared, node_command, run, text, unshared},
+    put, raw, wait_for,
 };
 
 /// Where the lines run.
@@ -244,10 +245,157 @@ fn every_line_of_the_handout_works_wherever_it_is_run() {
     }
 }
 
+/// The examples in the order of the handout, each with what shows that it is done. The second spawn has a port of its own, and the two
+/// syntax errors are mended.
+const IN_ORDER: &[(&str, &str)] = &[
+    (
+        r#"global.nodeConfig = { "ip": "127.0.0.1",
+                    "port": 8080,
+                    onStart: (s) => console.log('hi!') }
+let distribution = require("distribution.js");"#,
+        "hi!\n",
+    ),
+    (r#"distribution.local.status.get("heapTotal", console.log)"#, "null "),
+    (r#"distribution.all.status.get("heapTotal", console.log)"#, "{} "),
+    (
+        r#"let conf = {ip: "127.0.0.1", port: 8082};
+let cb = (e, v) => console.log("I'm called in Node 1: Node 2 has booted!");
+local.status.spawn(conf, cb);"#,
+        "has booted!\n",
+    ),
+    (
+        r#"let cb1 = () => console.log("Do something useful on Node 2!");
+let conf1 = {ip: "127.0.0.1", port: 8083, onStart: cb1};
+let cb2 = (e, v) => console.log("I'm called in Node 1: Node 2 has booted!");
+local.status.spawn(conf1, cb2);"#,
+        "has booted!\n",
+    ),
+    (r#"distribution.local.groups.get("all", console.log);"#, "port: 8083"),
+    (
+        r#"let g = { "507aa": {ip: "127.0.0.1", port: 8080}
+        , "12ab0": {ip: "127.0.0.1", port: 8081} };
+distribution.local.groups.put("browncs", g, console.log);"#,
+        "12ab0",
+    ),
+    (
+        r#"let n1 = {ip: "127.0.0.1", port: 9090}
+distribution.local.groups.add("browncs", n1);
+distribution.local.groups.rem("browncs", id.getSID(n1), () => console.log("removed"));"#,
+        "removed\n",
+    ),
+    (
+        r#"remote = {service: "status", method: "get"};
+distribution.all.comm.send(["nid"], remote, (e, v) => console.log(e, Object.keys(v).length));"#,
+        "{} 4\n",
+    ),
+    ("distribution.browncs.groups.get('all', (e, v) => console.log(e, Object.keys(v).length));", "{} 2\n"),
+    (
+        r#"let status = (config) => {
+  let context = {};
+  context.gid = config.gid || "all";
+  return { get: () => {/** uses context **/}
+         , stop: () => { /**uses context**/} };
+}
+distribution.all.groups.put("browncs", g, console.log)"#,
+        "{} {",
+    ),
+    (
+        r#"let gossip = (config) => {
+  let context = {};
+  context.gid = config.gid || "all";
+  context.subset = config.subset || ((lst) => 3);
+  return { send: () => {}, at: () => {}, del: () => {} };
+}
+const f = () => { console.log("Running!"); }
+gossip.at(5000, createRPC(f), (e, v) => {
+  gossip.del(v, () => console.log("done!"));
+});"#,
+        "done!\n",
+    ),
+    (
+        r#"let n = 0;
+let counterService = { count: () => { console.log(n++); } }
+distribution.local.routes.put(counterService, 'counter');
+let msg = [ [], {node: nodeConfig, service: 'counter', method: 'count'} ];
+let remote = { service: 'comm', method: 'send' };
+gossip.send(msg, remote, console.log);"#,
+        "\n3\n",
+    ),
+    ("distribution.all.status.stop((e, v) => console.log(e, Object.keys(v).length))", "{} 4\n"),
+];
+
+#[test]
+fn the_examples_of_the_handout_run_in_order_in_one_prompt_without_an_error() {
+    if crate::support::needs::has_heap_figures() && has_programs(&["ip"]) {
+        // the handout's ports are free in a network of its own, and all processes end with their namespace
+        unshared(&["--net", "--pid", "--fork", "--kill-child"], "handout::in_order");
+    }
+}
+
+#[test]
+#[ignore = "another test starts it in a network of its own"]
+fn in_order() {
+    if !is_unshared() {
+        return;
+    }
+    assert!(Command::new("ip").args(["link", "set", "lo", "up"]).status().unwrap().success());
+    let _member = Process::start(&["--port", "8081"]);
+    let mut child = Command::new(PROGRAM).arg("repl").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    let mut typed = child.stdin.take().unwrap();
+    let shown = StreamReader::start(child.stdout.take().unwrap());
+    let _prompt = OwnedChild::from(child);
+    for (lines, prints) in IN_ORDER {
+        let before = shown.text().len();
+        writeln!(typed, "{lines}").unwrap();
+        wait_for(|| {
+            let printed = shown.text().split_off(before);
+            printed.contains(prints).then_some(()).ok_or_else(|| format!("{prints:?} after {lines}\n{printed}"))
+        });
+    }
+    let printed = shown.text_at_end();
+    // an error has a name in brackets, and a group's errors are by SID
+    let is_error = |line: &str| line.starts_with("Uncaught") || line.contains(": [") && !line.contains("[Function");
+    assert!(!printed.lines().any(is_error), "{printed}");
+}
+
+#[test]
+fn a_script_and_a_prompt_name_the_spawned_nodes_that_run_on_and_no_others() {
+    for (place, end) in [(File, "local.status.stop()"), (Prompt, "")] {
+        let [kept, stopped] = [free(), free()];
+        let lines = format!(
+            "const spawn = (port) => new Promise((done) => local.status.spawn({{ip: '127.0.0.1', port}}, (e, node) => done(node)));
+             await spawn({}); const node = await spawn({});
+             await new Promise((done) => local.comm.send([], {{node, service: 'status', method: 'stop'}}, done)); {end}",
+            kept.port(),
+            stopped.port()
+        );
+        let said = printed(place, &lines, &free());
+        let command = said.lines().find_map(|line| line.strip_prefix("  chinwag ")).unwrap_or_else(|| panic!("{said}"));
+        assert!(run(&Vec::from_iter(command.split(' '))).status.success(), "{command}");
+        assert!(said.contains(&format!("the spawned node {kept} runs on")), "{said}");
+    }
+}
+
 #[test]
 fn a_configuration_that_names_another_address_is_reported() {
     let said = printed(File, "global.nodeConfig = {port: 1}; require('distribution.js')", &free());
-    assert!(said.contains("nodeConfig names undefined:1, but this node runs at 127.0.0.1:"), "{said}");
+    assert!(said.contains("nodeConfig names 127.0.0.1:1, but this node runs at 127.0.0.1:"), "{said}");
+}
+
+#[test]
+fn what_a_program_sets_in_vain_gets_one_notice_with_the_remedy() {
+    for (lines, remedy) in [
+        ("global.nodeConfig = {port: 1}; require('distribution.js').node.start()", "with --port 1"),
+        ("require('@brown-ds/distribution')({ip: '127.0.0.2', port: 1})", "with --ip 127.0.0.2 --port 1"),
+        ("distribution.node.config.port = 1; distribution.node.start()", "with --port 1"),
+        ("global.nodeConfig = {groups: ['town']}; require('distribution.js')", "with --group"),
+        ("process.exitCode = 1", "throw an error"),
+    ] {
+        let said = printed(File, lines, &free());
+        assert!(said.lines().count() == 1 && said.contains(remedy), "{lines}: {said}");
+    }
+    let lines = "global.nodeConfig = {...nodeConfig}; require('distribution.js').node.start(); process.exitCode = 0";
+    assert_eq!(printed(File, lines, &free()), "");
 }
 
 #[test]
