@@ -54,6 +54,7 @@ mod error;
 mod form;
 pub mod kinds;
 pub mod latency;
+mod line;
 mod machine;
 pub mod membership;
 mod net;
@@ -240,6 +241,12 @@ impl Simulation {
         self.conditions.is_realistic = true;
         self.conditions.bandwidth.get_or_insert(BANDWIDTH);
         self
+    }
+
+    /// Sends all messages over links, which share one line of this many bytes a second on each node.
+    fn with_lines(mut self, bytes_per_second: u64) -> Simulation {
+        self.conditions.has_lines = true;
+        self.bandwidth(bytes_per_second).with_real_messages()
     }
 
     /// Sets the nodes through which all nodes of the overlay join, at the start and after each restart. They need membership, and the

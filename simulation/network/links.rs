@@ -64,6 +64,16 @@ pub(crate) struct End {
     mending: Option<LocalBoxFuture<'static, ()>>,
     /// In a shuffled run, the last instant in which this end has had its turn.
     turn: Option<Instant>,
+    /// The batch that takes its turns on the line of the node, if nodes have lines.
+    leaving: Option<Leaving>,
+}
+
+/// A batch of which some bytes are not on the line yet.
+struct Leaving {
+    batch: Bytes,
+    bytes_left: usize,
+    /// How long each part takes once it has left.
+    transit: Duration,
 }
 
 impl End {
@@ -79,29 +89,60 @@ impl End {
 
     /// Waits until the buffer takes more.
     fn poll_room(&mut self, task: &mut Context<'_>) -> Poll<()> {
-        let free_at = self.sending.borrow().free_at.and_then(|free_at| free_at.checked_sub(BUFFER_TIME));
-        free_at.map_or(Poll::Ready(()), |free_at| self.wait(1, free_at, task))
+        loop {
+            let free_at = self.sending.borrow().free_at.and_then(|free_at| free_at.checked_sub(BUFFER_TIME));
+            if let Some(free_at) = free_at {
+                ready!(self.wait(1, free_at, task));
+            }
+            let Some(leaving) = self.leaving.take() else { return Poll::Ready(()) };
+            self.take_turn(leaving);
+        }
     }
 
-    fn write(&self, batch: Option<Bytes>) {
+    fn write(&mut self, batch: Option<Bytes>) {
+        let bytes = batch.as_ref().map_or(0, Bytes::len);
+        let transit = self.network.transit(self.me, self.peer);
+        self.network.recorder.count(|counts| {
+            counts.frames += u64::from(batch.is_some());
+            counts.bytes += bytes as u64;
+            counts.crossing_bytes += self.network.places.across(self.me, self.peer).map_or(0, |_| bytes as u64);
+        });
+        match batch {
+            Some(batch) if self.network.has_lines() => self.take_turn(Leaving { batch, bytes_left: bytes, transit }),
+            batch => self.send_whole(batch, transit),
+        }
+    }
+
+    /// Sends a batch on a link that has the bandwidth to itself.
+    fn send_whole(&self, batch: Option<Bytes>, transit: Duration) {
         let mut pipe = self.sending.borrow_mut();
         let now = Instant::now();
         let seconds = batch.as_ref().map_or(0, Bytes::len) as f64
             / self.network.conditions.get().bandwidth.unwrap_or(u64::MAX) as f64;
         let first = pipe.free_at.unwrap_or(now).max(now);
-        let transit = self.network.transit(self.me, self.peer);
         let free_at = first + Duration::from_secs_f64(seconds);
         pipe.free_at = Some(free_at);
-        self.network.recorder.count(|counts| {
-            counts.frames += u64::from(batch.is_some());
-            let bytes = batch.as_ref().map_or(0, Bytes::len) as u64;
-            counts.bytes += bytes;
-            counts.crossing_bytes += self.network.places.across(self.me, self.peer).map_or(0, |_| bytes);
-        });
         for part in (1..).map(|count| first + PROGRESS_INTERVAL * count).take_while(|part| *part < free_at) {
             pipe.push(part + transit, Some(Bytes::new()));
         }
         pipe.push(free_at + transit, batch);
+    }
+
+    /// Puts the next part of a batch on the line of the node. The receiver notices each part, and gets the batch with the last one.
+    fn take_turn(&mut self, mut leaving: Leaving) {
+        let bytes = leaving.bytes_left.min(self.network.turn_bytes());
+        let departure = self.network.queue_on_line(self.me, bytes);
+        let mut pipe = self.sending.borrow_mut();
+        pipe.free_at = Some(departure);
+        pipe.departures.retain(|departure| *departure > Instant::now());
+        pipe.departures.push_back(departure);
+        leaving.bytes_left -= bytes;
+        if leaving.bytes_left == 0 {
+            pipe.push(departure + leaving.transit, Some(leaving.batch));
+        } else {
+            pipe.push(departure + leaving.transit, Some(Bytes::new()));
+            self.leaving = Some(leaving);
+        }
     }
 }
 
@@ -173,6 +214,7 @@ impl Host for Called {
 
     fn perform(&mut self, parcel: Parcel) -> Response<Packed> {
         self.0.network.note_arrival(self.0.peer, self.0.me, &parcel);
+        self.0.network.note_arrival_on_line(self.0.peer, self.0.me, &parcel);
         let method = self.0.network.targets.note_request(self.0.peer, &parcel.call);
         let response = self.1.perform(&self.2, parcel);
         let Some(method) = method else { return response };
@@ -214,7 +256,9 @@ impl link::Network for NodeTransport {
                 network.mended.notified().await;
                 sleep_until(next_attempt(attempt)).await;
             }
-            sleep(network.transit(from, to) + network.transit(to, from)).await;
+            if !network.has_lines() {
+                sleep(network.transit(from, to) + network.transit(to, from)).await;
+            }
             let there = network
                 .slots
                 .borrow()
@@ -235,6 +279,7 @@ impl link::Network for NodeTransport {
                 timers: [None, None],
                 mending: None,
                 turn: None,
+                leaving: None,
             };
             for node in [from, to] {
                 network.work(node, OPENING);
@@ -285,9 +330,12 @@ impl Network {
         all.extend([nodes, [nodes[1], nodes[0]]].into_iter().zip(pipes.iter().map(Rc::downgrade)));
     }
 
-    /// Drops the bytes that a host has yet to send again, because their way is cut.
+    /// Drops the bytes that wait on the line of a host, and those that it has yet to send again because their way is cut.
     pub(crate) fn drop_unsent(&self, host: usize) {
         let pipes = self.pipes.borrow();
+        for pipe in pipes.iter().filter(|([from, _], _)| *from == host).filter_map(|(_, pipe)| pipe.upgrade()) {
+            pipe.borrow_mut().drop_queued();
+        }
         let blocked = pipes.iter().filter(|([from, to], _)| *from == host && !self.carries_bytes(*from, *to));
         for pipe in blocked.filter_map(|(_, pipe)| pipe.upgrade()) {
             pipe.borrow_mut().under_way.clear();

@@ -34,6 +34,7 @@
 pub(crate) mod address;
 pub(crate) mod connections;
 pub(crate) mod encoding;
+pub(crate) mod lines;
 pub(crate) mod links;
 pub(crate) mod noting;
 pub(crate) mod outbound;
@@ -91,6 +92,7 @@ use self::{
 };
 use super::{
     latency::Latency,
+    line::Line,
     machine::{
         keys::Keys,
         process::{Ending, Process},
@@ -118,12 +120,20 @@ pub(super) struct Conditions {
     pub bandwidth: Option<u64>,
     /// Whether all messages have the encodings and take the paths that they have between real nodes.
     pub is_realistic: bool,
+    /// Whether the links of a node share the bandwidth (`lines.rs`).
+    pub has_lines: bool,
 }
 
 impl Conditions {
     /// Each message takes 1 ms, and nothing else happens to it.
-    pub(super) const IDEAL: Conditions =
-        Conditions { latency: Latency::Constant(1), loss: 0.0, duplication: 0.0, bandwidth: None, is_realistic: false };
+    pub(super) const IDEAL: Conditions = Conditions {
+        latency: Latency::Constant(1),
+        loss: 0.0,
+        duplication: 0.0,
+        bandwidth: None,
+        is_realistic: false,
+        has_lines: false,
+    };
 }
 
 pub(super) struct Network {
@@ -147,6 +157,8 @@ pub(super) struct Network {
     pub watched: RefCell<Option<Watched>>,
     pub keys: Keys,
     pub pipes: Pipes,
+    /// The line of each node that has sent something, if nodes have lines.
+    pub lines: RefCell<BTreeMap<usize, Line>>,
     /// Notified when a way or a node may have begun to take bytes again.
     pub mended: Notify,
     pub payloads: Payloads,
@@ -211,6 +223,7 @@ impl Network {
             watched: RefCell::default(),
             keys: Keys::default(),
             pipes: Pipes::default(),
+            lines: RefCell::default(),
             mended: Notify::new(),
             payloads: Payloads::default(),
             remains: Rc::default(),
@@ -360,9 +373,10 @@ impl Network {
     }
 
     /// Counts a message that leaves if it carries the watched payload.
-    fn carries(&self, has_payload: bool) {
+    fn carries(&self, from: usize, has_payload: bool) {
         if has_payload {
             self.recorder.count(|counts| counts.payloads += 1);
+            self.recorder.count_sent(from, |sent| sent.payloads += 1);
         }
     }
 
@@ -534,6 +548,7 @@ impl Network {
             counts.requests += 1;
             counts.comparisons += u64::from(is_comparison);
         });
+        self.recorder.count_sent(from, |sent| sent.requests += u64::from(!is_comparison));
         let recorded = self
             .recording
             .as_ref()
@@ -552,7 +567,7 @@ impl Network {
         let Some(info) = self.calls.info(key) else { return };
         let (direction, from, to) = endpoints(kind, info);
         self.recorder.count(|counts| counts.frames += 1);
-        self.carries(info.has_payload);
+        self.carries(from, info.has_payload);
         match self.depart(from, to) {
             Ok(latency) => self.schedule.add(Instant::now() + latency, kind, to, key),
             Err(outcome) => self.lose(key, direction, outcome),
@@ -698,6 +713,7 @@ impl Network {
         let has_payload = self.holds(reply.iter().flat_map(answer_payloads));
         if info.is_comparison && reply.as_ref().is_ok_and(|answer| !is_same(answer)) {
             self.recorder.count(|counts| counts.differences += 1);
+            self.recorder.count_sent(info.from, |sent| sent.requests += 1);
         }
         if let (Some(recording), Some(number)) = (&self.recording, info.recorded) {
             recording.borrow_mut().answered(number, |gid| contents::of_reply(&reply, gid, info.to));

@@ -12,6 +12,8 @@ pub(crate) struct Pipe {
     pub under_way: VecDeque<(Instant, Option<Bytes>)>,
     /// When the last byte has left.
     pub free_at: Option<Instant>,
+    /// When the last entries of `under_way` leave the line of their sender, if nodes have lines.
+    pub departures: VecDeque<Instant>,
     pub reader: Option<Waker>,
 }
 
@@ -21,6 +23,12 @@ impl Pipe {
         if let Some(reader) = self.reader.take() {
             reader.wake();
         }
+    }
+
+    /// Drops what still waits on the line of the sender.
+    pub(crate) fn drop_queued(&mut self) {
+        let queued = self.departures.drain(..).filter(|departure| *departure > Instant::now()).count();
+        self.under_way.truncate(self.under_way.len().saturating_sub(queued));
     }
 }
 

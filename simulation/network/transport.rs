@@ -57,6 +57,7 @@ impl RealisticTransport {
         let write = |version| {
             self.plain().network.count_crossings(sender, receiver, || outbound.rumors());
             self.plain().network.recorder.count(|counts| counts.requests += 1);
+            self.plain().network.count_request_on_line(sender, outbound);
             if outbound.keeps_connection() {
                 self.plain().note_kept(to);
             }
@@ -104,6 +105,9 @@ impl RealisticTransport {
                 .map(peer::Answer::Performed),
         };
         self.plain().network.count_crossings(sender, receiver, || reply.as_ref().map_or(0, rumors_in));
+        if let Ok(answer) = &reply {
+            self.plain().network.count_answer_on_line(sender, receiver, outbound, answer);
+        }
         if let Ok(peer::Answer::Gossip(rumor::Answer::Rumors { rumors, .. })) = &mut reply {
             for rumor in rumors.iter_mut() {
                 self.plain().network.payloads.share(rumor);

@@ -1,7 +1,7 @@
 //! Other protocols of gossip, to compare with chinwag's.
 //!
 //! A [`Protocol`] says what one node does. [`Spread::run_protocol`] runs it on the overlay and from the origin that the same seed gives to
-//! chinwag, with the same latency and loss. There are no actors, so the curves are those of the theory.
+//! chinwag, with the same latency, loss and bandwidth. There are no actors, so the curves are those of the theory.
 //!
 //! ```
 //! use chinwag_simulation::{protocols::Push, spread::Spread};
@@ -17,12 +17,52 @@ mod tests;
 mod tree;
 mod world;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 pub use self::world::{MOST_MESSAGES, Peer, Protocol};
 #[cfg(doc)]
 use crate::spread::Spread;
 use crate::spread::TIMEOUT;
+
+/// No gossip: the origin sends the rumor to each node that it knows, and sends it again to those that have not answered within the
+/// [timeout](TIMEOUT) after its last message. Nobody relays or repairs.
+#[derive(Clone, Debug, Default)]
+pub struct Direct {
+    unanswered: BTreeSet<u32>,
+}
+
+impl Protocol for Direct {
+    fn heard(&mut self, node: &mut Peer<'_>, from: Option<u32>) {
+        if let Some(origin) = from {
+            return node.acknowledge(origin);
+        }
+        for peer in node.sample(usize::MAX) {
+            node.push(peer);
+            self.unanswered.insert(peer);
+        }
+        node.wait_for_round();
+    }
+
+    fn heard_again(&mut self, node: &mut Peer<'_>, from: u32) {
+        node.acknowledge(from);
+    }
+
+    fn acknowledged(&mut self, _: &mut Peer<'_>, from: u32) {
+        self.unanswered.remove(&from);
+    }
+
+    fn round(&mut self, node: &mut Peer<'_>) {
+        if self.unanswered.is_empty() {
+            return;
+        }
+        if node.idle_latencies() >= TIMEOUT {
+            for peer in &self.unanswered {
+                node.push(*peer);
+            }
+        }
+        node.wait_for_round();
+    }
+}
 
 /// Each node passes the rumor on once, to as many random neighbours as the fan-out says. This is the protocol of the course's handout.
 #[derive(Clone, Copy, Debug)]

@@ -1,8 +1,10 @@
 //! Each protocol agrees with its paper.
 
+use std::time::Duration;
+
 use super::*;
 use crate::{
-    Overlay,
+    Latency, Overlay,
     form::sized,
     spread::{Run, Spread},
     theory,
@@ -140,4 +142,57 @@ fn a_run_is_complete_without_its_silent_nodes() {
     }
     spread.silent = 1.0;
     assert!(spread.check().unwrap_err().to_string().contains("silent"));
+}
+
+/// Returns a run of chinwag, and one of `direct`.
+fn both(spread: &Spread) -> [Run; 2] {
+    [spread.run(0, false).unwrap(), spread.run_protocol(&Direct::default(), 0).unwrap()]
+}
+
+/// 30 nodes, of which each takes 10 ms to send the payload.
+fn on_thin_lines() -> Spread {
+    Spread { bandwidth: Some(1_000_000), payload_bytes: 10_000, latency: Latency::Constant(5), ..spread(30, 3) }
+}
+
+#[test]
+fn a_direct_origin_does_all_the_work_and_repeats_what_is_lost() {
+    let [gossip, direct] = both(&spread(30, 3));
+    assert_eq!((direct.requests, direct.busiest_requests, direct.busiest_bytes), (29, 29, 29 * 4_096));
+    assert_eq!((gossip.payloads, gossip.busiest_requests, gossip.busiest_bytes), (29, 3, 3 * 4_096));
+    assert!(direct.convergence < gossip.convergence);
+
+    let lossy = Spread { loss: 0.3, ..spread(30, 3) }.run_protocol(&Direct::default(), 0).unwrap();
+    assert_eq!((lossy.reached, lossy.last_hop, lossy.busiest_requests), (30, 1, lossy.requests));
+    assert!(lossy.requests > 29, "{lossy:?}");
+    let ring = Spread { overlay: Overlay::Ring, ..spread(30, 3) };
+    assert_eq!(ring.run_protocol(&Direct::default(), 0).unwrap().reached, 3);
+}
+
+#[test]
+fn on_thin_lines_gossip_is_faster_with_a_large_payload_and_slower_with_a_small_one() {
+    let [gossip, direct] = both(&on_thin_lines());
+    // 29 messages of 10,064 bytes, and one latency
+    assert_eq!(direct.convergence, Some(Duration::from_millis(292 + 5)));
+    assert_eq!((gossip.reached, gossip.payloads, gossip.busiest_bytes), (30, 29, 30_000), "{gossip:?}");
+    // each hop takes a latency, and one to three copies on a line
+    let hops = u128::from(gossip.last_hop);
+    assert!(hops >= 3 && (15 * hops..=37 * hops).contains(&gossip.convergence.unwrap().as_millis()), "{gossip:?}");
+    assert_eq!(on_thin_lines().run(0, false).unwrap(), gossip);
+
+    let [gossip, direct] = both(&Spread { payload_bytes: 10, ..on_thin_lines() });
+    assert!(direct.convergence.unwrap() < gossip.convergence.unwrap());
+}
+
+#[test]
+fn a_rumor_outlives_its_origin_once_one_copy_has_left_unless_it_is_sent_directly() {
+    let dying = |millis| Spread { origin_dies: Some(Duration::from_millis(millis)), ..on_thin_lines() };
+    for (millis, reached) in [(0, [1, 1]), (9, [1, 1]), (105, [30, 11]), (1_000, [30, 30])] {
+        assert_eq!(both(&dying(millis)).map(|run| run.reached), reached, "after {millis} ms");
+    }
+    assert_eq!(dying(9).run_protocol(&Flood, 0).unwrap().reached, 1);
+    assert_eq!(dying(11).run_protocol(&Flood, 0).unwrap().reached, 30);
+
+    // on an endless line, the origin only leaves its repetitions undone
+    let [gossip, direct] = both(&Spread { loss: 0.3, origin_dies: Some(Duration::from_millis(2)), ..spread(30, 3) });
+    assert!(gossip.reached == 30 && (10..30).contains(&direct.reached), "{gossip:?} {direct:?}");
 }

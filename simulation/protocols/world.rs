@@ -8,12 +8,17 @@ use rand::{RngExt as _, rngs::ChaCha8Rng, seq::index};
 use super::tree::Tree;
 use crate::{
     Latency, SimulationError,
+    line::{Line, sending_time},
+    records::senders::Senders,
     seeds::{NETWORK, SCENARIO, generator},
     spread::{Run, Spread, TICK, TICKS},
 };
 
 /// The most messages that can be under way in a run. They take about 300 MB.
 pub const MOST_MESSAGES: usize = 10_000_000;
+
+/// The bytes of a message beside its payload. A guess: about what a rumor of chinwag has.
+const HEAD_BYTES: usize = 64;
 
 /// What one node does. Each node has a clone of its own, so it can keep state.
 #[allow(unused_variables, reason = "the names document the methods")]
@@ -40,6 +45,9 @@ pub trait Protocol: Clone {
     /// Another node [says](Peer::decline) that it did not need the rumor from this one.
     fn declined(&mut self, node: &mut Peer<'_>, from: u32) {}
 
+    /// Another node [says](Peer::acknowledge) that a push of this one has arrived.
+    fn acknowledged(&mut self, node: &mut Peer<'_>, from: u32) {}
+
     /// The round begins for which the node has [waited](Peer::wait_for_round).
     fn round(&mut self, node: &mut Peer<'_>) {}
 }
@@ -51,6 +59,7 @@ enum Event {
     Question { from: u32 },
     Announcement { from: u32 },
     Refusal { from: u32 },
+    Receipt { from: u32 },
     Round,
 }
 
@@ -75,6 +84,8 @@ struct World {
     seed: u64,
     /// When each node may have its next round.
     next_round: Vec<u64>,
+    lines: Vec<Line>,
+    senders: Senders,
     run: Run,
 }
 
@@ -140,7 +151,7 @@ impl Peer<'_> {
     /// Sends the rumor to a node, if this node has it.
     pub fn push(&mut self, to: u32) {
         if let Some(Arrival { hops, .. }) = self.arrival() {
-            self.world.run.payloads += 1;
+            self.world.senders.count(self.number as usize, |sent| sent.payloads += 1);
             self.world.run.crossings += u64::from(self.across(to).is_some());
             self.send(to, Event::Rumor { from: self.number, hops: hops + 1 });
         }
@@ -161,6 +172,18 @@ impl Peer<'_> {
         self.send(to, Event::Refusal { from: self.number });
     }
 
+    /// Answers a push. The answer counts as no request, and the node takes it in [`Protocol::acknowledged`].
+    pub fn acknowledge(&mut self, to: u32) {
+        self.transmit(to, Event::Receipt { from: self.number });
+    }
+
+    /// Returns for how many mean latencies the node has sent nothing. That is 0 while its line is busy.
+    pub fn idle_latencies(&self) -> f64 {
+        let free_at = self.world.lines.get(self.number as usize).copied().unwrap_or_default().free_at();
+        let idle = Duration::from_millis(self.world.now).saturating_sub(free_at);
+        idle.as_secs_f64() * 1_000.0 / self.world.spread.mean_latency()
+    }
+
     /// Returns the latency to a node of another zone.
     fn across(&self, to: u32) -> Option<Latency> {
         let zones = self.world.spread.zones?;
@@ -168,16 +191,28 @@ impl Peer<'_> {
     }
 
     fn send(&mut self, to: u32, event: Event) {
+        self.world.senders.count(self.number as usize, |sent| sent.requests += 1);
+        self.transmit(to, event);
+    }
+
+    /// Puts a message on the line of the node, from which messages leave one after another.
+    fn transmit(&mut self, to: u32, event: Event) {
         let latency = self.across(to).unwrap_or(self.world.spread.latency);
         let is_lost = self.chance(self.world.spread.loss);
         let world = &mut *self.world;
-        let arrives = world.now + latency.draw(&mut world.rng).as_millis() as u64;
-        world.run.requests += 1;
-        world.agenda.extend((!is_lost).then_some(Reverse((arrives, event, to))));
+        let payload_bytes = if let Event::Rumor { .. } = event { world.spread.payload_bytes } else { 0 };
+        let takes = sending_time(HEAD_BYTES + payload_bytes, world.spread.bandwidth);
+        let Some(line) = world.lines.get_mut(self.number as usize) else { return };
+        let leaves = line.queue(Duration::from_millis(world.now), takes);
+        // the clock of chinwag's nodes, too, has whole milliseconds
+        let arrives = (leaves + latency.draw(&mut world.rng)).as_nanos().div_ceil(1_000_000) as u64;
+        if !is_lost && !world.is_dead(self.number, leaves) {
+            world.agenda.push(Reverse((arrives, event, to)));
+        }
     }
 
-    /// Asks for a call of [`Protocol::round`] when the next round begins. Rounds are two mean latencies long, and the first begins with
-    /// the run.
+    /// Asks for a call of [`Protocol::round`] when the next round begins. A round lasts two mean latencies and the time that a line takes
+    /// for the payload. The first begins with the run.
     pub fn wait_for_round(&mut self) {
         let world = &mut *self.world;
         let length = world.round_length();
@@ -191,7 +226,13 @@ impl Peer<'_> {
 
 impl World {
     fn round_length(&self) -> u64 {
-        (2.0 * self.spread.mean_latency()).round() as u64
+        let sending = sending_time(self.spread.payload_bytes, self.spread.bandwidth);
+        (2.0 * self.spread.mean_latency()).round() as u64 + sending.as_millis() as u64
+    }
+
+    /// Returns whether a node is the origin, and has died by a time.
+    fn is_dead(&self, node: u32, at: Duration) -> bool {
+        node == self.origin && self.spread.origin_dies.is_some_and(|death| death <= at)
     }
 
     /// Takes the next event with its time and its node, unless it comes after `end`.
@@ -213,7 +254,7 @@ impl World {
 }
 
 impl Spread {
-    /// Runs another protocol once, on this thread. Every message counts as a request. The run ends when all nodes have the rumor, when
+    /// Runs another protocol once, on this thread. Every message but a receipt counts as a request. The run ends when all nodes have the rumor, when
     /// nothing is left to do, or at the time at which a run of chinwag is given up.
     ///
     /// # Errors
@@ -234,16 +275,9 @@ impl Spread {
             origin,
             seed,
             next_round: vec![0; nodes],
-            run: Run {
-                reached: 0,
-                convergence: None,
-                requests: 0,
-                payloads: 0,
-                crossings: 0,
-                last_hop: 0,
-                curve: Default::default(),
-                trace: Default::default(),
-            },
+            lines: vec![Line::default(); nodes],
+            senders: Senders::new(nodes),
+            run: Run::empty(),
         };
         let mut protocols = vec![Some(protocol.clone()); nodes];
         for node in self.draw_silent(seed, origin as usize) {
@@ -254,12 +288,19 @@ impl Spread {
                 protocol.start(&mut Peer { number, world: &mut world });
             }
         }
-        let end = (TICKS * TICK * self.mean_latency()) as u64;
+        let end = match self.bandwidth {
+            Some(_) => self.time_limit().as_millis() as u64,
+            None => (TICKS * TICK * self.mean_latency()) as u64,
+        };
         while let Some((now, event, number)) = world.next_until(end) {
             let Some(Some(protocol)) = protocols.get_mut(number as usize) else { continue };
             world.now = now;
+            let is_dead = world.is_dead(number, Duration::from_millis(now));
             let node = &mut Peer { number, world: &mut world };
             match event {
+                // an origin that dies at once has had the rumor
+                Event::Rumor { hops: 0, .. } if is_dead => node.world.reach(number, 0),
+                _ if is_dead => {}
                 Event::Rumor { from, .. } if node.has_rumor() => protocol.heard_again(node, from),
                 Event::Rumor { from, hops } => {
                     node.world.reach(number, hops);
@@ -268,6 +309,7 @@ impl Spread {
                 Event::Question { from } => protocol.asked(node, from),
                 Event::Announcement { from } => protocol.announced(node, from),
                 Event::Refusal { from } => protocol.declined(node, from),
+                Event::Receipt { from } => protocol.acknowledged(node, from),
                 Event::Round => protocol.round(node),
             }
             if world.run.reached as usize == self.living() {
@@ -280,6 +322,6 @@ impl Spread {
                 return Err(SimulationError::Argument(why));
             }
         }
-        Ok(world.run)
+        Ok(world.run.with_senders(&world.senders, self.payload_bytes))
     }
 }

@@ -5,5 +5,6 @@ pub(crate) mod contents;
 pub(crate) mod labels;
 pub(crate) mod recorder;
 pub(crate) mod recording;
+pub(crate) mod senders;
 pub(crate) mod sightings;
 pub(crate) mod trace;

@@ -14,6 +14,7 @@ use chinwag_protocol::{value::Value, wire};
 use serde::Serialize;
 use tokio::{sync::Notify, time::Instant};
 
+use super::senders::{Senders, Sent};
 use crate::network::address::index;
 
 /// Counts of messages on the network since the start.
@@ -117,6 +118,9 @@ struct Records {
     nodes: Vec<Vec<Entry>>,
     /// How many nodes a message need not reach.
     absent: usize,
+    /// What each node has sent since [`Recorder::count_senders`], until a message has reached its last node.
+    senders: Senders,
+    counts_senders: bool,
 }
 
 struct Entry {
@@ -167,6 +171,7 @@ impl Recorder {
             }
             if reach.nodes as usize == everyone {
                 reach.complete = Some(records.counts);
+                records.counts_senders = false;
                 self.completed.notify_waiters();
             }
         }
@@ -179,6 +184,24 @@ impl Recorder {
 
     pub(crate) fn count(&self, count: impl FnOnce(&mut Counts)) {
         count(&mut self.lock().counts);
+    }
+
+    /// Begins to count what each node sends.
+    pub(crate) fn count_senders(&self) {
+        let mut records = self.lock();
+        records.senders = Senders::new(records.nodes.len());
+        records.counts_senders = true;
+    }
+
+    pub(crate) fn count_sent(&self, node: usize, count: impl FnOnce(&mut Sent)) {
+        let mut records = self.lock();
+        if records.counts_senders {
+            records.senders.count(node, count);
+        }
+    }
+
+    pub(crate) fn take_senders(&self) -> Senders {
+        std::mem::take(&mut self.lock().senders)
     }
 
     pub(crate) fn counts(&self) -> Counts {
