@@ -11,8 +11,10 @@ use chinwag_simulation::{
 use clap::{Args, builder::ArgPredicate};
 
 use super::{
+    figures::Figure,
     output::{OutputFile, SimulateError},
     sweep::{self, Protocol, Setting, Sweep},
+    units,
 };
 use crate::options::values;
 
@@ -22,6 +24,15 @@ const RUMOR_ARGUMENTS: [&str; 11] =
 
 /// The arguments that conflict with a comparison of rumors.
 const COMPARISON_CONFLICTS: [&str; 3] = ["membership", "trace", "html"];
+
+/// The other kinds of simulation.
+const OTHER_MODES: [&str; 4] = ["membership", "incident", "swarm", "scenario"];
+
+/// The headings of the help, one for each kind of simulation.
+const RUMOR: &str = "The spread of a rumor (the default)";
+const MEMBERSHIP: &str = "Failure detection (--membership)";
+const INCIDENT: &str = "Recovery from an incident (--incident)";
+const CHECKS: &str = "Checks of the guarantees (--swarm, --scenario)";
 
 /// The default number of nodes, and size of the message.
 const NODES: usize = 100;
@@ -39,6 +50,8 @@ const FORMATS: [&str; 13] =
 #[command(after_help = "Examples:
   chinwag simulate --nodes 1000 --loss 0.1 --runs 20
   chinwag simulate --protocol chinwag,push --sweep fanout=1..10 --runs 20
+  chinwag simulate --sweep fanout=2..6 --sweep loss=0,10%,30% --runs 20 --plot fanout.svg
+  chinwag simulate --protocol chinwag,direct --bandwidth 10Mbit --payload-bytes 10kB --origin-dies 100ms --runs 5
   chinwag simulate --protocol chinwag,no-zones --zones 3 --runs 20
   chinwag simulate --membership --nodes 100
   chinwag simulate --incident half --nodes 300 --plot half.svg
@@ -47,44 +60,16 @@ pub(crate) struct SimulateArgs {
     /// Number of nodes
     #[arg(long, default_value_t = NODES, allow_negative_numbers = true)]
     pub(super) nodes: usize,
-    /// Number of peers that a rumor is first sent to: a number, or log, log+N, sqrt or all of the nodes that the sender knows
-    #[arg(long, default_value = "log", value_parser = values::word::<Fanout>)]
-    pub(super) fanout: Fanout,
-    /// Size of the message
-    #[arg(long, value_name = "BYTES", value_parser = values::size, default_value_t = PAYLOAD_BYTES, allow_negative_numbers = true)]
-    pub(super) payload_bytes: usize,
-    /// Share of one-way messages to lose, 0 to less than 1, such as 0.1 or 10%
-    #[arg(long, value_name = "SHARE", value_parser = values::share, default_value_t = 0.0, allow_negative_numbers = true)]
-    pub(super) loss: f64,
     /// Latency of a message in ms: constant:MS, uniform:MS..MS, lognormal:MEDIAN,SIGMA; with --incident, uniform:1..5 by default
     #[arg(long, default_value = "constant:1", value_parser = values::word::<Latency>)]
     #[arg(default_value_if("incident", ArgPredicate::IsPresent, "uniform:1..5"))]
     pub(super) latency: Latency,
-    /// Number of zones, to which the nodes are dealt in turn; --latency is then that within a zone
-    #[arg(long, value_name = "COUNT", allow_negative_numbers = true, conflicts_with_all = ["membership", "incident", "swarm", "scenario"])]
-    pub(super) zones: Option<usize>,
-    /// Latency of a message from one zone to another
-    #[arg(long, value_name = "LATENCY", default_value_t = ZONE_LATENCY, value_parser = values::word::<Latency>, requires = "zones")]
-    pub(super) zone_latency: Latency,
-    /// Which nodes know each other: clique, ring, line, star, torus, hypercube, regular:K
-    #[arg(long, default_value = "clique", value_parser = values::word::<Overlay>)]
-    pub(super) overlay: Overlay,
-    /// Number of runs; run r has the seed SEED + r
-    #[arg(long, default_value_t = 100, allow_negative_numbers = true)]
-    pub(super) runs: u64,
+    /// Share of one-way messages to lose, 0 to less than 1, such as 0.1 or 10%
+    #[arg(long, value_name = "SHARE", value_parser = values::share, default_value_t = 0.0, allow_negative_numbers = true)]
+    pub(super) loss: f64,
     /// First seed
     #[arg(long, default_value_t = 1, allow_negative_numbers = true)]
     pub(super) seed: u64,
-    /// Protocols to compare on the same seeds: a comma-separated list of chinwag, epidemic, no-zones, push, push-rounds, push-pull,
-    /// mongering, plumtree, flood
-    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = protocol, conflicts_with_all = COMPARISON_CONFLICTS)]
-    pub(super) protocol: Vec<Protocol>,
-    /// Vary fanout, loss, silent (the share of nodes that have vanished), nodes or payload-bytes: NAME=FIRST..LAST, with :STEP, or NAME=A,B,C
-    #[arg(long, value_name = "NAME=VALUES", value_parser = sweep::parse, conflicts_with_all = COMPARISON_CONFLICTS)]
-    pub(super) sweep: Option<Sweep>,
-    /// Write a row for every run, with - to standard output instead of the table
-    #[arg(long, value_name = "FILE", value_parser = values::path(), conflicts_with_all = COMPARISON_CONFLICTS)]
-    pub(super) csv: Option<PathBuf>,
     /// Print figures as JSON
     #[arg(long)]
     pub(super) json: bool,
@@ -97,19 +82,57 @@ pub(crate) struct SimulateArgs {
     /// Write the first run as a page for browsers, with every message and its content
     #[arg(long, value_name = "FILE", conflicts_with_all = ["membership", "trace"], value_parser = values::path())]
     pub(super) html: Option<PathBuf>,
+    /// Number of peers that a rumor is first sent to: a number, or log, log+N, sqrt or all of the nodes that the sender knows
+    #[arg(long, help_heading = RUMOR, default_value = "log", value_parser = values::word::<Fanout>)]
+    pub(super) fanout: Fanout,
+    /// Size of the message
+    #[arg(long, help_heading = RUMOR, value_name = "BYTES", value_parser = values::size, default_value_t = PAYLOAD_BYTES, allow_negative_numbers = true)]
+    pub(super) payload_bytes: usize,
+    /// What each node can send in a second, to all peers together, such as 10Mbit or 2MB [default: no limit]
+    #[arg(long, help_heading = RUMOR, value_name = "RATE", value_parser = units::bandwidth, conflicts_with_all = OTHER_MODES)]
+    pub(super) bandwidth: Option<u64>,
+    /// Let the origin die this long after it has begun to send, such as 100ms; a number alone is in milliseconds [default: never]
+    #[arg(long, help_heading = RUMOR, value_name = "DURATION", value_parser = units::lifetime, allow_hyphen_values = true, conflicts_with_all = OTHER_MODES)]
+    pub(super) origin_dies: Option<units::Lifetime>,
+    /// Which nodes know each other: clique, ring, line, star, torus, hypercube, regular:K
+    #[arg(long, help_heading = RUMOR, default_value = "clique", value_parser = values::word::<Overlay>)]
+    pub(super) overlay: Overlay,
+    /// Number of zones, to which the nodes are dealt in turn; --latency is then that within a zone
+    #[arg(long, help_heading = RUMOR, value_name = "COUNT", allow_negative_numbers = true, conflicts_with_all = OTHER_MODES)]
+    pub(super) zones: Option<usize>,
+    /// Latency of a message from one zone to another
+    #[arg(long, help_heading = RUMOR, value_name = "LATENCY", default_value_t = ZONE_LATENCY, value_parser = values::word::<Latency>, requires = "zones")]
+    pub(super) zone_latency: Latency,
+    /// Number of runs; run r has the seed SEED + r
+    #[arg(long, help_heading = RUMOR, default_value_t = 100, allow_negative_numbers = true)]
+    pub(super) runs: u64,
+    /// Protocols to compare on the same seeds: a comma-separated list of chinwag, epidemic, no-zones, push, push-rounds, push-pull,
+    /// mongering, plumtree, flood, direct
+    #[arg(long, help_heading = RUMOR, value_name = "NAMES", value_delimiter = ',', value_parser = protocol, conflicts_with_all = COMPARISON_CONFLICTS)]
+    pub(super) protocol: Vec<Protocol>,
+    /// Vary fanout, loss, silent (the share of nodes that have vanished), nodes, payload-bytes, bandwidth or origin-dies:
+    /// NAME=FIRST..LAST, with :STEP, or NAME=A,B,C; give it twice to try each pair of values
+    #[arg(long, help_heading = RUMOR, value_name = "NAME=VALUES", value_parser = sweep::parse, conflicts_with_all = COMPARISON_CONFLICTS)]
+    pub(super) sweep: Vec<Sweep>,
+    /// Figures to plot over a sweep, as a comma-separated list [default: all]
+    #[arg(long, help_heading = RUMOR, value_name = "NAMES", value_delimiter = ',', ignore_case = true, conflicts_with_all = OTHER_MODES)]
+    pub(super) figures: Vec<Figure>,
+    /// Write a row for every run, with - to standard output instead of the table
+    #[arg(long, help_heading = RUMOR, value_name = "FILE", value_parser = values::path(), conflicts_with_all = COMPARISON_CONFLICTS)]
+    pub(super) csv: Option<PathBuf>,
     #[command(flatten)]
     pub(super) membership: MembershipArgs,
     /// Measure how realistic nodes recover, instead of spreading a rumor: start (all at once), half or stretch (half vanish,
     /// at random or as neighbours), partition (a third is cut off), loss (1% lose most messages) or churn (1% restart)
-    #[arg(long, value_name = "KIND", value_parser = values::word::<Incident>, conflicts_with_all = COMPARISON_CONFLICTS)]
+    #[arg(long, help_heading = INCIDENT, value_name = "KIND", value_parser = values::word::<Incident>, conflicts_with_all = COMPARISON_CONFLICTS)]
     #[arg(conflicts_with_all = ["fanout", "payload_bytes", "loss", "overlay", "runs", "protocol", "sweep", "csv", "swarm", "scenario"])]
     #[arg(conflicts_with_all = ["kinds", "kills", "death", "periods", "seconds", "protocol_period", "pause", "pause_every", "paused"])]
     pub(super) incident: Option<Incident>,
     /// Begin the incident with nodes that know each other, which saves the time of their start
-    #[arg(long, requires = "incident")]
+    #[arg(long, help_heading = INCIDENT, requires = "incident")]
     pub(super) formed: bool,
     /// Draw this many networks with failures from seeds, and check each after it has healed, instead of spreading a rumor
-    #[arg(long, value_name = "SEEDS", allow_negative_numbers = true, conflicts_with_all = RUMOR_ARGUMENTS)]
+    #[arg(long, help_heading = CHECKS, value_name = "SEEDS", allow_negative_numbers = true, conflicts_with_all = RUMOR_ARGUMENTS)]
     #[arg(conflicts_with = "scenario")]
     pub(crate) swarm: Option<u64>,
     /// Kinds of failures that a swarm draws besides losses, partitions and crashes: usual, all, none, or a
@@ -117,10 +140,10 @@ pub(crate) struct SimulateArgs {
     /// takeovers, merges, lies, disks, secrets, applications, seeds, sharing, slow, zones, lists, limits, retention, edits, churn, and for
     /// an operator's day rolls, drains, outages, leaves, jumps, cuts, splits, lags, losses, borders, storms, to which streams, backlogs,
     /// absences, arrivals, departures, sessions, bounds and deaths can be added
-    #[arg(long, value_name = "KINDS", requires = "swarm", value_parser = kinds, default_value = "usual")]
+    #[arg(long, help_heading = CHECKS, value_name = "KINDS", requires = "swarm", value_parser = kinds, default_value = "usual")]
     pub(super) kinds: Kinds,
     /// Run the scenario in this JSON file, instead of spreading a rumor
-    #[arg(long, value_name = "FILE", conflicts_with_all = RUMOR_ARGUMENTS, conflicts_with = "seed", value_parser = values::path())]
+    #[arg(long, help_heading = CHECKS, value_name = "FILE", conflicts_with_all = RUMOR_ARGUMENTS, conflicts_with = "seed", value_parser = values::path())]
     pub(super) scenario: Option<PathBuf>,
 }
 
@@ -141,6 +164,9 @@ impl SimulateArgs {
         if self.zone_latency != ZONE_LATENCY && self.zones.is_none() {
             return needs("--zone-latency", "--zones");
         }
+        if !self.figures.is_empty() && (self.sweep.is_empty() || self.plot.is_none()) {
+            return needs("--figures", "--sweep and --plot");
+        }
         Ok(())
     }
 
@@ -152,6 +178,8 @@ impl SimulateArgs {
             Setting::Silent => false,
             Setting::Nodes => self.nodes != NODES,
             Setting::PayloadBytes => self.payload_bytes != PAYLOAD_BYTES,
+            Setting::Bandwidth => self.bandwidth.is_some(),
+            Setting::OriginDies => self.origin_dies.is_some(),
         }
     }
 
@@ -196,7 +224,8 @@ impl SimulateArgs {
 
 fn protocol(text: &str) -> Result<Protocol, String> {
     clap::ValueEnum::from_str(&text.trim().replace('_', "-"), true).map_err(|_| {
-        "expected chinwag, epidemic, no-zones, push, push-rounds, push-pull, mongering, plumtree or flood".to_owned()
+        "expected chinwag, epidemic, no-zones, push, push-rounds, push-pull, mongering, plumtree, flood or direct"
+            .to_owned()
     })
 }
 
@@ -222,6 +251,7 @@ const KILLS: u32 = 10;
 
 /// The arguments of the experiment with membership.
 #[derive(Debug, Args)]
+#[command(next_help_heading = MEMBERSHIP)]
 pub(super) struct MembershipArgs {
     /// Measure how soon dead nodes are removed, and how many live ones are removed by mistake, instead of spreading a rumor
     #[arg(long, conflicts_with_all = ["fanout", "payload_bytes", "overlay", "runs", "swarm", "scenario"])]

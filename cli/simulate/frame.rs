@@ -4,16 +4,12 @@
 
 use std::ops::Range;
 
-use plotters::{
-    coord::{
-        Shift,
-        ranged1d::{AsRangedCoord, ValueFormatter},
-    },
-    element::DashedPathElement,
-    prelude::*,
-};
+use plotters::{coord::Shift, element::DashedPathElement, prelude::*};
 
-use super::picture::{DrawingError, Picture};
+use super::{
+    picture::{DrawingError, Picture},
+    scale::Scale,
+};
 
 /// The height of the key below the plot.
 const KEY_HEIGHT: u32 = 44;
@@ -59,17 +55,7 @@ impl Picture for Plot {
     }
 
     fn draw<B: DrawingBackend>(self, root: &DrawingArea<B, Shift>) -> Result<(), DrawingError<B>> {
-        let time = self.span.clone();
-        if self.logarithmic { self.draw_over(root, time.log_scale()) } else { self.draw_over(root, time) }
-    }
-}
-
-impl Plot {
-    fn draw_over<B: DrawingBackend, X>(self, root: &DrawingArea<B, Shift>, time: X) -> Result<(), DrawingError<B>>
-    where
-        X: AsRangedCoord<Value = f64>,
-        X::CoordDescType: ValueFormatter<f64>,
-    {
+        let time = Scale::new([self.span.start, self.span.end].into_iter(), self.logarithmic);
         let (above, below) = root
             .margin(8, 0, 0, 0)
             .titled(&self.title, ("sans-serif", 20))?

@@ -5,8 +5,10 @@
 
 mod args;
 mod bands;
+mod cases;
 mod compare;
 mod drill;
+mod figures;
 mod frame;
 mod membership;
 mod output;
@@ -18,6 +20,7 @@ mod scale;
 mod scenarios;
 mod sweep;
 mod table;
+mod units;
 
 use std::{
     io::{self, Write as _},

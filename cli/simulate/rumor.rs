@@ -31,8 +31,10 @@ pub(super) fn measure(args: &SimulateArgs) -> Result<ExitCode, SimulateError> {
     spread.loss = args.loss;
     spread.latency = args.latency;
     spread.zones = args.zones.map(|count| Zones::new(count, args.zone_latency));
+    spread.bandwidth = args.bandwidth;
+    spread.origin_dies = args.origin_dies.and_then(|lifetime| lifetime.0);
     spread.seed = args.seed;
-    if !args.protocol.is_empty() || args.sweep.is_some() || args.csv.is_some() {
+    if !args.protocol.is_empty() || !args.sweep.is_empty() || args.csv.is_some() {
         return compare::measure(args, &spread);
     }
     spread.check()?;

@@ -1,15 +1,16 @@
 //! The values of `--protocol` and `--sweep`.
 
-use std::fmt;
+use std::{fmt, time::Duration};
 
 use chinwag::protocol::fanout::Fanout;
 use chinwag_simulation::{
     SimulationError, Tracing,
-    protocols::{Flood, Mongering, Plumtree, Push, PushInRounds, PushPull},
+    protocols::{Direct, Flood, Mongering, Plumtree, Push, PushInRounds, PushPull},
     spread::{Run, Spread},
 };
 use clap::ValueEnum;
 
+use super::units;
 use crate::options::values;
 
 /// The most values of a sweep.
@@ -27,6 +28,7 @@ pub(super) enum Protocol {
     Mongering,
     Plumtree,
     Flood,
+    Direct,
 }
 
 impl fmt::Display for Protocol {
@@ -57,6 +59,7 @@ impl Protocol {
             Protocol::Mongering => spread.run_protocol(&Mongering::default(), run),
             Protocol::Plumtree => spread.run_protocol(&Plumtree::default(), run),
             Protocol::Flood => spread.run_protocol(&Flood, run),
+            Protocol::Direct => spread.run_protocol(&Direct::default(), run),
         }
     }
 }
@@ -69,10 +72,22 @@ pub(super) enum Setting {
     Silent,
     Nodes,
     PayloadBytes,
+    /// In bytes a second.
+    Bandwidth,
+    /// In milliseconds, or infinite for an origin that never dies.
+    OriginDies,
 }
 
 impl Setting {
-    const ALL: [Setting; 5] = [Setting::Fanout, Setting::Loss, Setting::Silent, Setting::Nodes, Setting::PayloadBytes];
+    const ALL: [Setting; 7] = [
+        Setting::Fanout,
+        Setting::Loss,
+        Setting::Silent,
+        Setting::Nodes,
+        Setting::PayloadBytes,
+        Setting::Bandwidth,
+        Setting::OriginDies,
+    ];
 
     pub(super) fn name(self) -> &'static str {
         match self {
@@ -81,6 +96,35 @@ impl Setting {
             Setting::Silent => "silent",
             Setting::Nodes => "nodes",
             Setting::PayloadBytes => "payload-bytes",
+            Setting::Bandwidth => "bandwidth",
+            Setting::OriginDies => "origin-dies",
+        }
+    }
+
+    /// Returns a value with its unit.
+    pub(super) fn show(self, value: f64) -> String {
+        match self {
+            Setting::Fanout | Setting::Nodes => units::plain(value),
+            Setting::Loss | Setting::Silent => units::percent(value),
+            Setting::PayloadBytes => units::bytes(value),
+            Setting::Bandwidth => units::bits_per_second(value),
+            Setting::OriginDies if value.is_infinite() => "never".to_owned(),
+            Setting::OriginDies => format!("{} ms", units::plain(value)),
+        }
+    }
+
+    /// Returns the setting with a value, for the title or the key of a plot.
+    pub(super) fn describe(self, value: f64) -> String {
+        let shown = self.show(value);
+        match self {
+            Setting::Fanout => format!("fan-out {shown}"),
+            Setting::Loss => format!("loss {shown}"),
+            Setting::Silent => format!("{shown} silent"),
+            Setting::Nodes => format!("{shown} nodes"),
+            Setting::PayloadBytes => format!("payload {shown}"),
+            Setting::Bandwidth => format!("{shown} for each node"),
+            Setting::OriginDies if value.is_infinite() => "origin lives".to_owned(),
+            Setting::OriginDies => format!("origin dies after {shown}"),
         }
     }
 
@@ -88,7 +132,11 @@ impl Setting {
         match self {
             Setting::Loss | Setting::Silent => values::share(text),
             Setting::PayloadBytes => values::size(text).map(|bytes| bytes as f64),
-            _ => text.trim().parse::<u32>().map(f64::from).map_err(|_| format!("{text:?} is no whole number")),
+            Setting::Bandwidth => units::bandwidth(text).map(|bytes| bytes as f64),
+            Setting::OriginDies => Ok(units::lifetime(text)?.0.map_or(f64::INFINITY, |time| time.as_millis() as f64)),
+            Setting::Fanout | Setting::Nodes => {
+                text.trim().parse::<u32>().map(f64::from).map_err(|_| format!("{text:?} is no whole number"))
+            }
         }
     }
 
@@ -97,7 +145,7 @@ impl Setting {
         match self {
             Setting::Fanout => value + 1.0,
             Setting::Loss | Setting::Silent => value + 0.05,
-            Setting::Nodes | Setting::PayloadBytes => (value * 2.0).max(1.0),
+            Setting::Nodes | Setting::PayloadBytes | Setting::Bandwidth | Setting::OriginDies => (value * 2.0).max(1.0),
         }
     }
 
@@ -111,6 +159,8 @@ impl Setting {
             Setting::Silent => spread.silent = value,
             Setting::Nodes => spread.nodes = value as usize,
             Setting::PayloadBytes => spread.payload_bytes = value as usize,
+            Setting::Bandwidth => spread.bandwidth = Some(value as u64),
+            Setting::OriginDies => spread.origin_dies = value.is_finite().then(|| Duration::from_millis(value as u64)),
         }
         Ok(())
     }
@@ -122,8 +172,7 @@ pub(super) struct Sweep(pub(super) Setting, pub(super) Vec<f64>);
 
 /// Parses `NAME=FIRST..LAST`, `NAME=FIRST..LAST:STEP` and `NAME=A,B,C`. A range includes its last value.
 pub(super) fn parse(text: &str) -> Result<Sweep, String> {
-    let expected =
-        "expected fanout, loss, silent, nodes or payload-bytes, and values, as in fanout=1..10 or loss=0,10%,30%";
+    let expected = "expected fanout, loss, silent, nodes, payload-bytes, bandwidth or origin-dies, and values, as in fanout=1..10 or loss=0,10%,30%";
     let (name, list) = text.split_once('=').ok_or(expected)?;
     let name = name.trim().to_lowercase().replace('_', "-").replace("fan-out", "fanout");
     let setting = Setting::ALL.into_iter().find(|setting| setting.name() == name).ok_or(expected)?;
@@ -145,6 +194,9 @@ pub(super) fn parse(text: &str) -> Result<Sweep, String> {
         let step = step.map(|step| setting.read(step)).transpose()?;
         if value > last {
             return Err(format!("{item:?} ends before it begins"));
+        }
+        if value < last && last.is_infinite() {
+            return Err("a range ends at a time; add never after a comma, as in 10ms..80ms,never".to_owned());
         }
         while value < last {
             all.push(value);
@@ -177,6 +229,8 @@ mod tests {
             ("loss=0..30%:10%", &[0.0, 0.1, 0.2, 0.3]),
             ("nodes=10..100", &[10.0, 20.0, 40.0, 80.0, 100.0]),
             ("payload_bytes=1KiB,100", &[100.0, 1_024.0]),
+            ("bandwidth=8Mbit..4MB", &[1e6, 2e6, 4e6]),
+            ("origin-dies=never,0..1s:500ms", &[0.0, 500.0, 1_000.0, f64::INFINITY]),
         ] {
             assert_eq!(parse(text).unwrap().1, values, "{text}");
         }
@@ -186,6 +240,7 @@ mod tests {
             ("fanout=1..2:0", "at most"),
             ("fanout=log", "whole"),
             ("fanout=1:5", "as in 1..5"),
+            ("origin-dies=1..never", "after a comma"),
         ] {
             assert!(parse(text).unwrap_err().contains(cause), "{text}");
         }

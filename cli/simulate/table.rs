@@ -3,6 +3,7 @@
 use chinwag_simulation::{checks::Violation, run::Outcome, spread::Report, swarm};
 use comfy_table::{CellAlignment, ContentArrangement, Table, presets::UTF8_BORDERS_ONLY};
 
+use super::units;
 use crate::output::listing::width;
 
 pub(super) fn two_columns(rows: Vec<(String, String)>, width: Option<u16>) -> String {
@@ -29,26 +30,41 @@ pub(super) fn report(report: &Report) -> String {
         ("overlay, fan-out".to_owned(), format!("{}, {}", report.overlay, report.fanout)),
         ("latency, loss".to_owned(), format!("{}, {}%", report.latency, (report.loss * 10_000.0).round() / 100.0)),
         ("payload".to_owned(), format!("{} bytes", report.payload_bytes)),
+    ];
+    if let Some(bandwidth) = report.bandwidth {
+        rows.push(("bandwidth of each node".to_owned(), units::bits_per_second(bandwidth as f64)));
+    }
+    if let Some(time) = report.origin_dies_ms {
+        rows.push(("the origin dies after".to_owned(), format!("{} ms", units::plain(time))));
+    }
+    rows.extend([
         ("nodes reached".to_owned(), format!("{:.4}%", report.coverage * 100.0)),
         ("incomplete runs".to_owned(), report.incomplete_runs.to_string()),
         ("payloads per node".to_owned(), format!("{:.3}", report.payloads_per_node)),
         ("requests per node".to_owned(), format!("{:.2}", report.requests_per_node)),
+        ("requests of the busiest node".to_owned(), format!("{:.1}", report.busiest_requests)),
+        ("payload bytes of the busiest node".to_owned(), format!("{:.0}", report.busiest_bytes)),
         ("relative message redundancy".to_owned(), optional(report.rmr)),
         ("last delivery hop".to_owned(), format!("{:.1}", report.ldh)),
-    ];
+    ]);
     if let Some(zones) = report.zones {
         rows.push(("zones, latency between them".to_owned(), zones.to_string()));
         rows.push(("payloads that cross between zones".to_owned(), optional(report.crossings)));
+    }
+    if let Some(times) = &report.convergence_ms {
+        let shown = [times.p50, times.p90, times.p99, times.max].map(|time| format!("{time:.0}")).join(", ");
+        rows.push(("ms to all: p50, p90, p99, most".to_owned(), shown));
     }
     if let Some(times) = &report.convergence_latencies {
         let shown = [times.p50, times.p90, times.p99, times.max].map(|time| format!("{:.1}", time)).join(", ");
         rows.push(("latencies to all: p50, p90, p99, most".to_owned(), shown));
     }
+    rows.push(("ms to the average node".to_owned(), format!("{:.1}", report.mean_delay_ms)));
     rows.push(("latencies to the average node".to_owned(), format!("{:.1}", report.mean_delay_latencies)));
     rows.push(("ticks to all, mean".to_owned(), optional(report.convergence_ticks)));
-    rows.push(("wall time".to_owned(), format!("{:.2} s", report.wall_seconds)));
+    rows.push(("time to simulate all runs".to_owned(), format!("{:.2} s", report.wall_seconds)));
     if let Some(spreading) = report.spreading_seconds {
-        rows.push(("real time of a rumor".to_owned(), format!("{spreading:.2} s")));
+        rows.push(("time to simulate one rumor".to_owned(), format!("{spreading:.2} s")));
     }
     two_columns(rows, width())
 }

@@ -72,7 +72,8 @@ fn a_trace_and_a_plot_are_written_to_files() {
     assert!(trace.len() > 1_000);
     assert_eq!(trace, std::fs::read(again).unwrap());
     let picture = std::fs::read_to_string(picture).unwrap();
-    assert!(picture.starts_with("<svg") && picture.contains("limit") && picture.contains("theory"));
+    assert!(picture.starts_with("<svg") && picture.contains("limit") && picture.contains("theory of push"));
+    assert!(picture.contains("busiest node") && picture.contains("in ms"));
 }
 
 #[test]
@@ -218,6 +219,17 @@ fn invalid_arguments_print_one_line() {
         (&["--html", "x.pdf"], "--html cannot write .pdf"),
         (&["--loss", "10"], "did you mean 10%?"),
         (&["--trace", "same.out", "--plot", "same.out"], "a file each"),
+        (&["--bandwidth", "10"], "needs a unit"),
+        (&["--bandwidth", "0Mbit"], "at least 1000 bytes"),
+        (&["--bandwidth", "8kbit", "--payload-bytes", "8MB"], "more than a day"),
+        (&["--bandwidth", "1Gbit", "--payload-bytes", "8MiB"], "1 to 8000000 bytes"),
+        (&["--bandwidth", "1Mbit", "--membership"], "--bandwidth"),
+        (&["--origin-dies", "-1ms"], "not negative"),
+        (&["--origin-dies", "0.5"], "whole milliseconds"),
+        (&["--origin-dies", "1s", "--swarm", "1"], "--origin-dies"),
+        (&["--figures", "time"], "--figures needs --sweep and --plot"),
+        (&["--sweep", "loss=0", "--sweep", "loss=0.1"], "loss is swept twice"),
+        (&["--sweep", "loss=0", "--sweep", "nodes=2", "--sweep", "fanout=1"], "at most 2"),
         (&["--scenario", "/nowhere/at/all"], "/nowhere/at/all"),
     ] {
         let (code, out, error) = simulate(arguments);
@@ -374,7 +386,7 @@ fn runs_that_reach_nobody_have_no_mean_delay() {
     let cases: Value = serde_json::from_str(&json).unwrap();
     assert!(cases[0]["mean_delay_latencies"].as_f64().unwrap() >= 1.0, "{cases}");
     let (_, rows, _) = simulate(&[&arguments[..], &["--csv", "-"]].concat());
-    assert!(rows.lines().any(|row| row.ends_with(",,0")), "{rows}");
+    assert!(rows.lines().any(|row| row.contains(",,0,")), "{rows}");
 }
 
 #[test]
@@ -389,11 +401,11 @@ fn a_sweep_prints_each_case_writes_each_run_and_plots_each_protocol() {
     );
     assert_eq!(incomplete, [("chinwag", false), ("push", true), ("push-pull", false), ("flood", false)]);
     let rows = std::fs::read_to_string(&csv).unwrap();
-    assert_eq!(rows.lines().map(|row| row.split(',').count()).collect::<Vec<_>>(), [16; 1 + 2 * 4 * 3]);
+    assert_eq!(rows.lines().map(|row| row.split(',').count()).collect::<Vec<_>>(), [20; 1 + 2 * 4 * 3]);
     assert!(cases.iter().all(|case| case["wall_seconds"].as_f64() > Some(0.0)), "{out}");
     assert_eq!(simulate(&[&compare[..], &["--sweep", "fanout=1..2", "--csv", "-"]].concat()).1, rows);
     let polygons = || std::fs::read_to_string(&plot).unwrap().matches("<polygon").count();
-    assert_eq!(polygons(), 4 * 4);
+    assert_eq!(polygons(), 6 * 4);
 
     let (_, table, _) = simulate(&compare);
     assert!(table.contains("push-pull") && table.contains("3 of 3") && polygons() == 4, "{table}");
@@ -425,15 +437,62 @@ fn a_comparison_states_its_settings_and_counts_redundancy_among_the_nodes_reache
 
     simulate(&[&few[..], &["--protocol", "push", "--zones", "2", "--csv", &csv]].concat());
     let rows = std::fs::read_to_string(&csv).unwrap();
-    assert!(rows.contains(",zones,zone_latency\n") && rows.ends_with(",2,\"constant:40\"\n"), "{rows}");
+    assert!(rows.contains(",zones,zone_latency,") && rows.contains(",2,\"constant:40\","), "{rows}");
 
-    let all = "chinwag,epidemic,no-zones,push,push-rounds,push-pull,mongering,plumtree,flood";
+    let all = "chinwag,epidemic,no-zones,push,push-rounds,push-pull,mongering,plumtree,flood,direct";
     simulate(&[&few[..], &["--protocol", all, "--plot", &plot]].concat());
     let picture = std::fs::read_to_string(&plot).unwrap();
     for label in all.split(',').chain(["theory of push"]) {
-        let (before, _) = picture.split_once(&format!(">\n{label}\n</text>")).expect(label);
+        let end = if label.starts_with("theory") { "\n</text>" } else { " (busiest node: " };
+        let (before, _) = picture.split_once(&format!(">\n{label}{end}")).expect(label);
         let (_, position) = before.rsplit_once("<text x=\"").unwrap();
         let left: u32 = position.split('"').next().unwrap().parse().unwrap();
         assert!(left < 800, "{label} begins at {left} of 900 pixels");
     }
+}
+
+#[test]
+fn the_time_of_a_rumor_is_virtual_milliseconds_and_the_busiest_node_shows_the_cost_of_telling_everybody() {
+    let arguments =
+        ["--nodes", "12", "--runs", "2", "--latency", "constant:100", "--payload-bytes", "10", "--fanout", "all"];
+    let figures: Value = serde_json::from_str(&simulate(&[&arguments[..], &["--json"]].concat()).1).unwrap();
+    for (key, value) in [("busiest_requests", 11.0), ("busiest_bytes", 110.0), ("mean_delay_ms", 100.0)] {
+        assert_eq!(figures[key], value, "{key}");
+    }
+    assert_eq!(figures["convergence_ms"]["p50"], 100.0);
+    let (_, table, _) = simulate(&arguments);
+    let row = |name: &str| table.lines().find(|line| line.contains(name)).unwrap_or_else(|| panic!("{table}"));
+    assert!(row("ms to all").contains("100, 100") && row("requests of the busiest node").contains("11.0"), "{table}");
+    // what this machine has taken is not called the time of a rumor
+    assert!(table.lines().filter(|line| line.contains(" s ")).all(|line| line.contains("to simulate")), "{table}");
+}
+
+#[test]
+fn two_sweeps_try_each_pair_of_values_and_one_plot_shows_where_gossip_beats_telling_everybody() {
+    let [csv, plot] = ["why.csv", "why.svg"].map(|name| file(name).to_string_lossy().into_owned());
+    let command = "--protocol chinwag,direct --nodes 20 --runs 1 --latency constant:10 --bandwidth 10Mbit --json \
+                   --sweep payload-bytes=100,20kB --sweep origin-dies=100ms,never --figures time,reached";
+    let arguments = [&Vec::from_iter(command.split_whitespace())[..], &["--csv", &csv, "--plot", &plot]].concat();
+    let (code, out, error) = simulate(&arguments);
+    assert_eq!(code, Some(0), "{error}");
+    let cases: Vec<Value> = serde_json::from_str(&out).unwrap();
+    let case = |protocol: &str, bytes: u64, dies: bool| {
+        let is_meant = |case: &&Value| case["protocol"] == protocol && case["payload_bytes"] == bytes;
+        cases.iter().filter(is_meant).find(|case| case["origin_dies_ms"].is_number() == dies).unwrap()
+    };
+    let time = |protocol, bytes| case(protocol, bytes, false)["convergence_ms"]["p50"].as_f64().unwrap();
+    assert!(time("direct", 100) < time("chinwag", 100) && time("chinwag", 20_000) < time("direct", 20_000), "{out}");
+    // six copies of 16 ms have left, and the origin counts, too
+    assert_eq!([&case("chinwag", 20_000, true)["coverage"], &case("direct", 20_000, true)["coverage"]], [1.0, 0.35]);
+
+    let rows = std::fs::read_to_string(&csv).unwrap();
+    assert_eq!(rows.lines().count(), 1 + 8);
+    assert!(rows.contains(",busiest_requests,busiest_bytes,bandwidth,origin_dies_ms\n"), "{rows}");
+    assert!(rows.contains(",19,1900,1250000,100\n") && rows.ends_with(",19,380000,1250000,\n"), "{rows}");
+    let picture = std::fs::read_to_string(&plot).unwrap();
+    for text in ["direct, origin dies after 100 ms", "chinwag, origin lives", "time until all have it", "nodes reached"]
+    {
+        assert!(picture.contains(text), "{text}");
+    }
+    assert!(!picture.contains("payloads for each node"));
 }
