@@ -90,7 +90,7 @@ pub(crate) struct NodeArgs {
     #[arg(long, value_name = "on|off", value_parser = values::switch)]
     pub(crate) membership: Option<bool>,
     /// Time between two probes, such as 500ms; a number alone is in milliseconds; all times of failure detection scale with it
-    /// [default: 1000]
+    /// [default: 1000ms]
     #[arg(long, value_name = "TIME", value_parser = probe_interval)]
     pub(crate) probe_interval: Option<Duration>,
     #[command(flatten)]

@@ -489,7 +489,7 @@ mod tests {
         assert_eq!(setting(&given, "ip"), owned("10.0.0.2", "CHINWAG_IP"));
         assert_eq!(setting(&given, "cluster"), owned("town", "CHINWAG_CLUSTER"));
         assert_eq!(setting(&given, "join"), owned("a:1, b:2", &file));
-        assert_eq!(setting(&given, "probe-interval"), owned("1000", "default"));
+        assert_eq!(setting(&given, "probe-interval"), owned("1000ms", "default"));
         let mut added: Vec<_> =
             given.arguments[1..given.arguments.len() - 4].iter().map(|a| a.to_str().unwrap()).collect();
         added.sort_unstable();

@@ -45,7 +45,7 @@ pub(crate) struct CallArgs {
     #[arg(allow_negative_numbers = true)]
     args: Vec<String>,
     /// Call only members with this tag; may be repeated
-    #[arg(long = "with", value_name = "TAG=VALUE", value_parser = values::tags)]
+    #[arg(long = "with", visible_alias = "tag", value_name = "TAG=VALUE", value_parser = values::tags)]
     with: Vec<values::List<(String, Value)>>,
     /// Print one value for all members: sum, min, max, or count for how many gave each answer
     #[arg(long, value_name = "HOW", value_parser = values::word::<Reduce>)]

@@ -47,7 +47,7 @@ struct KindArgs {
 #[derive(Debug, Subcommand)]
 enum EntitiesVerb {
     /// List the kinds, with their messages and their hosts
-    #[command(after_help = "Examples:\n  chinwag entities ls --json")]
+    #[command(visible_alias = "list", after_help = "Examples:\n  chinwag entities ls --json")]
     Ls {
         #[command(flatten)]
         connect: ConnectArgs,

@@ -47,7 +47,7 @@ enum GossipVerb {
         #[arg(allow_negative_numbers = true)]
         args: Vec<String>,
         /// Let only members with this tag perform it, if the service is an offered actor; may be repeated
-        #[arg(long, value_name = "TAG=VALUE", value_parser = values::tags)]
+        #[arg(long, visible_alias = "tag", value_name = "TAG=VALUE", value_parser = values::tags)]
         with: Vec<values::List<(String, Value)>>,
         /// Let nodes that enter the group later perform it, too
         #[arg(long)]
@@ -70,7 +70,7 @@ enum GossipVerb {
         connect: ConnectArgs,
     },
     /// List the functions that the node calls at intervals
-    #[command(after_help = "Examples:\n  chinwag gossip ls town")]
+    #[command(visible_alias = "list", after_help = "Examples:\n  chinwag gossip ls town")]
     Ls {
         /// Group
         gid: Gid,
@@ -78,7 +78,7 @@ enum GossipVerb {
         connect: ConnectArgs,
     },
     /// Stop calling a function
-    #[command(after_help = "Examples:\n  chinwag gossip del town 5f0c0f9e-6d0b-4b5e-a3a4-6b0b8a7a0c11")]
+    #[command(aliases = ["rem", "remove", "rm", "delete"], after_help = "Examples:\n  chinwag gossip del town 5f0c0f9e-6d0b-4b5e-a3a4-6b0b8a7a0c11")]
     Del {
         /// Group
         gid: Gid,

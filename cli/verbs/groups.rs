@@ -44,7 +44,7 @@ pub(crate) struct GroupsArgs {
 #[derive(Debug, Subcommand)]
 enum GroupsVerb {
     /// List the groups that the node knows
-    #[command(after_help = "Examples:\n  chinwag groups ls --json")]
+    #[command(visible_alias = "list", after_help = "Examples:\n  chinwag groups ls --json")]
     Ls {
         #[command(flatten)]
         connect: ConnectArgs,

@@ -74,6 +74,7 @@ enum KeysCommand {
         cluster: ConnectArgs,
     },
     /// Make every member refuse a key that none of them uses
+    #[command(aliases = ["rem", "rm", "del", "delete"])]
     Remove {
         /// Id of the key, or the file with its secret
         key: String,
@@ -84,6 +85,7 @@ enum KeysCommand {
         cluster: ConnectArgs,
     },
     /// Show the ids of the keys, and how many members accept and use each
+    #[command(visible_alias = "ls")]
     List {
         #[command(flatten)]
         cluster: ConnectArgs,

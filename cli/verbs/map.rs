@@ -61,7 +61,7 @@ enum MapVerb {
         key: String,
     },
     /// Remove a key on all members
-    #[command(aliases = ["remove", "del"], after_help = "Examples:\n  chinwag map rem shop flags dark-mode")]
+    #[command(aliases = ["remove", "rm", "del", "delete"], after_help = "Examples:\n  chinwag map rem shop flags dark-mode")]
     Rem {
         #[command(flatten)]
         which: Which,
@@ -71,7 +71,7 @@ enum MapVerb {
         write: Write,
     },
     /// Print all entries of a map, or list the maps of a group
-    #[command(after_help = "Examples:\n  chinwag map ls shop\n  chinwag map ls shop flags")]
+    #[command(visible_alias = "list", after_help = "Examples:\n  chinwag map ls shop\n  chinwag map ls shop flags")]
     Ls {
         /// Group
         gid: Gid,

@@ -32,7 +32,7 @@ LIFE is how long the node has been running, RTT how long it took to answer the l
 calls it had under way.")]
 pub(crate) struct MembersArgs {
     /// Show only members with this tag; may be repeated
-    #[arg(long, value_name = "NAME=VALUE", value_parser = values::tags)]
+    #[arg(long, visible_alias = "with", value_name = "NAME=VALUE", value_parser = values::tags)]
     tag: Vec<values::List<(String, Value)>>,
     /// Show only members with this status; may be repeated
     #[arg(long, value_name = "STATUS", value_delimiter = ',', value_parser = STATUSES, ignore_case = true)]

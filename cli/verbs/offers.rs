@@ -33,7 +33,7 @@ pub(crate) struct OffersArgs {
 #[derive(Debug, Subcommand)]
 enum OffersVerb {
     /// List what members offer, the members that offer each, and how many keys each host runs
-    #[command(after_help = "Examples:\n  chinwag offers ls --json")]
+    #[command(visible_alias = "list", after_help = "Examples:\n  chinwag offers ls --json")]
     Ls {
         #[command(flatten)]
         connect: ConnectArgs,
@@ -57,7 +57,7 @@ enum OffersVerb {
     )]
     Put(PutArgs),
     /// Withdraw and remove a service that was offered with `put`
-    #[command(alias = "del", after_help = "Examples:\n  chinwag offers rem math --group town")]
+    #[command(aliases = ["remove", "rm", "del", "delete"], after_help = "Examples:\n  chinwag offers rem math --group town")]
     Rem(RemArgs),
 }
 

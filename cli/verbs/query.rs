@@ -27,7 +27,7 @@ pub(crate) struct QueryArgs {
     #[arg(allow_negative_numbers = true)]
     args: Vec<String>,
     /// Ask only members with this tag; may be repeated
-    #[arg(long, value_name = "NAME=VALUE", value_parser = values::tags)]
+    #[arg(long, visible_alias = "with", value_name = "NAME=VALUE", value_parser = values::tags)]
     tag: Vec<values::List<(String, Value)>>,
     /// Ask only members of this group
     #[arg(long, value_name = "GID", default_value = "all")]

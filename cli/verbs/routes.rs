@@ -31,7 +31,7 @@ pub(crate) struct RoutesArgs {
 #[derive(Debug, Subcommand)]
 enum RoutesVerb {
     /// List the services of the node that are not built in
-    #[command(after_help = "Examples:\n  chinwag routes ls")]
+    #[command(visible_alias = "list", after_help = "Examples:\n  chinwag routes ls")]
     Ls {
         #[command(flatten)]
         connect: ConnectArgs,
@@ -50,7 +50,7 @@ enum RoutesVerb {
   chinwag routes put math 'double=(x) => 2 * x' --group town")]
     Put(PutArgs),
     /// Remove a service
-    #[command(alias = "del", after_help = "Examples:\n  chinwag routes rem math --group town")]
+    #[command(aliases = ["remove", "rm", "del", "delete"], after_help = "Examples:\n  chinwag routes rem math --group town")]
     Rem(RemArgs),
 }
 

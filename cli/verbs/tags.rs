@@ -23,7 +23,7 @@ pub(crate) struct TagsArgs {
     #[arg(long, value_name = "NAME=VALUE", value_parser = values::tags)]
     set: Vec<values::List<(String, Value)>>,
     /// Remove a tag; may be repeated
-    #[arg(long, aliases = ["remove", "delete"], value_name = "NAME", value_parser = values::words::<String>)]
+    #[arg(long, aliases = ["remove", "rm", "del", "delete"], value_name = "NAME", value_parser = values::words::<String>)]
     rem: Vec<values::List<String>>,
     #[command(flatten)]
     connect: ConnectArgs,
