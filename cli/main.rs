@@ -19,6 +19,7 @@ mod console;
 #[cfg(test)]
 #[path = "../tests/support/form.rs"]
 mod form;
+mod help;
 mod manual;
 #[cfg(test)]
 #[path = "../tests/support/needs.rs"]
@@ -75,9 +76,17 @@ const SETTINGS: &str = "Examples:
 Every option of a node can also be in the environment (--probe-interval is CHINWAG_PROBE_INTERVAL) and in the TOML file that --config-file \
 names (probe-interval = 200). `chinwag config` shows the values in effect, and where each comes from.";
 
-/// Node groups and gossip on actors. Runs a node if no command is given.
+/// What the help of the program says below its commands.
+const FIRST_STEPS: &str = "Examples:
+  chinwag up 10
+  chinwag --port 8081 --join 127.0.0.1:8080
+
+Without a command, chinwag runs a node; `chinwag node --help` lists its options.
+`chinwag COMMAND --help` explains a command, and --version prints the version.";
+
+/// chinwag runs nodes that form groups, call each other, gossip, and notice when one of them fails.
 #[derive(Debug, Parser)]
-#[command(name = "chinwag", version = VERSION.as_str(), about, args_conflicts_with_subcommands = true, after_help = SETTINGS)]
+#[command(name = "chinwag", version = VERSION.as_str(), args_conflicts_with_subcommands = true, after_help = FIRST_STEPS)]
 struct Cli {
     #[command(subcommand)]
     command: Option<Command>,
@@ -101,7 +110,7 @@ enum Command {
     /// Run a node, as `chinwag` without a command does
     #[command(after_help = SETTINGS)]
     Node(RunNodeArgs),
-    /// Start N nodes on this machine as one group, count a rumor through them, and run until Ctrl-C
+    /// Start N nodes on this machine as one group, and send a rumor through them
     Up(up::UpArgs),
     /// Call a service of a running node and print its answer
     Call(call::CallArgs),
@@ -119,7 +128,7 @@ enum Command {
     Completions(manual::CompletionsArgs),
     /// Print the manual page, or write those of all commands
     Man(manual::ManArgs),
-    /// Simulate many nodes in this process: the spread of a rumor, membership while nodes die, or random failures
+    /// Simulate how a rumor spreads among many nodes, or how they cope with failures
     Simulate(simulate::SimulateArgs),
 }
 
@@ -195,7 +204,12 @@ fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
     {
         return Ok(Cli { command: None, node, log });
     }
-    Cli::try_parse_from(arguments)
+    Cli::try_parse_from(arguments).map_err(|error| match error.kind() {
+        clap::error::ErrorKind::DisplayHelp => {
+            help::arranged(Cli::command()).try_get_matches_from(arguments).err().unwrap_or(error)
+        }
+        _ => error,
+    })
 }
 
 /// Reads the settings of the node that this program runs again.

@@ -73,6 +73,66 @@ fn every_argument_takes_the_ordinary_spellings_of_its_kind() {
 }
 
 #[test]
+fn every_default_of_a_time_has_its_unit() {
+    let mut defaults = 0;
+    each_argument(&Cli::command(), &mut |command, argument| {
+        let kind = argument.get_value_names().and_then(|names| names.first()).map_or("", |name| name.as_str());
+        let help = argument.get_help().map(ToString::to_string).unwrap_or_default();
+        let explained = help.split_once("[default: ").and_then(|(_, rest)| rest.split(']').next());
+        let declared = argument.get_default_values().first().and_then(|value| value.to_str());
+        if let Some(default) = declared.or(explained).filter(|_| ["TIME", "DURATION"].contains(&kind)) {
+            assert!(default.parse::<f64>().is_err(), "{} {}: {default}", command.get_name(), argument.get_id());
+            defaults += 1;
+        }
+    });
+    assert!(defaults > 20, "{defaults}");
+}
+
+#[test]
+fn every_filter_takes_with_and_tag() {
+    for command in ["members", "query status get", "call town status get", "gossip send town status get"] {
+        let [with, tag] = ["--with", "--tag"].map(|option| {
+            let line = format!("chinwag {command} {option} rack=b");
+            format!("{:?}", Cli::try_parse_from(line.split(' ')).unwrap())
+        });
+        assert!(with == tag && with.contains("rack"), "{with}");
+    }
+}
+
+#[test]
+fn every_listing_takes_ls_and_list_and_a_single_verb_for_removal_takes_the_others() {
+    let program = Cli::command();
+    for command in program.get_subcommands() {
+        let named = |verbs: &[&str]| -> Vec<Option<&str>> {
+            verbs.iter().map(|verb| command.find_subcommand(verb).map(Command::get_name)).collect()
+        };
+        let listings = BTreeSet::from_iter(named(&["ls", "list"]));
+        assert_eq!(listings.len(), 1, "{}: {listings:?}", command.get_name());
+        match command.get_name() {
+            "groups" => assert_eq!(named(&["rem", "del", "rm"]), [Some("rem"), Some("del"), None]),
+            "entities" => assert_eq!(named(&["drop", "delete", "rm"]), [Some("drop"), Some("delete"), None]),
+            name => {
+                let removals = BTreeSet::from_iter(named(&["rem", "remove", "rm", "del", "delete"]));
+                assert_eq!(removals.len(), 1, "{name}: {removals:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn the_options_of_simulate_are_sorted_by_mode() {
+    let program = Cli::command();
+    let simulate = program.find_subcommand("simulate").unwrap();
+    let heading = |name: &str| {
+        simulate.get_arguments().find(|option| option.get_long() == Some(name)).unwrap().get_help_heading()
+    };
+    let modes =
+        [["fanout", "sweep"], ["membership", "kills"], ["incident", "formed"], ["swarm", "kinds"], ["seed", "json"]];
+    assert!(modes.iter().all(|[mode, option]| heading(mode) == heading(option)));
+    assert_eq!(BTreeSet::from_iter(modes.map(|[mode, _]| heading(mode))).len(), modes.len());
+}
+
+#[test]
 fn no_test_is_left_out_of_this_build() {
     crate::needs::has("Unix, for the test with a terminal", cfg!(unix));
 }

@@ -69,7 +69,7 @@ const MAX_LISTED_NODES: usize = 10;
   chinwag up 30 --zones 3 --ui
   chinwag up 3 --json
 
-With --json, there is one object for each node that is up, with sid and address, and then one with nodes, heard, launch_ms, rumor_ms, \
+The nodes run until Ctrl-C. With --json, there is one object for each node that is up, with sid and address, and then one with nodes, heard, launch_ms, rumor_ms, \
 fanout, peers and tick_ms. With --zones, that one also has crossings.")]
 pub(super) struct UpArgs {
     /// Number of nodes to start

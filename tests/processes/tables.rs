@@ -50,11 +50,12 @@ fn assert_same(manual: &BTreeSet<String>, code: &BTreeSet<String>) {
 #[test]
 fn the_manual_lists_the_commands_of_the_program() {
     let help = process::text(&process::run(&["--help"]).stdout);
-    let lines = help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
+    assert!(help.lines().count() < 70, "{help}");
+    let lines = help.lines().take_while(|line| *line != "Examples:");
     // a deeper indentation continues a description
-    let entries = lines.filter(|line| !line.starts_with("   "));
-    let names = entries.filter_map(|line| line.split_whitespace().next());
-    let commands: BTreeSet<String> = names.filter(|name| *name != "help").map(str::to_owned).collect();
+    let entries = lines.filter(|line| line.starts_with("  ") && !line.starts_with("   "));
+    let commands: BTreeSet<String> =
+        entries.filter_map(|line| line.split_whitespace().next()).map(str::to_owned).collect();
 
     let mut manual = listed("operating.md", "## Commands for a running cluster", "command");
     manual.extend(listed("operating.md", "## Other commands", "command"));
