@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{request::Request, runtime::errors::stopping};
 
-/// The bytes that count as a further message when a queue decides who reads them. A large message has many allocations, and those are
+/// The bytes that count as a further message when a queue decides who reads them, and how many at once. A large message has many allocations, and those are
 /// slow to free on another thread. A guess.
 const BYTES_OF_WEIGHT: usize = 256;
 
@@ -37,7 +37,7 @@ pub(crate) fn deliver_call(
     let queue = if request.is_one_way { None } else { queues.queue_worth_joining(inlet) };
     inlet.join_queue(queue.as_ref().is_some_and(|queue| !queue.is_of_node));
     let weight = 1 + packed.as_ref().map_or(0, |message| message.bytes().len() / BYTES_OF_WEIGHT);
-    let mut call = CallBatch { actor, method, request, packed, is_waiting: true, caller: caller.clone() };
+    let mut call = CallBatch { actor, method, request, packed, weight, is_waiting: true, caller: caller.clone() };
     match queue {
         Some(queue) => queues.add(&queue, Box::new(call), weight),
         None => queues.begin_now(&mut call),
@@ -50,6 +50,8 @@ struct CallBatch {
     method: usize,
     request: Request,
     packed: Option<Packed>,
+    /// As how many messages it counts.
+    weight: usize,
     /// Whether the message is in a queue.
     is_waiting: bool,
     caller: Arc<WaitingCaller>,
@@ -73,6 +75,7 @@ impl Batch for CallBatch {
             let origin = || self.request.origin();
             let mut send = || self.actor.send(self.method, Unread { body, wanted, origin: &origin });
             step.deliver(self.note(), &(self.caller.clone() as Arc<dyn Completion>), &mut send);
+            step.weigh_last(self.weight);
         }
         self.actor.inlet().leave_queue();
         Rest::Nothing

@@ -123,6 +123,11 @@ impl Step<'_> {
         self.count += 1;
     }
 
+    /// Counts the last message as so many, because it is large. Its answer would otherwise wait until several others are read.
+    pub(super) fn weigh_last(&mut self, weight: usize) {
+        self.count = self.count.saturating_add(weight.saturating_sub(1)).min(self.most);
+    }
+
     /// Wakes a task together with those that wait for the answers of this step.
     pub(super) fn wake(&mut self, task: Option<Waker>) {
         self.aftermath.woken.extend(task);
