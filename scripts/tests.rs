@@ -224,7 +224,7 @@ fn a_queued_call_is_freed_when_its_caller_gives_up() {
 fn calls_are_refused_while_two_abandoned_engines_run() {
     in_actix(false, async {
         let (scripts, _) = scripts(settings());
-        let stuck = sized("() => new Array(2e7) + ''", "() => new Array(4e7) + ''");
+        let stuck = "() => new Array(4e7) + ''";
         for _ in 0..2 {
             let error = call(&scripts, stuck).await.unwrap_err();
             assert_eq!(error.kind.name(), "LimitExceeded", "{error}");

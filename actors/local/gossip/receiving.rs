@@ -191,7 +191,15 @@ impl Gossip {
                 Response::Later(Box::pin(let_woken_tasks_run().map(|()| Ok(peer::Answer::receipt()))))
             }
             (rumor::Response::Result, _) => {
-                result_or(answer, performed.pop().map(|pending| pending.outcome.map(Result::ok)), deadline)
+                // the members behind a relay wait for its pushes, so these leave first
+                let result = performed.pop().map(|pending| async move {
+                    let result = pending.outcome.await.ok();
+                    if reception.relays {
+                        let_woken_tasks_run().await;
+                    }
+                    result
+                });
+                result_or(answer, result, deadline)
             }
             (rumor::Response::KeptResult, Some(Id::Opaque(id))) => {
                 result_or(answer, self.kept_result(&gid, &id), deadline)
