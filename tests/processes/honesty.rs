@@ -56,19 +56,31 @@ fn a_restarted_node_that_its_members_refuse_is_ready_only_once_one_of_them_accep
     let start = |index: usize, cluster: &str| {
         let (port, data) = (addresses[index].port().to_string(), format!("{}/{index}", folder.path()));
         let seed = addresses[0].to_string();
-        let arguments = ["--port", &port, "--data-dir", &data, "--join", &seed, "--cluster", cluster];
-        Process::up(node_command(&arguments).stderr(Stdio::null()))
+        let mut command = node_command(&["--port", &port, "--data-dir", &data, "--cluster", cluster]);
+        Process::up(command.args(["--join", &seed].iter().filter(|_| cluster == "old")).stderr(Stdio::null()))
     };
     let [mut first, mut second] = [start(0, "old"), start(1, "old")];
     until_ready(&second);
     second.signal("-KILL");
     second.ended();
-    let second = start(1, "new");
+    let start_refused = || {
+        let node = start(1, "new");
+        wait_for(|| {
+            let lifecycle = call(&node, "local/status/get", json!(["lifecycle"])).to_string();
+            lifecycle.contains("a former member to accept").then_some(()).ok_or(lifecycle)
+        });
+        assert!(!is_ready(&node));
+        node
+    };
+    // the next process remembers the member as failed
+    let mut second = start_refused();
     wait_for(|| {
-        let lifecycle = call(&second, "local/status/get", json!(["lifecycle"])).to_string();
-        lifecycle.contains("a former member to accept").then_some(()).ok_or(lifecycle)
+        let members = call(&second, "local/membership/list", json!([])).to_string();
+        members.contains("failed").then_some(()).ok_or(members)
     });
-    assert!(!is_ready(&second));
+    second.signal("-TERM");
+    second.ended();
+    let second = start_refused();
     first.signal("-TERM");
     first.ended();
     for node in [start(0, "new"), second] {

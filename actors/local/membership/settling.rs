@@ -264,6 +264,11 @@ impl Rounds {
         let mut members = Vec::from_iter(asked.iter().map(|member| member.node.clone()));
         self.asked.replace(asked);
         members.extend(membership.joining.welcomed_by().into_iter().chain(membership.joining.refusers()).cloned());
+        if let Some(returning) = state.returning.as_ref().filter(|returning| returning.members.is_empty())
+            && membership.joining.settling().stage() == Stage::Returning
+        {
+            members.extend(returning.departures.nodes().take(SAMPLE).cloned());
+        }
         drop(membership);
         let seeds = state.seeds.names();
         // a seed is asked as such, because joining through it merges clusters

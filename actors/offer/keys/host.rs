@@ -395,6 +395,7 @@ impl HostTask {
         log::warn!(target: "chinwag::keys", "{loss}");
         self.hosting.figures.send_modify(|figures| {
             figures.lost += 1;
+            figures.recent_losses += 1;
             figures.first_loss.get_or_insert(loss);
         });
     }

@@ -58,6 +58,8 @@ pub(super) struct Figures {
     pub lost: u64,
     /// The first state that was lost since the lifecycle last asked for a hand-over.
     pub first_loss: Option<String>,
+    /// How many states have been lost since then, with that one.
+    pub recent_losses: u64,
 }
 
 /// One name that a node hosts.
@@ -162,7 +164,7 @@ impl Part for KeysPart {
     async fn hand_over(&self, progress: &Progress) -> Result<(), CallError> {
         let Some(hosting) = self.hostings.find(&self.fact) else { return Ok(()) };
         if locked(&hosting.wishes).of_lifecycle == Wish::Host {
-            hosting.figures.send_modify(|figures| figures.first_loss = None);
+            hosting.figures.send_modify(|figures| (figures.first_loss, figures.recent_losses) = (None, 0));
         }
         hosting.wish(|wishes| wishes.of_lifecycle = if progress.is_last() { Wish::End } else { Wish::Drain });
         if !progress.is_last() {
@@ -175,8 +177,13 @@ impl Part for KeysPart {
                 break;
             }
         }
-        let first_loss = figures.borrow().first_loss.clone();
-        first_loss.map_or(Ok(()), |why| Err(CallError::new(ErrorKind::Stopping, why)))
+        let Figures { first_loss, recent_losses, .. } = figures.borrow().clone();
+        let more = if recent_losses > 1 {
+            format!("; {} further states are lost, too", recent_losses - 1)
+        } else {
+            String::new()
+        };
+        first_loss.map_or(Ok(()), |why| Err(CallError::new(ErrorKind::Stopping, why + &more)))
     }
 
     fn report(&self, report: &mut PartReport) {
