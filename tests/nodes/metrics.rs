@@ -195,7 +195,7 @@ async fn each_alert_fires_on_the_series_that_a_node_writes() {
     let _ = node.call(Gid::local(), "nobody", "nothing", ()).await.unwrap_err();
     let text = scrape(node.server().address(), &format!("Authorization: Bearer {CLUSTER}\r\n")).1;
     node.stop().await;
-    assert!(text.contains("le=\"1.0\""), "a bucket ends at the bound of the alerts for slow calls:\n{text}");
+    assert!(text.contains("le=\"1\""), "a bucket ends at the bound of the alerts for slow calls:\n{text}");
     let mut written =
         Vec::from_iter(text.lines().filter(|line| !line.starts_with('#')).flat_map(|line| line.rsplit_once(' ')));
     // only a node with TLS has these
