@@ -279,7 +279,9 @@ fn run(page: &str) {
             _ => {}
         }
     }
-    fs::remove_dir_all(&folder).unwrap();
+    // the nodes of the page write into the folder until they have ended
+    drop((shell, prompt));
+    wait_for(|| fs::remove_dir_all(&folder).map_err(|why| why.to_string()));
 }
 
 /// Waits until a command in the background has written something to its file.

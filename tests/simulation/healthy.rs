@@ -1,5 +1,7 @@
 //! A healthy cluster complains of nothing, also while its nodes stop cleanly one after the other.
 
+use std::process::Command;
+
 use chinwag_simulation::{
     Disk, Latency,
     kinds::Kind,
@@ -31,6 +33,15 @@ fn without_faults(seed: u64) -> Scenario {
 #[test]
 #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_swarm_of_runs_without_faults_logs_no_warning() {
+    let mut swarm = Command::new(std::env::current_exe().unwrap());
+    let output = swarm.args(["--exact", "healthy::swarm", "--ignored"]).env_remove("CHINWAG_SIZED").output().unwrap();
+    let said = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success() && said.contains("1 passed"), "{said}");
+}
+
+#[test]
+#[ignore = "it needs the logger of its process, so the other test starts one"]
+fn swarm() {
     let mut rolls = 0;
     let mut complaints = Vec::new();
     for seed in 0..sized(12, 60) {

@@ -338,7 +338,7 @@ fn a_scenario_is_replayed_from_a_file() {
         (r#"{"at": 10, "do": "tell", "node": 0, "extra": 1}"#, "unknown field `extra`"),
         (r#"{"at": 10, "do": "heal", "node": 0}"#, "unknown field `node`"),
         (r#"{"at": 10, "do": "partition", "side": [0]}"#, "unknown field `side`"),
-        (r#"{"do": "heal"}"#, "missing field `at`"),
+        (r#"{"do": "heal"}"#, ".events[0]: \"at\" is missing"),
         (r#"{"at": 10, "do": "sing"}"#, "unknown variant `sing`"),
         (r#"{"at": 18446744073709551615, "do": "heal"}"#, "the latest time is 3600000 ms"),
         (r#"{"at": 10, "do": "partition", "sides": [[0, 1], [1, 2]]}"#, "node 1 is on two sides"),

@@ -185,7 +185,13 @@ pub fn raw(address: SocketAddr, request: &[u8]) -> String {
     let _ = stream.write_all(request);
     let mut answer = Vec::new();
     let mut buffer = [0; 4096];
-    while let Ok(read) = stream.read(&mut buffer) {
+    loop {
+        let read = match stream.read(&mut buffer) {
+            Ok(read) => read,
+            // the end of a child process interrupts a read that has a timeout
+            Err(why) if why.kind() == std::io::ErrorKind::Interrupted => continue,
+            Err(_) => break,
+        };
         answer.extend_from_slice(&buffer[..read]);
         let text = String::from_utf8_lossy(&answer);
         let head = text.find("\r\n\r\n");

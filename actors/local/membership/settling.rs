@@ -264,10 +264,11 @@ impl Rounds {
         let mut members = Vec::from_iter(asked.iter().map(|member| member.node.clone()));
         self.asked.replace(asked);
         members.extend(membership.joining.welcomed_by().into_iter().chain(membership.joining.refusers()).cloned());
-        if let Some(returning) = state.returning.as_ref().filter(|returning| returning.members.is_empty())
+        // A node that was left alone may have taken those for failed that have refused it.
+        if let Some(returning) = state.returning.as_ref().filter(|_| all.len() <= 1 && !self.has_joined)
             && membership.joining.settling().stage() == Stage::Returning
         {
-            members.extend(returning.departures.nodes().take(SAMPLE).cloned());
+            members.extend(returning.departures.last_failed().cloned());
         }
         drop(membership);
         let seeds = state.seeds.names();

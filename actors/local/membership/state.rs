@@ -194,10 +194,7 @@ impl MembershipState {
         let settings = &state.settings.membership;
         // Gossip compares clusters with the sender of each request, even before the membership actor has started.
         swim.expect_to_join(!settings.seeds.is_empty());
-        // members that have refused the former process count as failed
-        let remembers = state.returning.as_ref().is_some_and(|returning| {
-            !returning.members.is_empty() || settings.seeds.is_empty() && returning.departures.last_failed().is_some()
-        });
+        let remembers = state.returning.as_ref().is_some_and(|returning| !returning.members.is_empty());
         let mut addresses = AddressBook::default();
         if let Some(returning) = &state.returning {
             returning.departures.restore(&mut swim, &mut addresses);
