@@ -45,7 +45,6 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use self::programs::Program;
 use super::{
     pipeline::Pipeline,
     rights::{check_rights, may_ship_code},
@@ -123,6 +122,13 @@ struct Waiting {
 
 /// The time since which the actor of a line is known to be gone.
 type Absence = Rc<Cell<Option<Duration>>>;
+
+/// What the messages for one program share.
+#[derive(Default)]
+struct Program {
+    turn: Mutex<()>,
+    absence: Absence,
+}
 
 /// A call for the inbox, or several typed messages for one actor.
 pub(crate) struct Accepted {

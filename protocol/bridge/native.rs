@@ -13,6 +13,7 @@ use std::fmt;
 use serde::de::{Deserialize, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 use serde::ser::{Error as _, Serialize, Serializer};
 
+use super::precision::{float_of, is_number_key};
 use crate::value::walk::Walk;
 use crate::value::{Array, BigInt, Date, ErrorValue, Function, Limits, Object, Value, number};
 use crate::wire;
@@ -30,19 +31,6 @@ pub(crate) const BIGINT: &str = "$chinwag::BigInt";
 
 /// The name of the struct, and of its only field, as which serde_json's `RawValue` passes its text.
 pub(crate) const RAW: &str = "$serde_json::private::RawValue";
-
-/// The same for a number, if some crate of the program has turned on serde_json's feature `arbitrary_precision`.
-pub(crate) const NUMBER: &str = "$serde_json::private::Number";
-
-/// Returns whether the first key of a map shows that serde_json passes a number as its text.
-pub(crate) fn is_number_key(key: &str) -> bool {
-    key == NUMBER && serde_json::Number::from_u128(u128::MAX).is_some()
-}
-
-/// Reads the text of such a number.
-pub(crate) fn float_of<E: serde::de::Error>(text: &str) -> Result<f64, E> {
-    text.parse().ok().filter(|number: &f64| number.is_finite()).ok_or_else(|| E::custom("number out of range"))
-}
 
 impl Serialize for Value {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

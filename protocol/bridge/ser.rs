@@ -2,7 +2,8 @@
 
 use serde::ser::{self, Error as _, Serialize};
 
-use super::native::{BIGINT, DATE, ERROR, FUNCTION, NUMBER, RAW, VALUE};
+use super::native::{BIGINT, DATE, ERROR, FUNCTION, RAW, VALUE};
+use super::precision::NUMBER;
 use crate::value::{Array, ConversionError, Date, ErrorValue, Function, Limits, Object, Text, Value};
 use crate::wire;
 

@@ -9,17 +9,10 @@ use chinwag_protocol::{
     call::{CallError, ErrorKind},
     value::Value,
 };
-use tokio::{sync::Mutex, time::Instant};
+use tokio::time::Instant;
 
-use super::{Absence, Accepted, Inbox, Queued};
+use super::{Accepted, Inbox, Program, Queued};
 use crate::request::value;
-
-/// What the messages for one program share.
-#[derive(Default)]
-pub(super) struct Program {
-    turn: Mutex<()>,
-    pub absence: Absence,
-}
 
 impl Inbox {
     /// Returns the program that performs a message, if one does.

@@ -21,6 +21,7 @@ mod machine;
 mod milestones;
 pub(crate) mod order;
 mod ordering;
+pub(crate) mod place;
 mod positions;
 mod sending;
 mod survey;

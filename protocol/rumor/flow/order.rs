@@ -12,11 +12,10 @@
 //! left out. If the predecessor is from before the member's [stay](crate::rumor::history::stay), the rumor waits for the last one with replay.
 //! While an origin is cut off, its missing rumor may still come, so the later ones wait for as long as rumors are retained.
 
-use std::{collections::BTreeMap, fmt, ops::Bound, str::FromStr, time::Duration};
+use std::{collections::BTreeMap, ops::Bound, time::Duration};
 
-use super::writes::Writes;
+use super::{place::Place, writes::Writes};
 use crate::{
-    life::MOST,
     peer_id::PeerId,
     rumor::{Content, Gossip, GossipConfig, Id, MessageCount},
 };
@@ -33,44 +32,6 @@ const MAX_MESSAGES_AHEAD: u64 = 8_192;
 
 /// How many missing rumors are looked at one by one, to count a gap.
 const MAX_COUNTED_RUMORS: usize = 1 << 16;
-
-/// Where a rumor stands among those of its origin in its group.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Place {
-    /// The life of the origin.
-    pub life: u64,
-    /// The sequence of the rumor before it. It is 0 if there is none, and can be if no member retains that one any more.
-    pub previous: u64,
-    /// How many messages the origin has sent before it in this life. A rumor can carry several.
-    pub number: u64,
-}
-
-impl Place {
-    /// Returns the place after a rumor that stands here, with this `sequence` and this number of `messages`.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn after(self, sequence: u64, messages: u64) -> Place {
-        Place { life: self.life, previous: sequence, number: self.number + messages }
-    }
-}
-
-impl fmt::Display for Place {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}/{}", self.life, self.previous, self.number)
-    }
-}
-
-impl FromStr for Place {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Place, &'static str> {
-        let mut numbers = text.split('/').map(|number| number.parse().ok().filter(|number| *number <= MOST));
-        match [(); 4].map(|()| numbers.next()) {
-            [Some(Some(life)), Some(Some(previous)), Some(Some(number)), None] => Ok(Place { life, previous, number }),
-            _ => Err("a place is LIFE/PREVIOUS/NUMBER"),
-        }
-    }
-}
 
 /// A new rumor. `T` is what performs it.
 #[derive(Debug)]

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
 use crate::{
-    bridge::native::{float_of, is_number_key},
+    bridge::precision::{float_of, is_number_key},
     value::{Array, BigInt, Value, number::exact_integer},
     wire::{context::Context, object, text::ReadText, wide::is_wide},
 };
