@@ -43,6 +43,9 @@ impl GroupExt for Group {
 /// The address of an entity. Returned by [`GroupExt::entity`].
 ///
 /// A call begins when its future is first polled. Calls that are under way together take effect in any order.
+///
+/// The calls on an entity are linearizable, including reads and refused calls, and each takes effect once. No call fails when a host
+/// drains, dies or falls silent. A call in plain JSON is as reliable as one from Rust as long as the node that received it keeps running.
 pub struct EntityRef<E> {
     sender: Result<Arc<Sender>, CallError>,
     key: String,

@@ -65,7 +65,8 @@ pub trait Message: Serialize + DeserializeOwned + 'static {
 
 /// Handles a message. An entity handles one at a time, also while a handler awaits something.
 ///
-/// The answer leaves once the change is committed. A handler that panics, or has not ended by the deadline, changes nothing.
+/// The answer leaves once the change is committed. A handler that returns an `Err`, panics, exceeds a limit, or has not ended by the
+/// deadline changes nothing.
 ///
 /// **A handler can run more than once for one call,** on a state that turns out to be outdated. Only one run is committed, but the I/O of
 /// each happens. Give such I/O an id, or do it in the handler of a message that you [`tell`](Other::tell).
@@ -178,6 +179,9 @@ pub struct Other<E> {
 impl<E: Entity> Other<E> {
     /// Sends a one-way message. It is committed with the state of the handler, and then takes effect once, after the earlier ones to the
     /// same entity. A key or a message that exceeds its limit, or that could not be read again, fails the call of the handler.
+    ///
+    /// The message runs once, however late a host sends it again, and waits only for its own receiver. Messages that wait for a receiver
+    /// delay neither the calls to that receiver nor any timer.
     pub fn tell<M: Message>(&self, message: M)
     where
         E: Handle<M>,
@@ -190,6 +194,8 @@ impl<E: Entity> Other<E> {
     ///
     /// A call from outside fails with `LimitExceeded` if its entity would have more than 1,024 delayed messages or 4 MiB of them, and
     /// with `Unsupported` until the tables have been [upgraded](crate::Store::upgrade) to version 2.
+    ///
+    /// A delayed message is as durable as any other, and is never early.
     pub fn tell_after<M: Message>(&self, delay: Duration, message: M)
     where
         E: Handle<M>,

@@ -110,6 +110,8 @@ impl<E: Entity> Entities<E> {
 
     /// Sets the limit on the one-way messages of one handler, on those that wait in an entity, and on its delayed ones. The hard bound
     /// for accepted work is 16 times as many. Each write of an entity writes all its messages. Range: 1 to 4,096. Default: 1,024.
+    ///
+    /// Accepted work finishes even if outboxes are full, up to that hard bound.
     pub fn outbox_limit(self, messages: usize) -> Entities<E> {
         Entities { quota: Quota::new(messages), ..self }
     }

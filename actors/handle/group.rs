@@ -23,6 +23,12 @@ use crate::{
 
 /// A group of nodes, addressed as one. Returned by [`NodeHandle::group`](super::NodeHandle::group).
 ///
+/// A call on a group goes to all members at once, and returns a value or an error for each. It ends at its deadline, with
+/// `DeadlineExceeded` for each member that has not answered.
+///
+/// The copies of one call's arguments may take 32 MiB, and those of all calls on groups 256 MiB. Past that, the node calls fewer members at
+/// once. The large answers that these calls collect may take 256 MiB. A member whose answer does not fit has the error `Interrupted`.
+///
 /// ```
 /// # use chinwag_actors::prelude as chinwag;
 /// use chinwag::Remote;

@@ -434,6 +434,21 @@ impl GroupStatus<'_> {
 /// node.group("all").gossip().send(("lunch at noon",), &Remote::new("board", "post")).await?;
 /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
 /// ```
+///
+/// # Which rumors a node runs
+///
+/// A rumor is a message that spreads by gossip. A node runs the rumors of its *stay* in a group, and no others. The stay begins when the
+/// node's view lists it, and ends when the node hears of its shared removal, or of the group's deletion. It outlasts failures, private
+/// removals, and restarts from a data directory.
+///
+/// - A node that is removed while it is down, and is back in the group when it starts, may or may not hear of that removal. If it does, it
+///   is a newcomer, and is owed no rumor from its absence. Otherwise its stay has lasted, and it runs them all.
+/// - Views can differ, so a member that sends a rumor to a node also begins its stay, if that node knows the group and was not removed. A
+///   node that merely holds a view, as a seed node does, runs nothing.
+/// - Once a node has run a rumor of its stay, it is owed all later ones of that origin.
+/// - A process that is still joining can answer a rumor with `Busy`. Do not resend the rumor: the process fetches the ones that it must
+///   run.
+/// - A node that sends a rumor to a group without being a member does not run it.
 #[derive(Debug)]
 pub struct GroupGossip<'a>(&'a Group);
 
@@ -462,6 +477,10 @@ impl GroupGossip<'_> {
 
     /// Spreads a message as [`send`](GroupGossip::send) does, and nodes that enter the group later also call their `remote`, for as long
     /// as members hold the message. They hold it for ten minutes, unless the group is configured otherwise.
+    ///
+    /// A newcomer runs these rumors before the origin's newer ones, and reports no gap for the rumors without `replay` between them. When a
+    /// node's stay in the group ends, it runs the rumors that wait for their turn, and reports a gap for those that follow a missing rumor
+    /// with `replay`. A later stay thus gets that rumor in order.
     ///
     /// # Errors
     /// [`ErrorKind::UnknownGroup`].
@@ -505,6 +524,12 @@ impl GroupGossip<'_> {
     }
 
     /// Calls a function every `interval`. Returns the name by which [`del`](GroupGossip::del) ends this.
+    ///
+    /// The interval is steady. Runs never overlap: those that fall due during a slow run are skipped. The log names a run that takes more
+    /// than 10 s. If the function is a callback, which runs at the caller of `gossip.at`, the timer waits at most a minute for each run.
+    /// The timer ends with the node on which this was called.
+    ///
+    /// A group has at most 1,024 timers, and all timers of a node take at most 64 MiB. A further timer fails with `Busy`.
     ///
     /// # Errors
     /// [`ErrorKind::BadArgument`] for an interval of zero or of more than a year.

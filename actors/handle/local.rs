@@ -17,6 +17,9 @@ use crate::{cluster::listing::Standing, limits::load::Load, wiring::caller::Call
 
 /// The service `groups` of a node: its map of groups. Returned by [`NodeHandle::groups`].
 ///
+/// A node has at most 4,096 groups, with 1,000,000 members and 64 MiB of options in all. An edit past these limits fails with `Busy`. The
+/// options of one group take at most 8 MiB, and larger ones fail with `BadArgument`.
+///
 /// ```
 /// # use chinwag_actors::prelude as chinwag;
 /// use chinwag::NodeAddr;
@@ -174,6 +177,8 @@ impl<'a> LocalRoutes<'a> {
     }
 
     /// Installs an object of functions as a service.
+    ///
+    /// A node has at most 4,096 services. A service under a further name fails with `Busy`.
     ///
     /// # Errors
     /// [`ErrorKind::Reserved`] if a built-in service has the name, and [`ErrorKind::BadArgument`] if the service is not an
@@ -384,6 +389,8 @@ impl<'a> LocalMembership<'a> {
     /// Subscribes a function to events. The node calls it with one event at a time, in order. Returns the name by which
     /// [`unsubscribe`](LocalMembership::unsubscribe) ends the subscription.
     ///
+    /// A node has at most 1,024 subscribers, and the text of the function has at most 64 KiB.
+    ///
     /// # Errors
     /// The errors of [`list`](LocalMembership::list), and [`ErrorKind::Busy`] if there are too many subscribers.
     ///
@@ -464,6 +471,10 @@ impl<'a> LocalMembership<'a> {
 }
 
 /// The service `comm` of a node, which calls other nodes. Returned by [`NodeHandle::comm`].
+///
+/// Arguments can refer to one value several times, and each `send`, also that of a group's `comm` and `gossip`, then makes copies of that
+/// value. The copies may take 7 times the memory of the arguments, at least 1 MiB and at most 32 MiB. Past that, the call fails with
+/// `BadArgument`.
 ///
 /// ```
 /// # use chinwag_actors::prelude as chinwag;

@@ -389,6 +389,8 @@ impl NodeHandle {
     /// service or in an `onStart`. `lasting` says how often it can be called. A function that is never called is forgotten
     /// after [`UNCLAIMED`](crate::local::routes::UNCLAIMED).
     ///
+    /// A node keeps at most 65,536 such functions.
+    ///
     /// # Errors
     /// [`ErrorKind::Busy`] if too many functions are pending.
     ///

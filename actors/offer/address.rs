@@ -55,6 +55,39 @@ use crate::handle::NodeHandle;
 /// assert_eq!(double.send(Double(4)).await?, 8);
 /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
 /// ```
+///
+/// # Order
+///
+/// The messages that one thread sends to one actor enter its mailbox in the order in which they were sent. That holds at any size, across
+/// types of messages, and for any mix of `send`, `do_send` and awaited `tell`. It also holds across the kinds of addresses: those from
+/// `on`, `recipient()` and `address_of`, and `RemoteAddr`.
+///
+/// - If an actor has two names, or a name and an address from `address_of`, the order holds for each name or address separately.
+/// - `send` queues its message when you call it, not when its future is polled. A message of up to 256 KiB leaves at once, even if it
+///   follows one-way messages.
+/// - The order holds when a link falls silent or is replaced. A message whose sender has given up does not arrive after a later one.
+/// - A large message does not hold up messages for other actors.
+///
+/// `send` keeps its order only over a link, which is the WebSocket between two nodes. Simulated nodes have links if they are realistic, as
+/// in `Simulation::test` and `Swarm::test`.
+///
+/// # One-way messages
+///
+/// A message that [`do_send`](Self::do_send) or [`tell`](Self::tell) has accepted has no deadline. A connection that breaks neither loses
+/// nor repeats it. Each message keeps its own trace, request id and call depth, even in a batch.
+///
+/// - A node queues 64 MiB of one-way messages and typed rumors, and one destination may use half of that. A message to an actor of the same
+///   node counts as 512 bytes plus its own size, without the memory that it points to.
+/// - `do_send` fails with `Busy` if the queue is full. `tell` waits instead, and also while more than 1 MiB of messages wait for an actor
+///   of another node.
+/// - A slow actor delays no other one. Thousands of sessions that hang delay no other actor either, within the 64 MiB that their node has
+///   for waiting messages.
+/// - A message that cannot be delivered or read is logged and counted. That includes messages for a node that has died or has been silent
+///   for 60 s. If that node stops before it has acknowledged a message, the sender counts the message as `unknown`.
+/// - A node that drains delivers the messages that it has accepted, and runs those that wait for its own actors, within the drain's time
+///   limit.
+///
+/// Nodes of the JavaScript reference get these messages one after the other, as calls with a deadline of 60 s.
 pub struct RemoteRecipient<M: RemoteMessage>(pub(super) Endpoint, PhantomData<fn(M) -> M>);
 
 impl<M: RemoteMessage> Clone for RemoteRecipient<M> {

@@ -30,6 +30,11 @@ use crate::{
 
 /// An actor that a node offers: its name, and the messages that other nodes can send it.
 ///
+/// Offers need the membership protocol. In a simulation that has it off, `all()` returns an error for each other member, and `by_key`
+/// fails.
+///
+/// An actor that leaves 4,096 messages in a row unanswered gets one message at a time.
+///
 /// ```
 /// # use chinwag_actors::prelude as chinwag;
 /// use actix::{Actor, Context, Handler, Message};
@@ -98,6 +103,9 @@ impl<I> fmt::Debug for Offer<I> {
 impl<I: Instance> Offer<I> {
     /// Offers a running actor, by its `Addr` or by a `Recipient`. Add the messages that it handles with
     /// [`handles`](Offer::handles).
+    ///
+    /// The mailbox of such an actor ends with the actor, as in actix. The calls in it fail, and the other messages are counted in the
+    /// node's metrics. With [`supervised`](Offer::supervised), the mailbox outlasts a panic.
     ///
     /// ```
     /// # use chinwag_actors::prelude as chinwag;
@@ -277,6 +285,10 @@ impl<A: Actor<Context = actix::Context<A>>> Offer<Created<A>> {
     /// A panic costs the messages whose handlers have begun. The mailbox and the actor's address pass to the next instance. The actor sees
     /// the `System` in which the node was started, and so the program's `SystemService`s.
     ///
+    /// The next instance takes over the mailbox for every address of the actor, and the actor's monitors report the restart. Everything in
+    /// an instance's context ends with that instance: timers, messages of `ctx.notify`, and each `ResponseActFuture`, whose caller gets
+    /// `Crashed`. A `ResponseFuture` runs outside the actor, so it continues. If that future panics, the actor is not replaced.
+    ///
     /// ```
     /// # use chinwag_actors::prelude as chinwag;
     /// use actix::{Actor, Context, Handler, Message};
@@ -346,6 +358,8 @@ impl<A: Actor<Context = actix::Context<A>>> Offer<Created<A>> {
 
     /// Runs the actor on a thread of its own. Use this for handlers that compute or block for long, because a node answers nobody while
     /// its thread is blocked, and is declared failed after some seconds. In a simulation, the actor runs on the simulation's thread.
+    ///
+    /// Without this, a handler that blocks the node's thread for 1 s is named in a warning.
     ///
     /// ```
     /// # use chinwag_actors::prelude as chinwag;

@@ -160,6 +160,11 @@ impl NodeHandle {
     /// Given an `Addr` or a `Recipient`, the node keeps the actor alive. Given a weak one, such as `addr.downgrade()`, it does not: the
     /// actor ends with its last address in this program, as in actix.
     ///
+    /// On other nodes, the address closes once this node has reported that the actor has ended, or has itself stopped or restarted. A
+    /// partition closes no address.
+    ///
+    /// The instances of keys and the ends of ties count towards the same limit as these actors.
+    ///
     /// # Errors
     /// [`ErrorKind::Busy`] if 131,072 actors of the node have such addresses, and [`ErrorKind::Stopping`].
     ///

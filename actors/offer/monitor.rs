@@ -70,6 +70,10 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// actix does not report that an actor has stopped. A node notices it at once if it has [created](super::Offer::supervised) the actor,
     /// and otherwise within a second.
     ///
+    /// The end of an actor with an address from `address_of` wakes only its own monitors, and reaches only their nodes, however many actors
+    /// end at once. The notice is repeated while both nodes are members, and bypasses a cut link. A node keeps 524,288 monitors of such
+    /// actors, of keys and of ties, counted once for each actor and monitoring node. Further monitors ask once a second.
+    ///
     /// ```
     /// # use actix::{Actor, ActorContext, Context, Handler, Message};
     /// # use chinwag_actors::offer::Offer;

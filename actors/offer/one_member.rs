@@ -169,6 +169,13 @@ impl Chooser {
 impl<M: RemoteMessage> GroupActor<M> {
     /// One member, for each message: the less loaded of two random ones that have the method.
     ///
+    /// A member that fails three times in a row is *ejected*, and gets only an occasional trial call. The ejection ends when a trial
+    /// succeeds, or after a timeout: 30 s the first time, and 30 s more for each further ejection, up to 300 s. At most half of the members
+    /// are ejected, and `chinwag doctor` names them.
+    ///
+    /// Panics, timeouts and broken connections count as failures, and so do the statuses 408, 429 and 5xx of an offered program. A
+    /// handler's own error, or a status such as 404, does not count.
+    ///
     /// ```
     /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
@@ -184,6 +191,8 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// The member that this key belongs to. While the members stay the same, it is always the same one. When a member comes or goes,
     /// only the keys that it gets or had move, 1/n of all on average. The [hash](chinwag_protocol::routing) is documented and does
     /// not change. A key has one owner for all methods of the actor, and a message fails if the owner lacks its method.
+    ///
+    /// Each sender chooses from its own view of the group. While views differ, two senders can choose different members for one key.
     ///
     /// ```
     /// # use chinwag_actors::example::*;

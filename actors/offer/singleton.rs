@@ -68,6 +68,26 @@ pub type Term = singleton::Term<Nid>;
 /// scheduler.start().await?;
 /// # Ok(()) });
 /// ```
+///
+/// # Drains
+///
+/// A drain fails no call on a singleton, and loses none of its messages, if the members know of another candidate. A candidate is a member
+/// that has called [`start`](Singleton::start). The instance works off its mailbox. Messages by `any` and `by_key` wait for the next
+/// instance: calls within their deadlines, and other messages while there is a candidate. At most 4,096 calls wait, and further ones fail
+/// with `Busy`. The instance of the last candidate answers the last calls of its drain.
+///
+/// A backlog delays the waiting calls, and has to fit into the time of the drain. The drain reports the messages that are left. Let a busy
+/// singleton catch up between two drains.
+///
+/// # Instances and terms
+///
+/// - A node starts no instance until it knows its members. Nodes that start together can each run one until they have met.
+/// - Two instances overlap only while a fault keeps their hosts from hearing of each other, and for some seconds after it. A restart or a
+///   drain is no such fault: the next host tells the other candidates of its claim, and waits for their answers.
+/// - The instance that remains has the highest [`Term`] that any member knows. No running instance changes its term.
+/// - An instance that loses its role stops at once, and its mailbox never passes to an instance of another term. After a panic, the next
+///   instance takes over the mailbox, as with [`Offer::supervised`].
+/// - The address of a certain member reaches the instance whenever that runs there, even if the address was made earlier.
 #[must_use = "a singleton runs only after `start`"]
 pub struct Singleton<A: Actor<Context = actix::Context<A>>> {
     group: Group,
@@ -288,6 +308,10 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
     /// Lets the actor run here only while at least `members` nodes of the group, this node included, have answered it within the last
     /// five seconds. With more than half of the members, only one side of a partition runs it. Two can still overlap for a moment, so the
     /// [`Term`] is needed all the same.
+    ///
+    /// When such a partition begins, the smaller side stops its instance within 5.5 s. Two instances can overlap for 1.5 s, or for 3.5 s if
+    /// a firewall refuses the connections. A suspended process stops its instance when it wakes, but may first handle the messages that
+    /// were waiting. The time that its machine sleeps counts towards the five seconds.
     ///
     /// ```
     /// # use chinwag_actors::example::*;

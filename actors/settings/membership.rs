@@ -37,6 +37,8 @@ pub struct MembershipSettings {
     /// it is alive, as they see it of any node that answers calls.
     pub on: bool,
     /// How the node detects failures.
+    ///
+    /// The node makes at most 1,024 probes for other members at a time, and answers further requests for one with `Busy`.
     pub detection: swim::SwimConfig,
     /// The nodes to join through. The node tries them in turn, again and again, until one answers.
     pub seeds: Vec<Seed>,

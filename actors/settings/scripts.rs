@@ -64,6 +64,9 @@ pub struct ScriptSettings {
     pub pending_calls: usize,
     /// The most functions that code can register with `createRPC`. Default 16,384. The node has a separate limit for
     /// all callbacks.
+    ///
+    /// One caller may use a quarter of these functions, and one service an eighth. At that limit, functions that were unused for 15 minutes
+    /// are evicted first.
     pub callbacks: usize,
     /// The length of a printed line, in bytes. Longer lines are cut off. Default 8 KiB.
     pub line: usize,

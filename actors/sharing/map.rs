@@ -36,6 +36,9 @@ const SYNC_TIMEOUT: Duration = Duration::from_secs(2);
 ///
 /// A key is stored as JSON has it in an object: a text as it is, and anything else as its JSON text.
 ///
+/// Values outlive their writers. A removed value never returns, and the values of a deleted group do not return with a member that was
+/// away. A write wins over what its node has read whatever the clocks say, and a wrong timestamp affects only its own key.
+///
 /// ```
 /// # use chinwag_actors::{environment::Environment, node};
 /// # actix::System::new().block_on(async {
@@ -177,6 +180,8 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Map<K, V>
     /// node. It fails with [`ErrorKind::Unreachable`] if there is no such member, and with [`ErrorKind::DeadlineExceeded`] if none answers
     /// within the handle's deadline. If the error says that it was [performed](CallError::performed), this node has the value, and spreads
     /// it when it can.
+    ///
+    /// If a member of another zone is not draining, a write that has succeeded also survives the loss of this node's zone.
     #[must_use]
     pub fn replicated(&self) -> Map<K, V> {
         Map(self.0.replicated(), PhantomData)

@@ -60,6 +60,8 @@ impl Present<Value> {
 }
 
 /// An entry of this node in a topic. It ends when this is dropped, or with the node.
+///
+/// The entry disappears from the other members when its node fails, and returns with the node.
 #[must_use = "the entry ends when this is dropped"]
 #[derive(Debug)]
 pub struct Tracked {

@@ -30,6 +30,9 @@ use crate::{
 /// A subscriber gets every message that is published after its subscription has returned, once, in the order of each publisher. Where that
 /// is impossible, it gets a [`Gap`]. A message goes to each node that has subscribers once, and to no other.
 ///
+/// Messages bypass a cut link through a third node, or the subscribers get a gap. One loss has no gap: a member that is cut off from a
+/// publisher from that publisher's first message on the topic until its end never learns of these messages.
+///
 /// ```
 /// # use chinwag_actors::{environment::Environment, node};
 /// # actix::System::new().block_on(async {

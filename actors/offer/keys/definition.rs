@@ -38,6 +38,12 @@ const MAX_INSTANCES: usize = 100_000;
 const MAX_IDLE_TIME: Duration = Duration::from_secs(365 * 24 * 3_600);
 
 /// An actor of which a group has one instance for each key. Returned by [`Group::per_key`].
+///
+/// Two instances of a key run only if a live host was declared failed, or if two new hosts share no member. The instance with the higher
+/// term stays.
+///
+/// A key has at most 512 bytes, and a message for a longer one fails with `BadArgument`. At most 4,096 calls wait for the next instance of
+/// a key, and further ones fail with `Busy`.
 #[must_use = "a node hosts keys only after `start`"]
 pub struct PerKey<A: Actor<Context = Context<A>>> {
     group: Group,
