@@ -14,7 +14,7 @@ pub(crate) enum Exemption {
     MemberLies,
     /// A node has moved from or to this node's cluster while its former one could still find it.
     ///
-    /// `docs/semantics.md`: "Two clusters merge in only three cases"
+    /// `docs/nodes.md`: "Two clusters merge in only three cases"
     ClustersMayHaveMerged,
     /// The nodes between these two have ended before they can have introduced them to each other.
     ///
@@ -30,7 +30,7 @@ pub(crate) enum Exemption {
     SeedHasEnded,
     /// The node with the local put first heard of the member after its restart, and cannot know that it has lost the group.
     ///
-    /// `docs/semantics.md`: "An edit by `local.groups` stays on its node"
+    /// `docs/groups.md`: "An edit by `local.groups` stays on its node"
     RestartWasUnnoticed,
     /// The member has stopped cleanly since the put, and has no disk.
     ///
@@ -66,7 +66,7 @@ pub(crate) enum Exemption {
     FarewellDuringFault,
     /// The observer has ended, or the address had its next process, before a verdict was due.
     ///
-    /// `docs/semantics.md`: "All members remove a killed node from their views"
+    /// `docs/failures.md`: "All members remove a killed node from their views"
     ObserverHadNoTime,
     /// An operator had removed the node from `all`, so that its end is no event there.
     ///
@@ -92,11 +92,11 @@ pub(crate) enum Exemption {
     EntryIsUnknown,
     /// The node has performed a rumor that was sent a few latencies before its stay began.
     ///
-    /// `docs/semantics.md`: "the node can perform a rumor that was sent up to one request's latency before it"
+    /// `docs/rumors.md`: "a rumor that was sent up to one request's latency before it"
     SentJustBeforeEntry,
     /// The origin was still joining, and has told the sender that it has sent nothing.
     ///
-    /// `docs/semantics.md`: "A node that is still joining does not answer for a group"
+    /// `docs/lifecycle.md`: "A node that is still joining does not answer for a group"
     RefusedWhileJoining,
     /// The origin was paused while its send waited for a member or a seed, and the send has failed.
     ///
@@ -104,7 +104,7 @@ pub(crate) enum Exemption {
     SendTimedOutInPause,
     /// The rumor was sent so soon after a newcomer's entry that the drift of the clocks can make it look older.
     ///
-    /// `docs/semantics.md`: "Clocks need only run at about the same rate"
+    /// `docs/rumors.md`: "Clocks need only run at about the same rate"
     WrongClockRate,
     /// No member can still hold the rumor. The receiver has reported a gap of that origin, of which the message uses up one unit.
     ///
@@ -112,11 +112,11 @@ pub(crate) enum Exemption {
     WithinGap,
     /// The same, although a member holds the rumor: its origin has ended, and that member was out of reach.
     ///
-    /// `docs/semantics.md`: "the wait also ends when the origin restarts and sends a rumor"
+    /// `docs/rumors.md`: "the wait also ends when the origin restarts and sends a rumor"
     HolderWasOutOfReach,
     /// The run has gone on for up to the retention age, until the gap had come.
     ///
-    /// `docs/semantics.md`: "It takes longer if the rumors are younger than the retention age"
+    /// `docs/rumors.md`: "It takes longer if the rumors are younger than the retention age"
     GapIsAwaited,
     /// The message uses up one unit of a counter of its sender or its receiver.
     ///
@@ -124,7 +124,7 @@ pub(crate) enum Exemption {
     Counted,
     /// The message uses up one unit of `data.skipped`.
     ///
-    /// `docs/semantics.md`: "A crash can lose the rumors that the node was performing"
+    /// `docs/rumors.md`: "A crash can lose the rumors"
     SkippedInCrash,
     /// The origin is gone without having handed the rumor over, and no member that runs has performed it or a later one.
     ///
@@ -136,15 +136,15 @@ pub(crate) enum Exemption {
     OriginWasForgotten,
     /// The origin itself lacks a rumor that it has sent just before its crash.
     ///
-    /// `docs/semantics.md`: "omits the rumors that the node itself sent during its last write"
+    /// `docs/rumors.md`: "omits the rumors that the node itself sent during its last write"
     OwnRumorInCrash,
     /// The sender was killed while the message can have been in its queue.
     ///
-    /// `docs/semantics.md`: "its own rumors that still waited to be sent"
+    /// `docs/rumors.md`: "its own rumors that still waited to be sent"
     SenderHasEnded,
     /// The sender has stopped cleanly while its rumor waited for a missing method, and has a disk.
     ///
-    /// `docs/semantics.md`: "saves the others in its data directory"
+    /// `docs/rumors.md`: "saves the others in its data directory"
     LeftToNextProcess,
     /// The receiver was killed while the message can have been in its mailbox.
     ///
@@ -152,15 +152,15 @@ pub(crate) enum Exemption {
     ReceiverWasKilled,
     /// The sender or the receiver has ended while the message was under way, and has said that it kept some.
     ///
-    /// `docs/semantics.md`: "reports what it could not hand over"
+    /// `docs/lifecycle.md`: "reports what it could not hand over"
     ReportedByDrain,
     /// The origin could not tell a newcomer that the rumor predates it.
     ///
-    /// `docs/semantics.md`: "its gap may also count some from before it entered"
+    /// `docs/rumors.md`: "its gap may also count some from before it entered"
     UndatedRumor,
     /// A rumor has passed a lagging link just before the node started, and no member that could date it was in reach.
     ///
-    /// `docs/semantics.md`: "If no member in reach knows which rumors preceded the restart"
+    /// `docs/rumors.md`: "If no member in reach knows which rumors preceded the restart"
     PushWasUnderWay,
     /// The newcomer's clocks disagree on the length of its stay, because its time of day has jumped.
     ///
@@ -172,7 +172,7 @@ pub(crate) enum Exemption {
     ClockWasSetBack,
     /// The node has counted an overflow of the record concerned.
     ///
-    /// `docs/semantics.md`: "A record overflows"
+    /// `docs/limits.md`: "When a record overflows"
     RecordIsFull,
 
     // Calls and delays.

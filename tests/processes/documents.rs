@@ -71,8 +71,7 @@ fn every_test_that_a_document_names_exists() {
             }
         }
     }
-    for (document, fewest) in [("README.md", 7), ("SECURITY.md", 21), ("docs/semantics.md", 21), ("docs/limits.md", 21)]
-    {
+    for (document, fewest) in [("README.md", 7), ("SECURITY.md", 21), ("tests/PROMISES.md", 340)] {
         let text = read(document);
         // between backticks, with or without the file in front
         let named = text.split('`').skip(1).step_by(2);

@@ -20,7 +20,7 @@ fn root() -> PathBuf {
 
 /// Returns the names between backticks in the first column of a section's tables, if that column has this title.
 fn listed(page: &str, heading: &str, column: &str) -> BTreeSet<String> {
-    let text = fs::read_to_string(root().join("docs").join(page)).unwrap();
+    let text = fs::read_to_string(root().join(page)).unwrap();
     let section = text.lines().skip_while(|line| *line != heading).skip(1).take_while(|line| !line.starts_with('#'));
     let mut names = BTreeSet::new();
     let mut is_in_table = false;
@@ -57,8 +57,8 @@ fn the_manual_lists_the_commands_of_the_program() {
     let commands: BTreeSet<String> =
         entries.filter_map(|line| line.split_whitespace().next()).map(str::to_owned).collect();
 
-    let mut manual = listed("operating.md", "## Commands for a running cluster", "command");
-    manual.extend(listed("operating.md", "## Other commands", "command"));
+    let mut manual = listed("docs/operating.md", "## Commands for a running cluster", "command");
+    manual.extend(listed("docs/operating.md", "## Other commands", "command"));
     assert_same(&manual, &commands);
 }
 
@@ -75,7 +75,7 @@ fn the_manual_lists_the_public_methods_of_net() {
             }
         }
     }
-    assert_same(&listed("simulation.md", "### Methods of `Net`", "method"), &methods);
+    assert_same(&listed("docs/simulation.md", "### Methods of `Net`", "method"), &methods);
 }
 
 fn rust_files(folder: &Path) -> Vec<PathBuf> {
@@ -105,7 +105,7 @@ fn public_method(item: &ImplItem) -> Option<String> {
 #[test]
 fn the_manual_lists_each_kind_of_fault_on_one_page() {
     // one page spells the kinds as Rust does, and the other as `--kinds` does
-    let for_applications = listed("simulation.md", "### Kinds of faults", "kind");
+    let for_applications = listed("docs/simulation.md", "### Kinds of faults", "kind");
     let mut variants = BTreeSet::new();
     let mut others = BTreeSet::new();
     for kind in Kind::ALL {
@@ -117,7 +117,7 @@ fn the_manual_lists_each_kind_of_fault_on_one_page() {
         }
     }
     assert_same(&for_applications, &variants);
-    assert_same(&listed("scenarios.md", "### Kinds that test chinwag itself", "kind"), &others);
+    assert_same(&listed("tests/simulation/README.md", "## Kinds that test chinwag itself", "kind"), &others);
 }
 
 #[tokio::test]
@@ -134,7 +134,7 @@ async fn the_manual_lists_the_metrics_that_a_node_serves() {
         served.extend(MEMORY_METRICS.map(str::to_owned));
     }
 
-    let with_labels = listed("monitoring.md", "## Metrics", "metric");
+    let with_labels = listed("docs/monitoring.md", "## Metrics", "metric");
     let manual: BTreeSet<String> = with_labels.iter().map(|name| name.split('{').next().unwrap().to_owned()).collect();
     assert_same(&manual, &served);
 }
