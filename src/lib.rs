@@ -1,7 +1,111 @@
-//! chinwag: node groups and gossip on actors.
+//! chinwag lets a Rust program run as many processes that find each other, call each other and notice when one fails.
 //!
-//! A *node* is an actor system with an HTTP interface. A *group* names a set of nodes and the services that run across them.
-//! A call on a group reaches every member and returns one answer. *Gossip* carries messages to all members, from peer to peer.
+//! A *node* is an actor system with an HTTP interface. A *group* is a named set of nodes, its *members*. A member *offers* an actix actor
+//! to its groups, and the other members send to that actor through typed addresses.
+//!
+//! # An actor on two nodes
+//!
+//! ```
+//! use actix::{Actor, Context, Handler, Message};
+//! use chinwag::{GroupAddr, Node, Offer, RemoteAddr, takes};
+//! use serde::{Deserialize, Serialize};
+//!
+//! #[derive(Default)]
+//! struct Board { notes: Vec<String> }
+//!
+//! impl Actor for Board { type Context = Context<Self>; }
+//!
+//! #[derive(Message, Serialize, Deserialize)]
+//! #[rtype(result = "usize")]
+//! struct PinNote(String);
+//!
+//! impl Handler<PinNote> for Board {
+//!     type Result = usize;
+//!
+//!     fn handle(&mut self, PinNote(note): PinNote, _: &mut Context<Self>) -> usize {
+//!         self.notes.push(note);
+//!         self.notes.len()
+//!     }
+//! }
+//!
+//! // the messages that a board takes from other nodes, and their names
+//! takes!(Board: PinNote = "pin");
+//!
+//! #[actix::main]
+//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     // two nodes on free ports, each with a board; the second joins through the first
+//!     let board = || Offer::new("board", Board::default().start()).takes_all();
+//!     let one = Node::builder().port(0).group("town").offer(board()).start().await?;
+//!     let two = Node::builder().port(0).group("town").offer(board()).join(one.addr().to_string()).start().await?;
+//!     two.ready().await?;
+//!
+//!     // the boards of the whole group
+//!     let boards: GroupAddr<Board> = two.group("town").addr("board");
+//!     let count = boards.any().send(PinNote("one board gets this".into())).await?;
+//!     assert_eq!(count, 1);
+//!     boards.gossip(PinNote("every board gets this".into())).await?;
+//!
+//!     // the board of one member
+//!     let first: RemoteAddr<Board> = boards.on(one.addr());
+//!     first.send(PinNote("the first board gets this".into())).await?;
+//!
+//!     two.drain().await;
+//!     one.drain().await;
+//!     Ok(())
+//! }
+//! ```
+//!
+//! Most programs need only these five items:
+//!
+//! 1. [`takes!`] lists the messages that an actor takes from other nodes. They and their results implement serde's traits.
+//! 2. An [`Offer`] gives the actor a name, under which other nodes find it.
+//! 3. A [`Node`] serves the offers of its process. Its [`Builder`] names its groups, and the *seed nodes* through which it joins.
+//!    [`Node::drain`] finishes the node's work, and then ends it.
+//! 4. A [`GroupAddr`] stands for the actors of one name in a group, and chooses among them as in the table below.
+//! 5. A [`RemoteAddr`] stands for one actor, as an `actix::Addr` does, and can travel in messages. [`NodeHandle::remote_addr_of`] returns
+//!    one for an actor that has no offer, such as a session.
+//!
+//! | method of `GroupAddr` | who gets the message |
+//! |---|---|
+//! | [`any`](GroupAddr::any) | one member, chosen by load |
+//! | [`by_key`](GroupAddr::by_key) | the member that owns a key |
+//! | [`on`](GroupAddr::on) | the member that you name |
+//! | [`key`](GroupAddr::key) | the key's own actor, if the group runs [one for each key](PerKey) |
+//! | [`all`](GroupAddr::all) | every member, with a result or an error for each |
+//! | [`gossip`](GroupAddr::gossip), [`spread`](GroupAddr::spread) | every member, as a *rumor* that spreads from peer to peer |
+//!
+//! A call that fails returns a [`CallError`], which says [whether the handler has run](Performed).
+//!
+//! # By task
+//!
+//! | to | begin with | then |
+//! |---|---|---|
+//! | start a node | [`Node::builder`], [`Builder`] | [`Node`], [`NodeHandle`], [`Group`], [`Config`], [`Settings`] |
+//! | run it in your own server | [`Builder::mounted`] | [`WorkerNode`], [`ServerHandle`] |
+//! | offer an actor | [`takes!`], [`Offer`] | [`Offer::supervised`] |
+//! | send to an actor | [`GroupAddr`], [`RemoteAddr`] | [`GroupReply`], [`CallError`], [`Down`] |
+//! | run one actor for a whole group | [`Singleton`] | [`Term`] |
+//! | run an actor for each key | [`PerKey`] | [`Tie`], [`Draining`], [`DrainNotice`] |
+//! | publish and subscribe | [`Topic`] | [`Subscription`], [`WhenSlow`], [`Tracked`] |
+//! | share values | [`Map`], [`Counter`] | [`MapChanges`] |
+//! | watch the members | [`Events`] | [`Member`], [`Tags`], [`Health`] |
+//! | take part in readiness and draining | [`Part`] | [`Phase`], [`Progress`], [`PartReport`] |
+//!
+//! # Less usual items
+//!
+//! You can mix these with the items above.
+//!
+//! | when | use |
+//! |---|---|
+//! | The sender knows the type of the message, but not that of the actor. | [`Named`] and [`GroupActor`], with [`OneMember`] and [`AllMembers`] |
+//! | Actors of several types take the same reply. | [`RemoteRecipient`] |
+//! | A handler needs the deadline, the trace or the rights of its caller. | [`Scoped`] |
+//! | The program has no actors of its own. | [`Service`], with [`Scope`] |
+//! | The caller names a service and a method as text. | [`Group::call`], [`Remote`] |
+//!
+//! ## A service without an actor
+//!
+//! This program runs on plain tokio. It also lists the members of its group itself, so its nodes need no seed node.
 //!
 //! ```
 //! use chinwag::{Node, Remote, Service};
@@ -32,32 +136,24 @@
 //! # }
 //! ```
 //!
-//! # By task
-//!
-//! | to | begin with | then |
-//! |---|---|---|
-//! | start a node | [`Node::builder`], [`Builder`] | [`Node`], [`Config`], [`Settings`] |
-//! | run it in your own server | [`WorkerNode`] | [`ServerHandle`] |
-//! | call other nodes | [`NodeHandle`], [`Group`] | [`Remote`], [`GroupReply`], [`CallError`], [`Performed`] |
-//! | offer an actor | [`Named`], [`Offer`] | [`Singleton`], [`Scoped`] |
-//! | run an actor for each key | [`PerKey`] | [`Tie`], [`Draining`], [`DrainNotice`] |
-//! | send to an actor | [`GroupActor`] | [`OneMember`], [`AllMembers`], [`RemoteRecipient`], [`Down`] |
-//! | write a service without an actor | [`Service`] | [`Scope`] |
-//! | publish and subscribe | [`Topic`] | [`Subscription`], [`WhenSlow`], [`Tracked`] |
-//! | share values | [`Map`], [`Counter`] | [`MapChanges`] |
-//! | watch the members | [`Events`] | [`Member`], [`Tags`], [`Health`] |
-//! | take part in readiness and draining | [`Part`] | [`Phase`], [`Progress`], [`PartReport`] |
-//!
 //! # Crates and features
 //!
-//! The crate `chinwag-protocol` decides: it has pure state machines and values. `chinwag-actors` translates: it has one actor for
-//! each service. This crate adds HTTP and child processes. Two more crates build on these: `chinwag-simulation` runs many nodes in one process,
-//! in virtual time, for the tests of an application; `chinwag-cli` is the program `chinwag`.
+//! An application depends on this crate. `chinwag-entities` adds actors whose state is in a database, and `chinwag-simulation` runs many
+//! nodes in one process, in virtual time, for tests. `chinwag-cli` is the program `chinwag`.
 //!
-//! The feature `scripts`, on by default, lets a node run functions that other nodes ship. Without it a node takes no code, and
-//! no JavaScript engine is compiled. The feature `tls` adds mutual TLS between nodes (`Builder::tls`), `srv` seeds from
-//! SRV records (`Builder::join_srv`), and `dashboard` a page for browsers (`Builder::dashboard`). The feature `simulation` adds the
-//! deprecated module of that name; new programs depend on `chinwag-simulation`.
+//! This crate adds HTTP and child processes to two others, and exports what applications need of them. `chinwag-protocol` has the pure
+//! state machines and values, and `chinwag-actors` has one actor for each service.
+//!
+//! | feature | adds |
+//! |---|---|
+//! | `scripts`, on by default | a JavaScript engine for functions that other nodes send; without it, a node takes no code |
+//! | `tls` | mutual TLS between nodes, `Builder::tls` |
+//! | `srv` | seed nodes from SRV records, `Builder::join_srv` |
+//! | `dashboard` | a page for browsers, `Builder::dashboard` |
+//! | `metrics` | `/metrics`, in the format of Prometheus |
+//! | `tracing` | a span for each call |
+//! | `schemars` | the JSON schemas of offered messages |
+//! | `simulation` | the deprecated module of that name; new programs depend on `chinwag-simulation` |
 //!
 //! # Versions
 //!
@@ -231,5 +327,9 @@ struct Readme;
 #[doc = include_str!("../docs/keys.md")]
 #[doc = include_str!("../docs/topics.md")]
 #[doc = include_str!("../docs/values.md")]
+#[doc = include_str!("../docs/nodes.md")]
+#[doc = include_str!("../docs/groups.md")]
+#[doc = include_str!("../docs/gossip.md")]
+#[doc = include_str!("../docs/failures.md")]
 #[doc = include_str!("../docs/lifecycle.md")]
 struct Guide;
