@@ -73,11 +73,11 @@ pub type Term = singleton::Term<Nid>;
 ///
 /// A drain fails no call on a singleton, and loses none of its messages, if the members know of another candidate. A candidate is a member
 /// that has called [`start`](Singleton::start). The instance works off its mailbox. Messages by `any` and `by_key` wait for the next
-/// instance: calls within their deadlines, and other messages while there is a candidate. At most 4,096 calls wait, and further ones fail
-/// with `Busy`. The instance of the last candidate answers the last calls of its drain.
+/// instance: calls within their deadlines, and other messages while there is a candidate. At most 4,096 calls of a node wait, or
+/// `Settings::calls_waiting_for_a_peer`, and further ones fail with `Busy`.
 ///
-/// A backlog delays the waiting calls, and has to fit into the time of the drain. The drain reports the messages that are left. Let a busy
-/// singleton catch up between two drains.
+/// The instance of the last candidate answers the last calls of its drain. A backlog delays the waiting calls, and has to fit into the time
+/// of the drain. The drain reports the messages that are left. Let a busy singleton catch up between two drains.
 ///
 /// # Instances and terms
 ///

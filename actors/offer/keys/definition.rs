@@ -42,8 +42,8 @@ const MAX_IDLE_TIME: Duration = Duration::from_secs(365 * 24 * 3_600);
 /// Two instances of a key run only if a live host was declared failed, or if two new hosts share no member. The instance with the higher
 /// term stays.
 ///
-/// A key has at most 512 bytes, and a message for a longer one fails with `BadArgument`. At most 4,096 calls wait for the next instance of
-/// a key, and further ones fail with `Busy`.
+/// A key has at most 512 bytes, and a message for a longer one fails with `BadArgument`. At most 4,096 calls of a node wait for the next
+/// instance of a key, or `Settings::calls_waiting_for_a_peer`, and further ones fail with `Busy`.
 #[must_use = "a node hosts keys only after `start`"]
 pub struct PerKey<A: Actor<Context = Context<A>>> {
     group: Group,
