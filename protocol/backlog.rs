@@ -43,7 +43,7 @@ pub const STALLED: Duration = Duration::from_secs(2);
 pub struct Backlog {
     most: usize,
     held: usize,
-    entries: BTreeMap<Entry, Held>,
+    entries: BTreeMap<Entry, BacklogShare>,
     last: u64,
 }
 
@@ -52,7 +52,7 @@ pub struct Backlog {
 pub struct Entry(u64);
 
 #[derive(Clone, Copy, Debug)]
-struct Held {
+struct BacklogShare {
     client: Client,
     bytes: usize,
     /// When the entry last changed.
@@ -74,7 +74,7 @@ impl Backlog {
     pub fn open(&mut self, client: Client, now: Duration) -> Entry {
         self.last += 1;
         let entry = Entry(self.last);
-        self.entries.insert(entry, Held { client, bytes: 0, moved: now, settled: false });
+        self.entries.insert(entry, BacklogShare { client, bytes: 0, moved: now, settled: false });
         entry
     }
 
@@ -93,7 +93,7 @@ impl Backlog {
             self.close(*gone);
         }
         self.held = self.held - own.bytes + bytes;
-        self.entries.insert(entry, Held { bytes, moved: now, ..own });
+        self.entries.insert(entry, BacklogShare { bytes, moved: now, ..own });
         Ok(gone)
     }
 
@@ -106,7 +106,7 @@ impl Backlog {
         growth: usize,
         now: Duration,
     ) -> Option<Vec<Entry>> {
-        let mut movable: BTreeMap<Entry, Held> = self
+        let mut movable: BTreeMap<Entry, BacklogShare> = self
             .entries
             .iter()
             .filter(|(other, held)| **other != entry && !held.settled)
@@ -128,7 +128,7 @@ impl Backlog {
             let next = match stalled.pop_first() {
                 Some((_, stalled)) => stalled,
                 None => {
-                    let of = |held: &Held| of_clients.get(&held.client).copied().unwrap_or(0);
+                    let of = |held: &BacklogShare| of_clients.get(&held.client).copied().unwrap_or(0);
                     let (largest, held) = movable.iter().max_by_key(|(_, held)| (of(held), held.bytes))?;
                     if of(held) <= own {
                         return None;

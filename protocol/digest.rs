@@ -32,14 +32,14 @@ pub(crate) fn part_of<P: PeerId>(peer: &P, parts: usize) -> usize {
 }
 
 /// The hash and the number of entries of each part of a table.
-pub(crate) struct Digest {
+pub(crate) struct TableDigest {
     pub hashes: Vec<u64>,
     sizes: Vec<usize>,
 }
 
-impl Digest {
+impl TableDigest {
     /// Divides the members, each with the hash of its entry.
-    pub(crate) fn new<P: PeerId>(entries: impl Iterator<Item = (P, u64)>, parts: usize) -> Digest {
+    pub(crate) fn new<P: PeerId>(entries: impl Iterator<Item = (P, u64)>, parts: usize) -> TableDigest {
         let mut hashes = vec![0; parts];
         let mut sizes = vec![0; parts];
         for (peer, entry) in entries {
@@ -49,7 +49,7 @@ impl Digest {
                 *size += 1;
             }
         }
-        Digest { hashes, sizes }
+        TableDigest { hashes, sizes }
     }
 
     /// Returns the parts from `first` on that differ, as many as have `page` entries and at least one, and the part at which the next

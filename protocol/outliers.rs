@@ -56,7 +56,7 @@ const MAX_MEMBERS: usize = 1_024;
 pub struct Outliers {
     /// The number of the last call.
     call: u64,
-    members: BTreeMap<Nid, Record>,
+    members: BTreeMap<Nid, CallStatistics>,
     ejected: BTreeMap<Nid, Ejection>,
     far: Mean,
     /// The last call that went far for comparison, and the time of the near member then.
@@ -64,7 +64,7 @@ pub struct Outliers {
 }
 
 #[derive(Debug, Default)]
-struct Record {
+struct CallStatistics {
     time: Mean,
     /// The calls that it has failed in a row.
     failures: u32,
@@ -119,7 +119,7 @@ impl Mean {
     }
 }
 
-impl Record {
+impl CallStatistics {
     fn pause(&self, members: usize) -> u64 {
         MIN_EJECTION_CALLS.max(2 * members as u64) << self.setbacks.saturating_sub(1).min(MAX_DOUBLINGS)
     }
@@ -244,7 +244,7 @@ impl Outliers {
     }
 
     /// Returns the record of a member, unless the call is outdated.
-    fn record(&mut self, call: NumberedCall) -> Option<&mut Record> {
+    fn record(&mut self, call: NumberedCall) -> Option<&mut CallStatistics> {
         if self.members.len() >= MAX_MEMBERS
             && !self.members.contains_key(&call.member)
             && let Some((forgotten, _)) = self.members.pop_first()

@@ -18,25 +18,25 @@ pub(crate) trait OfNode {
 
 /// A pointer to such a thing. It compares by the key alone, so that a set of them is a map that takes a word for each node.
 #[derive(Debug)]
-pub(crate) struct Record<T>(Arc<T>);
+pub(crate) struct SharedRecord<T>(Arc<T>);
 
-impl<T> Record<T> {
-    pub(crate) fn new(record: T) -> Record<T> {
-        Record(Arc::new(record))
+impl<T> SharedRecord<T> {
+    pub(crate) fn new(record: T) -> SharedRecord<T> {
+        SharedRecord(Arc::new(record))
     }
 
-    pub(crate) fn is(&self, other: &Record<T>) -> bool {
+    pub(crate) fn is(&self, other: &SharedRecord<T>) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }
 }
 
-impl<T> Clone for Record<T> {
-    fn clone(&self) -> Record<T> {
-        Record(self.0.clone())
+impl<T> Clone for SharedRecord<T> {
+    fn clone(&self) -> SharedRecord<T> {
+        SharedRecord(self.0.clone())
     }
 }
 
-impl<T> Deref for Record<T> {
+impl<T> Deref for SharedRecord<T> {
     type Target = T;
 
     fn deref(&self) -> &T {
@@ -44,37 +44,37 @@ impl<T> Deref for Record<T> {
     }
 }
 
-impl<T: OfNode> Borrow<Nid> for Record<T> {
+impl<T: OfNode> Borrow<Nid> for SharedRecord<T> {
     fn borrow(&self) -> &Nid {
         self.key()
     }
 }
 
-impl<T: OfNode> Ord for Record<T> {
-    fn cmp(&self, other: &Record<T>) -> Ordering {
+impl<T: OfNode> Ord for SharedRecord<T> {
+    fn cmp(&self, other: &SharedRecord<T>) -> Ordering {
         self.key().cmp(other.key())
     }
 }
 
-impl<T: OfNode> PartialOrd for Record<T> {
-    fn partial_cmp(&self, other: &Record<T>) -> Option<Ordering> {
+impl<T: OfNode> PartialOrd for SharedRecord<T> {
+    fn partial_cmp(&self, other: &SharedRecord<T>) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl<T: OfNode> PartialEq for Record<T> {
-    fn eq(&self, other: &Record<T>) -> bool {
+impl<T: OfNode> PartialEq for SharedRecord<T> {
+    fn eq(&self, other: &SharedRecord<T>) -> bool {
         self.key() == other.key()
     }
 }
 
-impl<T: OfNode> Eq for Record<T> {}
+impl<T: OfNode> Eq for SharedRecord<T> {}
 
 /// The latest record of each node. Clones share them. This affects nothing but the use of memory.
 pub(crate) struct Records<T>(Arc<Mutex<Latest<T>>>);
 
 struct Latest<T> {
-    records: BTreeSet<Record<T>>,
+    records: BTreeSet<SharedRecord<T>>,
     /// How many were in use when the others were last dropped.
     used: usize,
 }
@@ -99,7 +99,7 @@ impl<T> fmt::Debug for Records<T> {
 
 impl<T: OfNode + PartialEq> Records<T> {
     /// Returns a pointer to an equal record, which is this one if there is none yet.
-    pub(crate) fn share(&self, record: T) -> Record<T> {
+    pub(crate) fn share(&self, record: T) -> SharedRecord<T> {
         let Latest { records, used } = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = records.get(record.key()).filter(|known| ***known == record) {
             return known.clone();
@@ -108,7 +108,7 @@ impl<T: OfNode + PartialEq> Records<T> {
             records.retain(|known| Arc::strong_count(&known.0) > 1);
             *used = records.len();
         }
-        let record = Record::new(record);
+        let record = SharedRecord::new(record);
         records.replace(record.clone());
         record
     }

@@ -359,19 +359,19 @@ mod tests {
     }
 
     #[derive(Clone, Debug)]
-    enum Event {
+    enum SingletonEvent {
         Step { node: u32 },
         Wait { milliseconds: u64 },
         Restart { node: u32 },
         Divide { sides: Vec<u8> },
     }
 
-    fn events() -> impl Strategy<Value = Vec<Event>> {
+    fn events() -> impl Strategy<Value = Vec<SingletonEvent>> {
         let event = prop_oneof![
-            8 => (0..NODES).prop_map(|node| Event::Step { node }),
-            4 => (1..1_500_u64).prop_map(|milliseconds| Event::Wait { milliseconds }),
-            1 => (0..NODES).prop_map(|node| Event::Restart { node }),
-            1 => prop::collection::vec(0..2_u8, NODES as usize).prop_map(|sides| Event::Divide { sides }),
+            8 => (0..NODES).prop_map(|node| SingletonEvent::Step { node }),
+            4 => (1..1_500_u64).prop_map(|milliseconds| SingletonEvent::Wait { milliseconds }),
+            1 => (0..NODES).prop_map(|node| SingletonEvent::Restart { node }),
+            1 => prop::collection::vec(0..2_u8, NODES as usize).prop_map(|sides| SingletonEvent::Divide { sides }),
         ];
         prop::collection::vec(event, 0..100)
     }
@@ -429,14 +429,14 @@ mod tests {
             let mut candidates = Candidates::new();
             for event in events {
                 match event {
-                    Event::Step { node } => candidates.step(node),
-                    Event::Wait { milliseconds } => candidates.now += Duration::from_millis(milliseconds),
-                    Event::Restart { node } => {
+                    SingletonEvent::Step { node } => candidates.step(node),
+                    SingletonEvent::Wait { milliseconds } => candidates.now += Duration::from_millis(milliseconds),
+                    SingletonEvent::Restart { node } => {
                         // the time of the start is above every term so far, as lives are milliseconds
                         candidates.life += 1_000;
                         candidates.nodes[node as usize] = (Singleton::new(node), candidates.life);
                     }
-                    Event::Divide { sides } => candidates.sides = sides,
+                    SingletonEvent::Divide { sides } => candidates.sides = sides,
                 }
             }
             for healed in [false, true] {

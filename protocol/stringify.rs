@@ -6,7 +6,7 @@ use std::io;
 use crate::value::Value;
 
 /// Where JSON text goes.
-pub(crate) trait Sink {
+pub(crate) trait JsonSink {
     /// Why bytes are refused.
     type Full;
 
@@ -19,10 +19,10 @@ pub(crate) trait Sink {
 
 /// The text would be longer than its sink admits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Full;
+pub(crate) struct SinkFull;
 
 /// Text of any length.
-impl Sink for Vec<u8> {
+impl JsonSink for Vec<u8> {
     type Full = Infallible;
 
     fn put(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
@@ -37,12 +37,12 @@ impl Sink for Vec<u8> {
 
 /// Text of a bounded length.
 #[derive(Debug)]
-pub(crate) struct Bounded {
+pub(crate) struct BoundedText {
     bytes: Vec<u8>,
     most: usize,
 }
 
-impl Bounded {
+impl BoundedText {
     /// Begins a text of at most `most` bytes.
     pub(crate) fn new(most: usize) -> Self {
         Self { bytes: Vec::with_capacity(most.min(128)), most }
@@ -64,26 +64,26 @@ impl Bounded {
     }
 }
 
-impl Sink for Bounded {
-    type Full = Full;
+impl JsonSink for BoundedText {
+    type Full = SinkFull;
 
-    fn put(&mut self, bytes: &[u8]) -> Result<(), Full> {
+    fn put(&mut self, bytes: &[u8]) -> Result<(), SinkFull> {
         if bytes.len() > self.most - self.bytes.len() {
-            return Err(Full);
+            return Err(SinkFull);
         }
         self.bytes.extend_from_slice(bytes);
         Ok(())
     }
 
     fn last(&self) -> Option<u8> {
-        Sink::last(&self.bytes)
+        JsonSink::last(&self.bytes)
     }
 }
 
 /// For text that serde writes. The only error is that the text would be too long.
-impl io::Write for Bounded {
+impl io::Write for BoundedText {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.put(bytes).map_err(|Full| io::ErrorKind::FileTooLarge)?;
+        self.put(bytes).map_err(|SinkFull| io::ErrorKind::FileTooLarge)?;
         Ok(bytes.len())
     }
 
@@ -112,12 +112,12 @@ impl Length {
     }
 }
 
-impl Sink for Length {
-    type Full = Full;
+impl JsonSink for Length {
+    type Full = SinkFull;
 
-    fn put(&mut self, bytes: &[u8]) -> Result<(), Full> {
+    fn put(&mut self, bytes: &[u8]) -> Result<(), SinkFull> {
         if bytes.len() > self.most - self.bytes {
-            return Err(Full);
+            return Err(SinkFull);
         }
         self.bytes += bytes.len();
         self.last = bytes.last().copied().or(self.last);
@@ -176,19 +176,19 @@ pub(crate) fn value(value: &Value, out: &mut Vec<u8>) -> bool {
 }
 
 /// Appends a number, in the form of JavaScript's `String(number)`.
-pub(crate) fn number<S: Sink>(number: f64, out: &mut S) -> Result<(), S::Full> {
+pub(crate) fn number<S: JsonSink>(number: f64, out: &mut S) -> Result<(), S::Full> {
     out.put(ryu_js::Buffer::new().format(number).as_bytes())
 }
 
 /// Appends the key of an object's next member, with the comma before it and the colon behind it.
-pub(crate) fn key<S: Sink>(key: &str, out: &mut S) -> Result<(), S::Full> {
+pub(crate) fn key<S: JsonSink>(key: &str, out: &mut S) -> Result<(), S::Full> {
     separate_after(b'{', out)?;
     string(key, out)?;
     out.put(b":")
 }
 
 /// Appends the key of an object's next member, where that is an index.
-pub(crate) fn index_key<S: Sink>(index: u32, out: &mut S) -> Result<(), S::Full> {
+pub(crate) fn index_key<S: JsonSink>(index: u32, out: &mut S) -> Result<(), S::Full> {
     separate_after(b'{', out)?;
     out.put(b"\"")?;
     self::index(index, out)?;
@@ -196,17 +196,17 @@ pub(crate) fn index_key<S: Sink>(index: u32, out: &mut S) -> Result<(), S::Full>
 }
 
 /// Appends an index as a number.
-pub(crate) fn index<S: Sink>(index: u32, out: &mut S) -> Result<(), S::Full> {
+pub(crate) fn index<S: JsonSink>(index: u32, out: &mut S) -> Result<(), S::Full> {
     out.put(itoa::Buffer::new().format(index).as_bytes())
 }
 
 /// Appends a comma, unless the bracket that begins the array or object is the last byte.
-pub(crate) fn separate_after<S: Sink>(bracket: u8, out: &mut S) -> Result<(), S::Full> {
+pub(crate) fn separate_after<S: JsonSink>(bracket: u8, out: &mut S) -> Result<(), S::Full> {
     if out.last() == Some(bracket) { Ok(()) } else { out.put(b",") }
 }
 
 /// Appends text in quotation marks.
-pub(crate) fn string<S: Sink>(text: &str, out: &mut S) -> Result<(), S::Full> {
+pub(crate) fn string<S: JsonSink>(text: &str, out: &mut S) -> Result<(), S::Full> {
     const HEX: &[u8; 16] = b"0123456789abcdef";
     out.put(b"\"")?;
     let bytes = text.as_bytes();

@@ -15,8 +15,8 @@ use crate::{
     value::{
         ConversionError, ErrorValue, Object, Value,
         number::exact_integer,
-        reference::Step,
-        walk::{Node, Visit, Walk},
+        reference::BorrowedSegment,
+        walk::{Visit, Walk, WalkedValue},
     },
     wire::{self, plain::whole},
 };
@@ -54,12 +54,12 @@ impl Value {
     }
 }
 
-type Read<T> = Result<T, ConversionError>;
+type Converted<T> = Result<T, ConversionError>;
 
 /// Reads integers of 128 bits.
 macro_rules! wide_integers {
     ($($method:ident)*) => {$(
-        fn $method<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Converted<V::Value> {
             let exact = self.visit()?.value.as_f64().filter(|number| whole(*number).is_none()).and_then(exact_integer);
             match exact {
                 Some(integer) => visitor.visit_i128(integer),
@@ -69,12 +69,12 @@ macro_rules! wide_integers {
     )*};
 }
 
-impl<'de> Deserializer<'de> for Node<'_, '_> {
+impl<'de> Deserializer<'de> for WalkedValue<'_, '_> {
     type Error = ConversionError;
 
     wide_integers!(deserialize_i128 deserialize_u128);
 
-    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Converted<V::Value> {
         let visit = self.visit()?;
         match visit.value {
             Value::Undefined | Value::Null | Value::Reference(_) => visitor.visit_unit(),
@@ -113,7 +113,7 @@ impl<'de> Deserializer<'de> for Node<'_, '_> {
             }
             Value::Array(array) => {
                 let mut elements =
-                    Elements { visit: &visit, left: array.len(), elements: (0..).zip(array.slots().iter()) };
+                    ArrayAccess { visit: &visit, left: array.len(), elements: (0..).zip(array.slots().iter()) };
                 let read = visitor.visit_seq(&mut elements)?;
                 all_read(read, array.len(), elements.left)
             }
@@ -121,14 +121,14 @@ impl<'de> Deserializer<'de> for Node<'_, '_> {
         }
     }
 
-    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Converted<V::Value> {
         if self.is_nullish()? { visitor.visit_none() } else { visitor.visit_some(self) }
     }
 
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Read<V::Value> {
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Converted<V::Value> {
         if name == VALUE {
             let text = wire::encode_within(&self.extract()?, PASSAGE).map_err(ConversionError::custom)?;
-            return visitor.visit_newtype_struct(Passage(text.as_bytes()));
+            return visitor.visit_newtype_struct(ValueAsBytes(text.as_bytes()));
         }
         if name == RAW {
             return visit_raw(
@@ -169,7 +169,7 @@ impl<'de> Deserializer<'de> for Node<'_, '_> {
         name: &'static str,
         _: &'static [&'static str],
         visitor: V,
-    ) -> Read<V::Value> {
+    ) -> Converted<V::Value> {
         let visit = self.visit()?;
         match visit.value {
             Value::String(variant) => visitor.visit_enum(StrDeserializer::new(variant)),
@@ -181,7 +181,7 @@ impl<'de> Deserializer<'de> for Node<'_, '_> {
     }
 
     /// A whole number is no integer here, so that -0 keeps its sign.
-    fn deserialize_f64<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+    fn deserialize_f64<V: Visitor<'de>>(self, visitor: V) -> Converted<V::Value> {
         let number = self.visit()?.value.as_f64();
         match number {
             Some(number) => visitor.visit_f64(number),
@@ -189,11 +189,11 @@ impl<'de> Deserializer<'de> for Node<'_, '_> {
         }
     }
 
-    fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+    fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Converted<V::Value> {
         self.deserialize_f64(visitor)
     }
 
-    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Converted<V::Value> {
         let bytes = encoded_bytes(self.visit()?.value)?;
         match bytes {
             Some(bytes) => visit_bytes_as_seq(&bytes, visitor),
@@ -201,11 +201,11 @@ impl<'de> Deserializer<'de> for Node<'_, '_> {
         }
     }
 
-    fn deserialize_tuple<V: Visitor<'de>>(self, _: usize, visitor: V) -> Read<V::Value> {
+    fn deserialize_tuple<V: Visitor<'de>>(self, _: usize, visitor: V) -> Converted<V::Value> {
         self.deserialize_seq(visitor)
     }
 
-    fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+    fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Converted<V::Value> {
         let bytes = encoded_bytes(self.visit()?.value)?;
         match bytes {
             Some(bytes) => visitor.visit_byte_buf(bytes),
@@ -213,7 +213,7 @@ impl<'de> Deserializer<'de> for Node<'_, '_> {
         }
     }
 
-    fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+    fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Converted<V::Value> {
         self.deserialize_bytes(visitor)
     }
 
@@ -221,30 +221,30 @@ impl<'de> Deserializer<'de> for Node<'_, '_> {
         bool i8 i16 i32 i64 u8 u16 u32 u64 char str string unit unit_struct tuple_struct map struct identifier
     }
 
-    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Converted<V::Value> {
         visitor.visit_unit()
     }
 }
 
 /// Reads `{"$bytes": "BASE64"}`, the form in which JSON has bytes. Returns `None` for any other value.
-fn encoded_bytes(value: &Value) -> Read<Option<Vec<u8>>> {
+fn encoded_bytes(value: &Value) -> Converted<Option<Vec<u8>>> {
     let text = value.as_object().filter(|object| object.len() == 1).and_then(|object| object.get("$bytes")?.as_str());
     let malformed = |why| ConversionError::custom(format_args!("$bytes is not Base64: {why}"));
     text.map(|text| BASE64_STANDARD.decode(text).map_err(malformed)).transpose()
 }
 
 /// Gives a text of JSON to a `Box<RawValue>`.
-pub(crate) fn visit_raw<'de, V: Visitor<'de>>(json: &str, visitor: V) -> Read<V::Value> {
+pub(crate) fn visit_raw<'de, V: Visitor<'de>>(json: &str, visitor: V) -> Converted<V::Value> {
     visitor.visit_map(de::value::MapDeserializer::new([(RAW, json)].into_iter()))
 }
 
 /// Gives bytes to a type that expects a sequence of numbers.
-pub(crate) fn visit_bytes_as_seq<'de, V: Visitor<'de>>(bytes: &[u8], visitor: V) -> Read<V::Value> {
+pub(crate) fn visit_bytes_as_seq<'de, V: Visitor<'de>>(bytes: &[u8], visitor: V) -> Converted<V::Value> {
     de::value::SeqDeserializer::new(bytes.iter().copied()).deserialize_any(visitor)
 }
 
 /// Checks that a type has read all elements of a sequence. A pair would otherwise take the first two of three.
-pub(crate) fn all_read<T>(read: T, length: usize, left: usize) -> Read<T> {
+pub(crate) fn all_read<T>(read: T, length: usize, left: usize) -> Converted<T> {
     match left {
         0 => Ok(read),
         _ => Err(ConversionError::found(format!("{} elements", length - left), format!("{length}"))),
@@ -256,26 +256,26 @@ fn mistaken(expected: &str, found: &Value) -> ConversionError {
 }
 
 /// Reads the elements of an array.
-struct Elements<'a, 'w, 'v, I> {
+struct ArrayAccess<'a, 'w, 'v, I> {
     visit: &'a Visit<'w, 'v>,
     elements: I,
     left: usize,
 }
 
-impl<'de, 'v, I> SeqAccess<'de> for Elements<'_, '_, 'v, I>
+impl<'de, 'v, I> SeqAccess<'de> for ArrayAccess<'_, '_, 'v, I>
 where
     I: Iterator<Item = (u32, &'v Option<Value>)>,
 {
     type Error = ConversionError;
 
-    fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Read<Option<S::Value>> {
+    fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Converted<Option<S::Value>> {
         let Some((index, slot)) = self.elements.next() else {
             return Ok(None);
         };
         self.left -= 1;
         let element = slot.as_ref().unwrap_or(&Value::Undefined);
         self.visit
-            .descend(Step::Index(index), element, |node| seed.deserialize(node))
+            .descend(BorrowedSegment::Index(index), element, |node| seed.deserialize(node))
             .map(Some)
             .map_err(|error| error.within(index))
     }
@@ -286,7 +286,7 @@ where
 }
 
 /// Reads the keys and values of an object, or the fields of an error. With one type for both, each visitor is compiled once.
-struct Members<'a, 'w, 'v, 'c, I> {
+struct ObjectAccess<'a, 'w, 'v, 'c, I> {
     visit: &'a Visit<'w, 'v>,
     members: I,
     left: usize,
@@ -299,9 +299,9 @@ fn members<'a, 'w, 'v, 'c>(
     visit: &'a Visit<'w, 'v>,
     object: &'v Object,
     cause: Option<&'a Walk<'c>>,
-) -> Members<'a, 'w, 'v, 'c, impl Iterator<Item = (&'v str, &'v Value)>> {
+) -> ObjectAccess<'a, 'w, 'v, 'c, impl Iterator<Item = (&'v str, &'v Value)>> {
     let left = object.len() + usize::from(cause.is_some());
-    Members { visit, members: object.iter(), left, next: None, cause }
+    ObjectAccess { visit, members: object.iter(), left, next: None, cause }
 }
 
 /// The fields of an error, without its cause.
@@ -309,24 +309,26 @@ fn error_texts(error: &ErrorValue) -> Object {
     Object::from_iter([("name", Value::from(error.name.as_str())), ("message", error.message.as_str().into())])
 }
 
-impl<'de, 'v, I> MapAccess<'de> for Members<'_, '_, 'v, '_, I>
+impl<'de, 'v, I> MapAccess<'de> for ObjectAccess<'_, '_, 'v, '_, I>
 where
     I: Iterator<Item = (&'v str, &'v Value)>,
 {
     type Error = ConversionError;
 
-    fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Read<Option<S::Value>> {
+    fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Converted<Option<S::Value>> {
         let Some(left) = self.left.checked_sub(1) else {
             return Ok(None);
         };
         self.left = left;
         self.next = self.members.next();
-        seed.deserialize(Key(self.next.map_or("cause", |(key, _)| key))).map(Some)
+        seed.deserialize(KeyDeserializer(self.next.map_or("cause", |(key, _)| key))).map(Some)
     }
 
-    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Read<S::Value> {
+    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Converted<S::Value> {
         let (key, read) = match (self.next.take(), self.cause) {
-            (Some((key, value)), _) => (key, self.visit.descend(Step::Key(key), value, |node| seed.deserialize(node))),
+            (Some((key, value)), _) => {
+                (key, self.visit.descend(BorrowedSegment::Key(key), value, |node| seed.deserialize(node)))
+            }
             (None, Some(cause)) if self.left == 0 => ("cause", seed.deserialize(cause.node())),
             (None, _) => return Err(ConversionError::custom("a value was asked for before its key")),
         };
@@ -339,11 +341,11 @@ where
 }
 
 /// Reads a key, which is text even where the type expects a number.
-pub(crate) struct Key<'v>(pub &'v str);
+pub(crate) struct KeyDeserializer<'v>(pub &'v str);
 
 macro_rules! numeric_key {
     ($($method:ident)*) => {$(
-        fn $method<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Converted<V::Value> {
             if let Ok(integer) = self.0.parse::<u64>() {
                 visitor.visit_u64(integer)
             } else if let Ok(integer) = self.0.parse::<i64>() {
@@ -357,7 +359,7 @@ macro_rules! numeric_key {
     )*};
 }
 
-impl<'de> Deserializer<'de> for Key<'_> {
+impl<'de> Deserializer<'de> for KeyDeserializer<'_> {
     type Error = ConversionError;
 
     numeric_key! {
@@ -365,25 +367,25 @@ impl<'de> Deserializer<'de> for Key<'_> {
         deserialize_u16 deserialize_u32 deserialize_u64 deserialize_f32 deserialize_f64
     }
 
-    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Converted<V::Value> {
         visitor.visit_str(self.0)
     }
 
-    fn deserialize_i128<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+    fn deserialize_i128<V: Visitor<'de>>(self, visitor: V) -> Converted<V::Value> {
         match self.0.parse() {
             Ok(integer) => visitor.visit_i128(integer),
             Err(_) => visitor.visit_str(self.0),
         }
     }
 
-    fn deserialize_u128<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+    fn deserialize_u128<V: Visitor<'de>>(self, visitor: V) -> Converted<V::Value> {
         match self.0.parse() {
             Ok(integer) => visitor.visit_u128(integer),
             Err(_) => visitor.visit_str(self.0),
         }
     }
 
-    fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+    fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Converted<V::Value> {
         match self.0 {
             "true" => visitor.visit_bool(true),
             "false" => visitor.visit_bool(false),
@@ -391,11 +393,11 @@ impl<'de> Deserializer<'de> for Key<'_> {
         }
     }
 
-    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Converted<V::Value> {
         visitor.visit_some(self)
     }
 
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &'static str, visitor: V) -> Read<V::Value> {
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &'static str, visitor: V) -> Converted<V::Value> {
         visitor.visit_newtype_struct(self)
     }
 
@@ -404,7 +406,7 @@ impl<'de> Deserializer<'de> for Key<'_> {
         _: &'static str,
         _: &'static [&'static str],
         visitor: V,
-    ) -> Read<V::Value> {
+    ) -> Converted<V::Value> {
         visitor.visit_enum(StrDeserializer::new(self.0))
     }
 
@@ -414,16 +416,16 @@ impl<'de> Deserializer<'de> for Key<'_> {
 }
 
 /// A deserializer that passes a [`Value`] as the bytes of its typed form.
-struct Passage<'b>(&'b [u8]);
+struct ValueAsBytes<'b>(&'b [u8]);
 
-impl<'de> Deserializer<'de> for Passage<'_> {
+impl<'de> Deserializer<'de> for ValueAsBytes<'_> {
     type Error = ConversionError;
 
     fn is_human_readable(&self) -> bool {
         false
     }
 
-    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Converted<V::Value> {
         BytesDeserializer::new(self.0).deserialize_bytes(visitor)
     }
 

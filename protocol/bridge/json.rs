@@ -4,7 +4,7 @@ use serde::ser::Error as _;
 
 use crate::value::walk::Walk;
 use crate::value::{Array, ConversionError, Object, Value};
-use crate::wire::plain::{Plain, Wide};
+use crate::wire::plain::{PlainValue, Wide};
 
 impl Value {
     /// Converts plain JSON.
@@ -62,6 +62,6 @@ impl Value {
     /// If the value holds itself, or exceeds the default [`Limits`](crate::value::Limits) once every reference is
     /// replaced by its target.
     pub fn to_json(&self) -> Result<serde_json::Value, ConversionError> {
-        serde_json::to_value(Plain(Walk::new(self).node(), Wide::Text)).map_err(ConversionError::custom)
+        serde_json::to_value(PlainValue(Walk::new(self).node(), Wide::Text)).map_err(ConversionError::custom)
     }
 }

@@ -17,7 +17,7 @@ use super::precision::{float_of, is_number_key};
 use crate::value::walk::Walk;
 use crate::value::{Array, BigInt, Date, ErrorValue, Function, Limits, Object, Value, number};
 use crate::wire;
-use crate::wire::plain::{Plain, Wide};
+use crate::wire::plain::{PlainValue, Wide};
 
 /// The length of the longest text as which a value passes through a type, in bytes. A message of the largest size that
 /// has no references passes: a million values in plain form take about 70 MB in typed form.
@@ -43,7 +43,7 @@ struct Inside<'v>(&'v Value);
 impl Serialize for Inside<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if serializer.is_human_readable() {
-            Plain(Walk::new(self.0).node(), Wide::Text).serialize(serializer)
+            PlainValue(Walk::new(self.0).node(), Wide::Text).serialize(serializer)
         } else {
             let text = wire::encode_within(self.0, PASSAGE).map_err(S::Error::custom)?;
             serializer.serialize_bytes(text.as_bytes())

@@ -54,13 +54,13 @@ macro_rules! make {
 impl ser::Serializer for ToValue {
     type Ok = Value;
     type Error = ConversionError;
-    type SerializeSeq = Elements;
-    type SerializeTuple = Elements;
-    type SerializeTupleStruct = Elements;
-    type SerializeTupleVariant = Elements;
-    type SerializeMap = Members;
-    type SerializeStruct = Members;
-    type SerializeStructVariant = Members;
+    type SerializeSeq = ArrayBuilder;
+    type SerializeTuple = ArrayBuilder;
+    type SerializeTupleStruct = ArrayBuilder;
+    type SerializeTupleVariant = ArrayBuilder;
+    type SerializeMap = ObjectBuilder;
+    type SerializeStruct = ObjectBuilder;
+    type SerializeStructVariant = ObjectBuilder;
 
     make! {
         serialize_bool(bool) => |boolean| boolean.into();
@@ -106,7 +106,7 @@ impl ser::Serializer for ToValue {
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Made {
         match name {
-            VALUE => value.serialize(Passage),
+            VALUE => value.serialize(ValueFromBytes),
             FUNCTION => restore(value.serialize(self)?, |text| Ok(Function::new(text.as_str()).into())),
             BIGINT => {
                 restore(value.serialize(self)?, |text| text.parse().map(Value::BigInt).map_err(ser::Error::custom))
@@ -143,19 +143,19 @@ impl ser::Serializer for ToValue {
         Ok(Object::from_iter([(variant, value)]).into())
     }
 
-    fn serialize_seq(self, length: Option<usize>) -> Result<Elements, ConversionError> {
-        Ok(Elements {
+    fn serialize_seq(self, length: Option<usize>) -> Result<ArrayBuilder, ConversionError> {
+        Ok(ArrayBuilder {
             variant: None,
             // a type can state any length, so it does not decide how much memory is reserved
             array: Array::with_capacity(length.unwrap_or_default().min(1024)),
         })
     }
 
-    fn serialize_tuple(self, length: usize) -> Result<Elements, ConversionError> {
+    fn serialize_tuple(self, length: usize) -> Result<ArrayBuilder, ConversionError> {
         self.serialize_seq(Some(length))
     }
 
-    fn serialize_tuple_struct(self, _: &'static str, length: usize) -> Result<Elements, ConversionError> {
+    fn serialize_tuple_struct(self, _: &'static str, length: usize) -> Result<ArrayBuilder, ConversionError> {
         self.serialize_seq(Some(length))
     }
 
@@ -165,18 +165,18 @@ impl ser::Serializer for ToValue {
         _: u32,
         variant: &'static str,
         length: usize,
-    ) -> Result<Elements, ConversionError> {
+    ) -> Result<ArrayBuilder, ConversionError> {
         let mut elements = self.serialize_seq(Some(length))?;
         elements.variant = Some(variant);
         Ok(elements)
     }
 
-    fn serialize_map(self, _: Option<usize>) -> Result<Members, ConversionError> {
-        Ok(Members::default())
+    fn serialize_map(self, _: Option<usize>) -> Result<ObjectBuilder, ConversionError> {
+        Ok(ObjectBuilder::default())
     }
 
-    fn serialize_struct(self, name: &'static str, _: usize) -> Result<Members, ConversionError> {
-        Ok(Members { raw_key: [RAW, NUMBER].contains(&name).then_some(name), ..Members::default() })
+    fn serialize_struct(self, name: &'static str, _: usize) -> Result<ObjectBuilder, ConversionError> {
+        Ok(ObjectBuilder { raw_key: [RAW, NUMBER].contains(&name).then_some(name), ..ObjectBuilder::default() })
     }
 
     fn serialize_struct_variant(
@@ -185,8 +185,8 @@ impl ser::Serializer for ToValue {
         _: u32,
         variant: &'static str,
         _: usize,
-    ) -> Result<Members, ConversionError> {
-        Ok(Members { variant: Some(variant), ..Members::default() })
+    ) -> Result<ObjectBuilder, ConversionError> {
+        Ok(ObjectBuilder { variant: Some(variant), ..ObjectBuilder::default() })
     }
 }
 
@@ -218,12 +218,12 @@ fn tagged(variant: Option<&'static str>, value: Value) -> Value {
 }
 
 /// An array that is being built.
-struct Elements {
+struct ArrayBuilder {
     variant: Option<&'static str>,
     array: Array,
 }
 
-impl Elements {
+impl ArrayBuilder {
     fn add<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), ConversionError> {
         let index = u32::try_from(self.array.len()).unwrap_or(u32::MAX);
         let value = value.serialize(ToValue).map_err(|error| error.within(index))?;
@@ -238,7 +238,7 @@ impl Elements {
 
 macro_rules! elements {
     ($($trait:ident $method:ident)*) => {$(
-        impl ser::$trait for Elements {
+        impl ser::$trait for ArrayBuilder {
             type Ok = Value;
             type Error = ConversionError;
 
@@ -261,7 +261,7 @@ elements! {
 
 /// An object that is being built.
 #[derive(Default)]
-struct Members {
+struct ObjectBuilder {
     variant: Option<&'static str>,
     object: Object,
     key: Text,
@@ -269,7 +269,7 @@ struct Members {
     raw_key: Option<&'static str>,
 }
 
-impl Members {
+impl ObjectBuilder {
     fn add<T: Serialize + ?Sized>(&mut self, key: &str, value: &T) -> Result<(), ConversionError> {
         let value = value.serialize(ToValue).map_err(|error| error.within(key))?;
         self.object.insert(key, value);
@@ -277,7 +277,7 @@ impl Members {
     }
 }
 
-impl ser::SerializeMap for Members {
+impl ser::SerializeMap for ObjectBuilder {
     type Ok = Value;
     type Error = ConversionError;
 
@@ -298,7 +298,7 @@ impl ser::SerializeMap for Members {
 
 macro_rules! members {
     ($($trait:ident)*) => {$(
-        impl ser::$trait for Members {
+        impl ser::$trait for ObjectBuilder {
             type Ok = Value;
             type Error = ConversionError;
 
@@ -322,7 +322,7 @@ macro_rules! members {
 members!(SerializeStruct SerializeStructVariant);
 
 /// A serializer that takes a [`Value`] as the bytes of its typed form.
-struct Passage;
+struct ValueFromBytes;
 
 macro_rules! refuse {
     ($($method:ident($($argument:ty),*) -> $made:ty;)*) => {$(
@@ -332,18 +332,18 @@ macro_rules! refuse {
     )*};
 }
 
-type Never = ser::Impossible<Value, ConversionError>;
+type NoCompoundValue = ser::Impossible<Value, ConversionError>;
 
-impl ser::Serializer for Passage {
+impl ser::Serializer for ValueFromBytes {
     type Ok = Value;
     type Error = ConversionError;
-    type SerializeSeq = Never;
-    type SerializeTuple = Never;
-    type SerializeTupleStruct = Never;
-    type SerializeTupleVariant = Never;
-    type SerializeMap = Never;
-    type SerializeStruct = Never;
-    type SerializeStructVariant = Never;
+    type SerializeSeq = NoCompoundValue;
+    type SerializeTuple = NoCompoundValue;
+    type SerializeTupleStruct = NoCompoundValue;
+    type SerializeTupleVariant = NoCompoundValue;
+    type SerializeMap = NoCompoundValue;
+    type SerializeStruct = NoCompoundValue;
+    type SerializeStructVariant = NoCompoundValue;
 
     fn is_human_readable(&self) -> bool {
         false
@@ -372,13 +372,13 @@ impl ser::Serializer for Passage {
         serialize_unit() -> Value;
         serialize_unit_struct(&'static str) -> Value;
         serialize_unit_variant(&'static str, u32, &'static str) -> Value;
-        serialize_seq(Option<usize>) -> Never;
-        serialize_tuple(usize) -> Never;
-        serialize_tuple_struct(&'static str, usize) -> Never;
-        serialize_tuple_variant(&'static str, u32, &'static str, usize) -> Never;
-        serialize_map(Option<usize>) -> Never;
-        serialize_struct(&'static str, usize) -> Never;
-        serialize_struct_variant(&'static str, u32, &'static str, usize) -> Never;
+        serialize_seq(Option<usize>) -> NoCompoundValue;
+        serialize_tuple(usize) -> NoCompoundValue;
+        serialize_tuple_struct(&'static str, usize) -> NoCompoundValue;
+        serialize_tuple_variant(&'static str, u32, &'static str, usize) -> NoCompoundValue;
+        serialize_map(Option<usize>) -> NoCompoundValue;
+        serialize_struct(&'static str, usize) -> NoCompoundValue;
+        serialize_struct_variant(&'static str, u32, &'static str, usize) -> NoCompoundValue;
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Made {

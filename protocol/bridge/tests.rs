@@ -39,7 +39,7 @@ enum Subset {
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-struct Config {
+struct SampleConfig {
     ip: String,
     port: u16,
     offset: i64,
@@ -55,8 +55,8 @@ struct Config {
     anything: Value,
 }
 
-fn config() -> Config {
-    Config {
+fn config() -> SampleConfig {
+    SampleConfig {
         ip: "::1".to_owned(),
         port: 8080,
         offset: -5,
@@ -91,7 +91,7 @@ fn a_type_is_unchanged_after_conversion_to_a_value_and_back() {
     assert_eq!(value.get("started").unwrap().type_name(), "date");
     // also through the wire
     let value = read(&encode(&value));
-    assert_eq!(value.deserialize::<Config>().unwrap(), config());
+    assert_eq!(value.deserialize::<SampleConfig>().unwrap(), config());
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn a_type_is_unchanged_after_conversion_to_json_and_back() {
     plain.last = None;
     plain.anything = Value::from(vec![Value::Null, 5.into(), "x".into()]);
     let text = serde_json::to_string(&plain).unwrap();
-    assert_eq!(serde_json::from_str::<Config>(&text).unwrap(), plain);
+    assert_eq!(serde_json::from_str::<SampleConfig>(&text).unwrap(), plain);
     assert!(serde_json::to_string(&config()).is_err(), "it holds itself");
 }
 
@@ -152,7 +152,7 @@ fn a_mismatch_names_the_types_and_the_position() {
     assert_eq!(error::<Function>("x"), "expected a function, found string");
     assert_eq!(error::<Date>(5), "expected a date, found number");
     assert_eq!(error::<ErrorValue>(Object::new()), "expected an error, found object");
-    assert_eq!(error::<Config>(Object::new()), r#""ip" is missing"#);
+    assert_eq!(error::<SampleConfig>(Object::new()), r#""ip" is missing"#);
     let config = Object::from_iter([("subset", vec![Value::from("All"), "Some".into()])]);
     assert_eq!(
         error::<BTreeMap<String, Vec<Subset>>>(config),

@@ -92,11 +92,11 @@ pub fn result_from_reply<R: DeserializeOwned>(reply: Reply) -> Result<R, CallErr
 
 /// Returns whether a type is a `Result`.
 pub(crate) fn is_result<R: DeserializeOwned>() -> bool {
-    matches!(R::deserialize(Inquiry), Err(Found::Result))
+    matches!(R::deserialize(TypeProbe), Err(Found::Result))
 }
 
 /// A deserializer that only finds out what type it is asked for.
-struct Inquiry;
+struct TypeProbe;
 
 #[derive(Debug)]
 enum Found {
@@ -118,7 +118,7 @@ impl de::Error for Found {
     }
 }
 
-impl<'de> Deserializer<'de> for Inquiry {
+impl<'de> Deserializer<'de> for TypeProbe {
     type Error = Found;
 
     fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Found> {
@@ -155,7 +155,7 @@ mod tests {
 
     /// A type of a user that only looks like a result.
     #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-    enum Outcome {
+    enum ResultLookalike {
         Ok(u32),
         Err(u32),
     }
@@ -176,8 +176,8 @@ mod tests {
         passes(Err::<Option<u32>, Option<u32>>(None));
         passes(Ok::<Result<u32, u32>, u32>(Err(1)));
         passes(Err::<u32, _>(CallError::other("no connection to the database")));
-        passes(Outcome::Ok(3));
-        let looks_like_an_error = reply_from_result(&Outcome::Err(3)).unwrap().into_value();
+        passes(ResultLookalike::Ok(3));
+        let looks_like_an_error = reply_from_result(&ResultLookalike::Err(3)).unwrap().into_value();
         assert_eq!(looks_like_an_error.get("Err"), Some(&Value::from(3)));
     }
 

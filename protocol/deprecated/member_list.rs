@@ -537,9 +537,9 @@ impl MemberList {
 }
 
 /// A list with its node's groups and machine.
-struct Listed<'a>(&'a MemberList, &'a Groups, &'a Swim<Nid>);
+struct ListWithGroups<'a>(&'a MemberList, &'a Groups, &'a Swim<Nid>);
 
-impl Membership for Listed<'_> {
+impl Membership for ListWithGroups<'_> {
     fn groups(&self) -> &Groups {
         self.1
     }
@@ -577,13 +577,17 @@ impl Handoff {
         groups: &Groups,
         swim: &Swim<Nid>,
     ) -> bool {
-        self.keep_for_absent(among, MissedEdit { gid, change, rights, ordered: None }, &Listed(list, groups, swim))
+        self.keep_for_absent(
+            among,
+            MissedEdit { gid, change, rights, ordered: None },
+            &ListWithGroups(list, groups, swim),
+        )
     }
 
     /// Returns the next change of each peer that is there, and drops the changes that no longer apply. A change is returned until it
     /// is [`delivered`](Self::delivered).
     pub fn due(&mut self, list: &MemberList, groups: &Groups, swim: &Swim<Nid>) -> Vec<Delivery> {
-        self.next_deliveries(&Listed(list, groups, swim))
+        self.next_deliveries(&ListWithGroups(list, groups, swim))
     }
 }
 

@@ -1,4 +1,4 @@
-//! [`Entry`]: one thing that a node remembers, as a key and a value.
+//! [`StateEntry`]: one thing that a node remembers, as a key and a value.
 //!
 //! | key | value |
 //! |---|---|
@@ -51,7 +51,7 @@ pub enum Change {
 
 /// One thing that a node remembers.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Entry {
+pub(super) enum StateEntry {
     Node(NodeAddr),
     Life(u64),
     Cluster(Vec<ClusterId>),
@@ -109,7 +109,7 @@ pub(super) fn read_stream(name: &str) -> Option<(Gid, (Nid, u64))> {
     Some((gid, (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?)))
 }
 
-impl Entry {
+impl StateEntry {
     /// Returns the change that stores the entry, or that removes it.
     ///
     /// # Errors
@@ -117,38 +117,38 @@ impl Entry {
     pub(super) fn change(&self) -> Result<Change, EncodeError> {
         let encoded = |value: &Value| wire::encode_within(value, MAX_VALUE);
         let (key, value) = match self {
-            Entry::Node(node) => ("node".to_owned(), node.to_string()),
-            Entry::Life(life) => ("life".to_owned(), life.to_string()),
-            Entry::Cluster(ids) => ("cluster".to_owned(), joined(ids.iter().map(|id| id.number()))),
-            Entry::Performing(count) => ("performing".to_owned(), count.to_string()),
-            Entry::Member(nid, life) => (member_key(nid), life.to_string()),
-            Entry::Group { config, members, left } => {
+            StateEntry::Node(node) => ("node".to_owned(), node.to_string()),
+            StateEntry::Life(life) => ("life".to_owned(), life.to_string()),
+            StateEntry::Cluster(ids) => ("cluster".to_owned(), joined(ids.iter().map(|id| id.number()))),
+            StateEntry::Performing(count) => ("performing".to_owned(), count.to_string()),
+            StateEntry::Member(nid, life) => (member_key(nid), life.to_string()),
+            StateEntry::Group { config, members, left } => {
                 let left = (!left.is_empty()).then(|| left.to_value());
                 let group: Vec<Value> = [config.to_value(), members.to_value()].into_iter().chain(left).collect();
                 (group_key(&config.gid), encoded(&group.into())?)
             }
-            Entry::Tag(name, value) => (tag_key(name), encoded(value)?),
-            Entry::Service(gid, name, service) => (service_key(gid, name), encoded(service)?),
-            Entry::Offered(name, service) => (offered_key(name), encoded(service)?),
-            Entry::Entered { gid, numbered, opaque } => {
-                (gossip_key(gid), joined([*numbered, *opaque].map(Time).into_iter()))
+            StateEntry::Tag(name, value) => (tag_key(name), encoded(value)?),
+            StateEntry::Service(gid, name, service) => (service_key(gid, name), encoded(service)?),
+            StateEntry::Offered(name, service) => (offered_key(name), encoded(service)?),
+            StateEntry::Entered { gid, numbered, opaque } => {
+                (gossip_key(gid), joined([*numbered, *opaque].map(StoredTime).into_iter()))
             }
-            Entry::Seen(gid, SeenChange::Life { origin, incarnation, seen }) => {
+            StateEntry::Seen(gid, SeenChange::Life { origin, incarnation, seen }) => {
                 let key = format!("seen/{gid}/{origin}/{incarnation}");
                 match seen {
                     Some(seen) => (key, life_to_text(seen)),
                     None => return Ok(Change::Remove(key)),
                 }
             }
-            Entry::Seen(gid, SeenChange::Opaque { id, born }) => {
+            StateEntry::Seen(gid, SeenChange::Opaque { id, born }) => {
                 let key = format!("heard/{gid}/{id}");
                 match born {
                     Some(born) => (key, born.to_string()),
                     None => return Ok(Change::Remove(key)),
                 }
             }
-            Entry::Seen(gid, SeenChange::Horizons { numbered, opaque }) => {
-                return Entry::Entered { gid: gid.clone(), numbered: *numbered, opaque: *opaque }.change();
+            StateEntry::Seen(gid, SeenChange::Horizons { numbered, opaque }) => {
+                return StateEntry::Entered { gid: gid.clone(), numbered: *numbered, opaque: *opaque }.change();
             }
         };
         Ok(Change::Set(key, value))
@@ -162,36 +162,40 @@ impl Entry {
         let decoded = || wire::decode(value.as_bytes(), &limits).ok();
         let (kind, rest) = key.split_at(key.find('/').map_or(key.len(), |slash| slash + 1));
         Some(ReadEntry::Known(match kind {
-            "node" => Entry::Node(value.parse().ok()?),
-            "life" => Entry::Life(value.parse().ok()?),
-            "cluster" => Entry::Cluster(numbers(value)?.into_iter().map(ClusterId::new).collect::<Option<_>>()?),
-            "performing" => Entry::Performing(value.parse().ok()?),
-            "member/" => Entry::Member(rest.parse().ok()?, value.parse().ok()?),
+            "node" => StateEntry::Node(value.parse().ok()?),
+            "life" => StateEntry::Life(value.parse().ok()?),
+            "cluster" => StateEntry::Cluster(numbers(value)?.into_iter().map(ClusterId::new).collect::<Option<_>>()?),
+            "performing" => StateEntry::Performing(value.parse().ok()?),
+            "member/" => StateEntry::Member(rest.parse().ok()?, value.parse().ok()?),
             "group/" => {
                 let group = decoded()?;
                 let part = |index: u32| group.extract(&[index.into()]).ok();
                 let nodes = |index| Group::from_value(&part(index).unwrap_or_default()).ok();
-                Entry::Group { config: GroupConfig::from_value(&part(0)?).ok()?, members: nodes(1)?, left: nodes(2)? }
+                StateEntry::Group {
+                    config: GroupConfig::from_value(&part(0)?).ok()?,
+                    members: nodes(1)?,
+                    left: nodes(2)?,
+                }
             }
-            "tag/" => Entry::Tag(rest.to_owned(), decoded()?),
+            "tag/" => StateEntry::Tag(rest.to_owned(), decoded()?),
             "service/" => {
                 let (gid, name) = rest.split_once('/')?;
-                Entry::Service(Gid::new(gid).ok()?, name.to_owned(), decoded()?)
+                StateEntry::Service(Gid::new(gid).ok()?, name.to_owned(), decoded()?)
             }
-            "offered/" => Entry::Offered(rest.to_owned(), decoded()?),
+            "offered/" => StateEntry::Offered(rest.to_owned(), decoded()?),
             "gossip/" => {
                 let (numbered, opaque) = value.split_once(' ')?;
                 let gid = Gid::new(rest).ok()?;
-                Entry::Entered { gid, numbered: time(numbered)?, opaque: time(opaque)? }
+                StateEntry::Entered { gid, numbered: time(numbered)?, opaque: time(opaque)? }
             }
             "seen/" => {
                 let (gid, (origin, incarnation)) = read_stream(rest)?;
-                Entry::Seen(gid, SeenChange::Life { origin, incarnation, seen: Some(life_of_text(value)?) })
+                StateEntry::Seen(gid, SeenChange::Life { origin, incarnation, seen: Some(life_of_text(value)?) })
             }
             "heard/" => {
                 let (gid, id) = rest.split_once('/')?;
                 let born = Some(value.parse().ok()?);
-                Entry::Seen(Gid::new(gid).ok()?, SeenChange::Opaque { id: id.into(), born })
+                StateEntry::Seen(Gid::new(gid).ok()?, SeenChange::Opaque { id: id.into(), born })
             }
             _ => return Some(ReadEntry::OfLaterVersion),
         }))
@@ -201,14 +205,14 @@ impl Entry {
 /// A valid entry of the state.
 #[allow(clippy::large_enum_variant, reason = "it is only returned, and never kept")]
 pub(super) enum ReadEntry {
-    Known(Entry),
+    Known(StateEntry),
     OfLaterVersion,
 }
 
 /// A time, of which the earliest means *never*.
-struct Time(i64);
+struct StoredTime(i64);
 
-impl Display for Time {
+impl Display for StoredTime {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         if self.0 == i64::MIN { f.write_str("-") } else { self.0.fmt(f) }
     }
@@ -227,7 +231,7 @@ fn numbers<T: FromStr>(text: &str) -> Option<Vec<T>> {
 }
 
 pub(super) fn life_to_text(SeenLife { watermark, stretches, youngest, horizon }: &SeenLife) -> String {
-    let begin = format!("{watermark} {youngest} {}", Time(*horizon));
+    let begin = format!("{watermark} {youngest} {}", StoredTime(*horizon));
     let stretches = stretches.iter().map(|SeenStretch { first, last, born }| format!("{first}-{last}@{born}"));
     joined(std::iter::once(begin).chain(stretches))
 }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
 use super::{
-    entry::{self, Change, Entries, Entry},
+    entry::{self, Change, Entries, StateEntry},
     file::FileError,
 };
 use crate::{
@@ -103,7 +103,7 @@ impl Memory {
         let mut memory = Memory::default();
         let invalid = |key: &str| FileError::Invalid { key: key.chars().take(128).collect() };
         for (key, value) in entries {
-            if let entry::ReadEntry::Known(entry) = Entry::read(key, value).ok_or_else(|| invalid(key))? {
+            if let entry::ReadEntry::Known(entry) = StateEntry::read(key, value).ok_or_else(|| invalid(key))? {
                 memory.take(entry);
             }
         }
@@ -121,32 +121,32 @@ impl Memory {
         Ok(memory)
     }
 
-    fn take(&mut self, entry: Entry) {
+    fn take(&mut self, entry: StateEntry) {
         match entry {
-            Entry::Node(node) => self.node = Some(node),
-            Entry::Life(life) => self.life = life,
-            Entry::Cluster(ids) => self.cluster = ids,
-            Entry::Performing(count) => self.performing = count,
-            Entry::Member(nid, life) => drop(self.lives.insert(nid, life)),
-            Entry::Group { config, members, left } => {
+            StateEntry::Node(node) => self.node = Some(node),
+            StateEntry::Life(life) => self.life = life,
+            StateEntry::Cluster(ids) => self.cluster = ids,
+            StateEntry::Performing(count) => self.performing = count,
+            StateEntry::Member(nid, life) => drop(self.lives.insert(nid, life)),
+            StateEntry::Group { config, members, left } => {
                 if !left.is_empty() {
                     self.left.insert(config.gid.clone(), left);
                 }
                 self.groups.push((config, members));
             }
-            Entry::Tag(name, value) => drop(self.tags.insert(name, value)),
-            Entry::Service(gid, name, service) => {
+            StateEntry::Tag(name, value) => drop(self.tags.insert(name, value)),
+            StateEntry::Service(gid, name, service) => {
                 self.services.push(Service { gid, name, service, offered: false, rights: Rights::ALL });
             }
-            Entry::Offered(name, service) => {
+            StateEntry::Offered(name, service) => {
                 self.services.push(Service { gid: Gid::local(), name, service, offered: true, rights: Rights::ALL });
             }
-            Entry::Entered { gid, numbered, opaque } => {
+            StateEntry::Entered { gid, numbered, opaque } => {
                 let gossip = self.gossip_in(gid);
                 gossip.entered = true;
                 gossip.seen.push(SeenChange::Horizons { numbered, opaque });
             }
-            Entry::Seen(gid, seen) => self.gossip_in(gid).seen.push(seen),
+            StateEntry::Seen(gid, seen) => self.gossip_in(gid).seen.push(seen),
         }
     }
 
@@ -162,7 +162,7 @@ impl Memory {
         let first = read_first_life(entries).map_or(first, |stored| stored.min(first));
         entries.insert(FIRST_LIFE.to_owned(), first.to_string());
         self.life = life.saturating_add(RESERVED_LIVES);
-        for entry in [Entry::Node(me.bare()), Entry::Life(self.life), Entry::Performing(0)] {
+        for entry in [StateEntry::Node(me.bare()), StateEntry::Life(self.life), StateEntry::Performing(0)] {
             if let Ok(Change::Set(key, value)) = entry.change() {
                 entries.insert(key, value);
             }

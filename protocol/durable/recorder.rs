@@ -9,7 +9,7 @@ use std::{
 use super::{
     counts,
     departures::{DepartureLog, StoredDepartures},
-    entry::{self, Change, Entry},
+    entry::{self, Change, StateEntry},
     memory::{Memory, RESERVED_LIVES, Service},
     rumors::{self, LeftRumor},
     stays::StayLog,
@@ -129,7 +129,7 @@ impl Recorder {
     pub fn life(&mut self, life: u64) {
         if life > self.reserved || life.saturating_add(RESERVED_LIVES) < self.reserved {
             self.reserved = life.saturating_add(RESERVED_LIVES);
-            self.push(&Entry::Life(self.reserved));
+            self.push(&StateEntry::Life(self.reserved));
         }
     }
 
@@ -137,7 +137,7 @@ impl Recorder {
     pub fn performing(&mut self, count: u64) {
         if count != self.performing {
             self.performing = count;
-            self.push(&Entry::Performing(count));
+            self.push(&StateEntry::Performing(count));
         }
     }
 
@@ -148,7 +148,7 @@ impl Recorder {
         if let Some(id) = stated.cluster {
             let ids: Vec<ClusterId> = [id].into_iter().chain(stated.formerly.into_iter().flatten()).collect();
             if self.cluster != ids {
-                self.push(&Entry::Cluster(ids.clone()));
+                self.push(&StateEntry::Cluster(ids.clone()));
                 self.cluster = ids;
             }
         }
@@ -160,7 +160,7 @@ impl Recorder {
             self.remove(entry::member_key(nid));
         }
         for (nid, life) in lives.iter().filter(|(nid, life)| before.get(nid) != Some(life)) {
-            self.push(&Entry::Member(*nid, *life));
+            self.push(&StateEntry::Member(*nid, *life));
         }
         self.lives = lives;
     }
@@ -244,7 +244,7 @@ impl Recorder {
                 members.restore(sid, member.node.clone());
             }
             let mut hash = self.groups.get(gid).and_then(|stored| stored.hash);
-            match (Entry::Group { config: (*entry.config).clone(), members, left: left.clone() }).change() {
+            match (StateEntry::Group { config: (*entry.config).clone(), members, left: left.clone() }).change() {
                 Ok(Change::Set(key, value)) => {
                     hash = Some(Nid::of_json(&value));
                     self.take_in(Change::Set(key, value));
@@ -275,7 +275,7 @@ impl Recorder {
             self.remove(entry::tag_key(name));
         }
         for (name, value) in tags.iter().filter(|(name, value)| before.get(*name) != Some(value)) {
-            self.push(&Entry::Tag(name.clone(), value.clone()));
+            self.push(&StateEntry::Tag(name.clone(), value.clone()));
         }
         self.tags = tags;
     }
@@ -287,9 +287,9 @@ impl Recorder {
     pub fn put_service(&mut self, service: &Service) -> Result<(), EncodeError> {
         let Service { gid, name, service: functions, offered, rights } = service;
         let entry = if *offered {
-            Entry::Offered(name.clone(), functions.clone())
+            StateEntry::Offered(name.clone(), functions.clone())
         } else {
-            Entry::Service(gid.clone(), name.clone(), functions.clone())
+            StateEntry::Service(gid.clone(), name.clone(), functions.clone())
         };
         let change = entry.change()?;
         self.remove_service(gid, name);
@@ -325,7 +325,7 @@ impl Recorder {
         for change in taken.changes {
             match change {
                 SeenChange::Horizons { numbered, opaque } => (state.numbered, state.opaque) = (numbered, opaque),
-                change => drop(self.push(&Entry::Seen(gid.clone(), change))),
+                change => drop(self.push(&StateEntry::Seen(gid.clone(), change))),
             }
         }
         state.entered = machine.has_entered();
@@ -333,7 +333,7 @@ impl Recorder {
             self.gossip.insert(gid.clone(), state);
             if state.entered {
                 let InGroup { numbered, opaque, .. } = state;
-                self.push(&Entry::Entered { gid: gid.clone(), numbered, opaque });
+                self.push(&StateEntry::Entered { gid: gid.clone(), numbered, opaque });
             } else if before.is_some_and(|before| before.entered) {
                 self.remove(entry::gossip_key(gid));
             }
@@ -441,7 +441,7 @@ impl Recorder {
     }
 
     /// Returns whether the entry could be written.
-    fn push(&mut self, entry: &Entry) -> bool {
+    fn push(&mut self, entry: &StateEntry) -> bool {
         let change = entry.change();
         change.map(|change| self.take_in(change)).is_ok()
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::entries::Version;
 use super::own::Changes;
 use super::store::{FactStore, Learned, View, entry_hash};
-use crate::digest::{Digest, is_division, part_of, parts_for};
+use crate::digest::{TableDigest, is_division, part_of, parts_for};
 use crate::identity::Nid;
 use crate::peer_id::mix;
 
@@ -118,8 +118,8 @@ impl FactStore {
         }
     }
 
-    fn digest(&self, parts: usize) -> Digest {
-        Digest::new(self.versions().map(|(nid, version)| (nid, entry_hash(&nid, version))), parts)
+    fn digest(&self, parts: usize) -> TableDigest {
+        TableDigest::new(self.versions().map(|(nid, version)| (nid, entry_hash(&nid, version))), parts)
     }
 
     /// Answers a request. Also returns what its news changed.

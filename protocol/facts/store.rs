@@ -56,7 +56,7 @@ pub enum Learned {
 
 /// The facts of another node.
 #[derive(Clone, Debug)]
-pub(super) struct Held {
+pub(super) struct PeerFacts {
     pub(super) version: Version,
     pub(super) facts: Arc<NodeFacts>,
     bytes: usize,
@@ -72,7 +72,7 @@ pub struct FactStore {
     pub(super) me: Nid,
     pub(super) own: Own,
     latest_life: u64,
-    others: BTreeMap<Nid, Held>,
+    others: BTreeMap<Nid, PeerFacts>,
     /// The bytes of all facts of other nodes, and the most that they may take.
     bytes: usize,
     pub(super) most_bytes: usize,
@@ -219,8 +219,9 @@ impl FactStore {
         if version.change.saturating_sub(known) > CHANGES_AHEAD {
             return Learned::Nothing;
         }
-        let continues =
-            |held: &Held| held.version.life == version.life && held.version.change >= changes.since && !held.omitted;
+        let continues = |held: &PeerFacts| {
+            held.version.life == version.life && held.version.change >= changes.since && !held.omitted
+        };
         if held.is_some_and(|held| held.version >= version) || changes.since > 0 && !held.is_some_and(continues) {
             return Learned::Nothing;
         }
@@ -229,7 +230,7 @@ impl FactStore {
             before => {
                 let facts = NodeFacts { node: changes.node, entries: BTreeMap::new() };
                 let stranger_since = before.and_then(|before| before.stranger_since);
-                Held { version, facts: Arc::new(facts), bytes: NODE_BYTES, stranger_since, omitted: false }
+                PeerFacts { version, facts: Arc::new(facts), bytes: NODE_BYTES, stranger_since, omitted: false }
             }
         };
         let entries = &mut Arc::make_mut(&mut held.facts).entries;
@@ -279,10 +280,10 @@ impl FactStore {
     /// Shows the facts of members alone. Call this when the members have changed. Returns those nodes whose facts are now
     /// shown or no longer shown.
     pub fn review(&mut self, now: Duration, view: View<'_>) -> Vec<Nid> {
-        let is_former = |held: &Held, life: Option<u64>| {
+        let is_former = |held: &PeerFacts, life: Option<u64>| {
             life.is_some_and(|life| !(life..=life.max(view.latest_life)).contains(&held.version.life))
         };
-        let differs = |(nid, held): (&Nid, &Held)| {
+        let differs = |(nid, held): (&Nid, &PeerFacts)| {
             let life = (view.life_of)(nid);
             (is_former(held, life) || life.is_some() != held.stranger_since.is_none()).then_some((*nid, life))
         };
@@ -296,7 +297,7 @@ impl FactStore {
                 continue;
             }
             changed.push(nid);
-            self.put(nid, Held { stranger_since: if life.is_some() { None } else { Some(now) }, ..held });
+            self.put(nid, PeerFacts { stranger_since: if life.is_some() { None } else { Some(now) }, ..held });
         }
         self.drop_strangers(now);
         if !changed.is_empty() {
@@ -319,7 +320,7 @@ impl FactStore {
 
     /// Drops the facts of strangers that are old, or too many: the oldest first.
     fn drop_strangers(&mut self, now: Duration) {
-        let since = |(nid, held): (&Nid, &Held)| Some((held.stranger_since?, *nid, held.bytes));
+        let since = |(nid, held): (&Nid, &PeerFacts)| Some((held.stranger_since?, *nid, held.bytes));
         let mut strangers: Vec<_> = self.others.iter().filter_map(since).collect();
         let mut bytes: usize = strangers.iter().map(|(_, _, bytes)| bytes).sum();
         strangers.sort_unstable();
@@ -332,7 +333,7 @@ impl FactStore {
         }
     }
 
-    fn take(&mut self, nid: &Nid) -> Option<Held> {
+    fn take(&mut self, nid: &Nid) -> Option<PeerFacts> {
         let held = self.others.remove(nid)?;
         self.bytes -= held.bytes;
         match held.stranger_since {
@@ -342,7 +343,7 @@ impl FactStore {
         Some(held)
     }
 
-    fn put(&mut self, nid: Nid, held: Held) {
+    fn put(&mut self, nid: Nid, held: PeerFacts) {
         self.bytes += held.bytes;
         match held.stranger_since {
             Some(_) => self.strangers += 1,

@@ -26,19 +26,19 @@ fn milliseconds(count: u64) -> Duration {
 }
 
 /// A node, and whom it considers a member in which life.
-struct Node {
+struct FactsNode {
     store: FactStore,
     life: u64,
     members: BTreeMap<Nid, u64>,
 }
 
-impl Node {
-    fn new(node: usize, life: u64) -> Node {
-        Node { store: FactStore::new(&at(node), life), life, members: BTreeMap::new() }
+impl FactsNode {
+    fn new(node: usize, life: u64) -> FactsNode {
+        FactsNode { store: FactStore::new(&at(node), life), life, members: BTreeMap::new() }
     }
 
     fn with<T>(&mut self, act: impl FnOnce(&mut FactStore, View<'_>) -> T) -> T {
-        let Node { store, members, life } = self;
+        let FactsNode { store, members, life } = self;
         let hash = members.iter().fold(*life, |hash, (nid, life)| hash ^ mix(nid.bits() ^ life));
         let life_of = |nid: &Nid| members.get(nid).copied();
         act(store, View { life_of: &life_of, members: members.len(), hash, latest_life: LATEST })
@@ -59,18 +59,18 @@ impl Node {
     }
 }
 
-struct World {
+struct FactsWorld {
     now: Duration,
     /// The latest life that any process had, and the number of restarts. No two processes have the same life.
     latest: u64,
     restarts: u64,
-    nodes: Vec<Node>,
+    nodes: Vec<FactsNode>,
     /// Messages of gossip under way, each to one node.
     messages: Vec<(usize, Changes)>,
 }
 
 #[derive(Clone, Debug)]
-enum Step {
+enum FactsStep {
     Set {
         node: usize,
         key: u8,
@@ -109,27 +109,27 @@ enum Step {
     },
 }
 
-fn steps() -> impl Strategy<Value = Vec<Step>> {
+fn steps() -> impl Strategy<Value = Vec<FactsStep>> {
     let node = || 0..NODES;
     let step = prop_oneof![
         6 => (node(), 0..4_u8, prop::option::weighted(0.6, 0..3_u8))
-            .prop_map(|(node, key, value)| Step::Set { node, key, value }),
-        1 => (node(), any::<bool>()).prop_map(|(node, back)| Step::Restart { node, back }),
-        3 => (node(), node()).prop_map(|(node, other)| Step::Meet { node, other }),
-        1 => (node(), node()).prop_map(|(node, other)| Step::Dismiss { node, other }),
-        1 => node().prop_map(|node| Step::Announce { node }),
-        8 => (0..64_usize).prop_map(|message| Step::Deliver { message }),
-        4 => (0..64_usize).prop_map(|message| Step::Lose { message }),
-        3 => (node(), node(), 1..9_usize).prop_map(|(node, other, requests)| Step::Compare { node, other, requests }),
-        5 => prop_oneof![1..300_u64, 300..40_000_u64].prop_map(|time| Step::Wait { time }),
+            .prop_map(|(node, key, value)| FactsStep::Set { node, key, value }),
+        1 => (node(), any::<bool>()).prop_map(|(node, back)| FactsStep::Restart { node, back }),
+        3 => (node(), node()).prop_map(|(node, other)| FactsStep::Meet { node, other }),
+        1 => (node(), node()).prop_map(|(node, other)| FactsStep::Dismiss { node, other }),
+        1 => node().prop_map(|node| FactsStep::Announce { node }),
+        8 => (0..64_usize).prop_map(|message| FactsStep::Deliver { message }),
+        4 => (0..64_usize).prop_map(|message| FactsStep::Lose { message }),
+        3 => (node(), node(), 1..9_usize).prop_map(|(node, other, requests)| FactsStep::Compare { node, other, requests }),
+        5 => prop_oneof![1..300_u64, 300..40_000_u64].prop_map(|time| FactsStep::Wait { time }),
     ];
     prop::collection::vec(step, 0..80)
 }
 
-impl World {
-    fn new() -> World {
-        let nodes = (0..NODES).map(|node| Node::new(node, 100_000)).collect();
-        World { now: Duration::ZERO, latest: 100_000, restarts: 0, nodes, messages: Vec::new() }
+impl FactsWorld {
+    fn new() -> FactsWorld {
+        let nodes = (0..NODES).map(|node| FactsNode::new(node, 100_000)).collect();
+        FactsWorld { now: Duration::ZERO, latest: 100_000, restarts: 0, nodes, messages: Vec::new() }
     }
 
     fn review(&mut self, node: usize) {
@@ -182,45 +182,45 @@ impl World {
         most
     }
 
-    fn step(&mut self, step: &Step) {
+    fn step(&mut self, step: &FactsStep) {
         match *step {
-            Step::Set { node, key, value } => {
+            FactsStep::Set { node, key, value } => {
                 let value = value.map(|value| Value::from(u32::from(value)));
                 self.nodes[node].store.set(format!("key{key}"), value).unwrap();
             }
-            Step::Restart { node, back } => {
+            FactsStep::Restart { node, back } => {
                 self.restarts += 1;
                 self.latest += 1_000;
-                self.nodes[node] = Node::new(node, if back { 1_000 - self.restarts } else { self.latest });
+                self.nodes[node] = FactsNode::new(node, if back { 1_000 - self.restarts } else { self.latest });
             }
-            Step::Meet { node, other } => {
+            FactsStep::Meet { node, other } => {
                 self.meet(node, other);
                 self.meet(other, node);
             }
-            Step::Dismiss { node, other } => {
+            FactsStep::Dismiss { node, other } => {
                 self.nodes[node].members.remove(&at(other).key());
                 self.review(node);
             }
-            Step::Announce { node } => self.nodes[node].store.announce(),
-            Step::Deliver { message } if !self.messages.is_empty() => {
+            FactsStep::Announce { node } => self.nodes[node].store.announce(),
+            FactsStep::Deliver { message } if !self.messages.is_empty() => {
                 let (to, changes) = self.messages.swap_remove(message % self.messages.len());
                 let now = self.now;
                 let learned = self.nodes[to].with(|store, view| store.learn(now, changes, view));
                 self.nodes[to].learned([learned]);
             }
-            Step::Lose { message } if !self.messages.is_empty() => {
+            FactsStep::Lose { message } if !self.messages.is_empty() => {
                 self.messages.swap_remove(message % self.messages.len());
             }
-            Step::Compare { node, other, requests } if node != other => {
+            FactsStep::Compare { node, other, requests } if node != other => {
                 self.compare(node, other, requests);
             }
-            Step::Wait { time } => {
+            FactsStep::Wait { time } => {
                 self.now += milliseconds(time);
                 for node in &mut self.nodes {
                     node.store.expire(self.now);
                 }
             }
-            Step::Deliver { .. } | Step::Lose { .. } | Step::Compare { .. } => {}
+            FactsStep::Deliver { .. } | FactsStep::Lose { .. } | FactsStep::Compare { .. } => {}
         }
         self.publish();
     }
@@ -273,7 +273,7 @@ proptest! {
 
     #[test]
     fn nodes_that_know_each_other_agree_and_then_compare_no_more(steps in steps()) {
-        let mut world = World::new();
+        let mut world = FactsWorld::new();
         for step in &steps {
             world.step(step);
         }
@@ -288,7 +288,7 @@ proptest! {
 
     #[test]
     fn nodes_that_disagree_on_who_is_a_member_compare_no_more_either(steps in steps()) {
-        let mut world = World::new();
+        let mut world = FactsWorld::new();
         for step in &steps {
             world.step(step);
         }

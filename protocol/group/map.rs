@@ -6,8 +6,8 @@ use super::{
     config::GroupConfig,
     members::{Group, MAX_MEMBERS},
     seat::{Seat, is_sid_of},
-    sharing::{Change, Sharing},
-    table::Table,
+    sharing::{SetChange, Sharing},
+    table::SharedMembers,
 };
 use crate::{
     bounds::{Bounded, Bounds},
@@ -80,7 +80,7 @@ pub struct Groups {
 /// What sets have in common with others.
 #[derive(Debug, Default)]
 struct Common {
-    table: Table,
+    table: SharedMembers,
     sharing: Option<Sharing>,
 }
 
@@ -127,7 +127,7 @@ impl Groups {
         self
     }
 
-    pub(crate) fn use_table(&mut self, table: Table) {
+    pub(crate) fn use_table(&mut self, table: SharedMembers) {
         self.common.table = table;
     }
 
@@ -215,7 +215,7 @@ impl Groups {
         let nodes = set.iter().map(|(_, member)| member.node.clone());
         match self.entries.get_mut("all").zip(text) {
             Some((all, text)) if set.extra_bytes() == 0 && all.members.len() + set.len() <= MAX_MEMBERS => {
-                edit(&self.common, &mut all.members, Change::Meet(text.clone()), |all| {
+                edit(&self.common, &mut all.members, SetChange::Meet(text.clone()), |all| {
                     for node in nodes {
                         all.add(node);
                     }
@@ -238,7 +238,7 @@ impl Groups {
         let changes =
             members.seat_of(&seat.node.key()).map_or(members.len() < MAX_MEMBERS, |held| held != members.resolve(seat));
         if changes {
-            edit(&self.common, members, Change::Seat(seat.clone()), |members| members.seat(seat));
+            edit(&self.common, members, SetChange::Seat(seat.clone()), |members| members.seat(seat));
         }
         changes
     }
@@ -246,7 +246,7 @@ impl Groups {
     /// Takes a node out of one group. Returns whether it was in it.
     pub(crate) fn unseat(&mut self, gid: &Gid, nid: &Nid) -> bool {
         let Some(entry) = self.entries.get_mut(gid).filter(|entry| entry.members.contains(nid)) else { return false };
-        edit(&self.common, &mut entry.members, Change::Forget(*nid), |members| members.unseat(nid));
+        edit(&self.common, &mut entry.members, SetChange::Forget(*nid), |members| members.unseat(nid));
         true
     }
 
@@ -453,7 +453,7 @@ impl Groups {
         }
         for (gid, entry) in &mut self.entries {
             if let Some(sid) = entry.members.sid_of(nid).cloned() {
-                edit(&self.common, &mut entry.members, Change::Forget(*nid), |members| members.unseat(nid));
+                edit(&self.common, &mut entry.members, SetChange::Forget(*nid), |members| members.unseat(nid));
                 left.push((gid.clone(), sid));
             }
         }
@@ -537,14 +537,14 @@ fn option_bytes(config: &GroupConfig) -> usize {
 /// Adds a node, and copies a shared set only if that changes it.
 fn insert(common: &Common, members: &mut Arc<Group>, node: NodeAddr) {
     if members.by_nid(&node.key()).is_none_or(|held| held.node.is_spelled_like(&node) && held.node != node) {
-        edit(common, members, Change::Add(node.clone()), |members| {
+        edit(common, members, SetChange::Add(node.clone()), |members| {
             members.add(node);
         });
     }
 }
 
 /// Changes a set. Nodes that share their changes make the change once.
-fn edit(common: &Common, members: &mut Arc<Group>, change: Change, make: impl FnOnce(&mut Group)) {
+fn edit(common: &Common, members: &mut Arc<Group>, change: SetChange, make: impl FnOnce(&mut Group)) {
     let make = |members: &mut Group| {
         members.use_table(&common.table);
         make(members);

@@ -7,13 +7,13 @@ use std::{
 
 use super::{
     seat::{Seat, is_index, is_named_by, is_sid_of},
-    table::{Member, Named, Table},
+    table::{Member, NamedMember, SharedMembers},
 };
 use crate::{
     call::{CallError, ErrorKind},
     identity::{NameError, Nid, NodeAddr, SID_DIGITS, Sid},
     peer_id::PeerId as _,
-    records::Record,
+    records::SharedRecord,
     ring::Ring,
     value::{Limits, Segment, Text, Value, number::array_index},
     wire,
@@ -38,11 +38,11 @@ pub const MAX_MEMBERS: usize = 1_000_000;
 /// ```
 #[derive(Clone, Debug, Default)]
 pub struct Group {
-    members: Vec<Record<Named>>,
+    members: Vec<SharedRecord<NamedMember>>,
     /// Each node once, under the SID by which it is found. The order is the same on all nodes that hold the set.
-    by_key: BTreeSet<Record<Named>>,
+    by_key: BTreeSet<SharedRecord<NamedMember>>,
     /// The members that a search of `by_key` for their SID would miss. Most groups have none.
-    by_sid: BTreeMap<Sid, Record<Named>>,
+    by_sid: BTreeMap<Sid, SharedRecord<NamedMember>>,
     /// The key of each member whose NID differs from it.
     keys: BTreeMap<Nid, Nid>,
     /// The memory that the further keys of the members take, in bytes.
@@ -52,7 +52,7 @@ pub struct Group {
     /// Computed when it is first needed after a change.
     ring: OnceLock<Arc<Ring<Nid>>>,
     /// Where the members and the ring come from, once the group belongs to a node.
-    table: Option<Table>,
+    table: Option<SharedMembers>,
 }
 
 /// An entry of a set of nodes that has not been read: its key, its position in the value, and the node.
@@ -86,20 +86,20 @@ impl Group {
         self.named(sid).map(|named| &named.member)
     }
 
-    fn named(&self, sid: &str) -> Option<&Record<Named>> {
+    fn named(&self, sid: &str) -> Option<&SharedRecord<NamedMember>> {
         self.by_sid.get(sid).or_else(|| {
             let candidates = self.by_key.range(Nid::first_with(sid)?..);
             candidates.take_while(|named| named.member.nid.begins_with(sid)).find(|named| named.sid.as_str() == sid)
         })
     }
 
-    fn of_node(&self, nid: &Nid) -> Option<&Record<Named>> {
+    fn of_node(&self, nid: &Nid) -> Option<&SharedRecord<NamedMember>> {
         self.by_key.get(self.keys.get(nid).unwrap_or(nid))
     }
 
     /// Returns the key of the member that a caller means by a SID. A group that was put as an array has an index in its place.
     pub(crate) fn key_for(&self, sid: &str) -> Option<&Sid> {
-        let is_meant = |named: &&Record<Named>| is_named_by(sid, &named.sid, &named.member.node);
+        let is_meant = |named: &&SharedRecord<NamedMember>| is_named_by(sid, &named.sid, &named.member.node);
         self.named(sid).or_else(|| self.by_sid.values().find(is_meant)).map(|named| &named.sid)
     }
 
@@ -126,7 +126,7 @@ impl Group {
     /// Returns the members before and after a node on the ring of all members in the order of their keys. The node
     /// itself need not be a member. With one other member, both are that member; with none, the result is `None`.
     pub fn around(&self, nid: &Nid) -> Option<[Nid; 2]> {
-        let is_other = |named: &&Record<Named>| named.member.nid != *nid;
+        let is_other = |named: &&SharedRecord<NamedMember>| named.member.nid != *nid;
         let below = self.by_key.range(..*nid).next_back().or_else(|| self.by_key.iter().rfind(is_other));
         let above = self.by_key.range(*nid..).find(is_other).or_else(|| self.by_key.iter().find(is_other));
         Some([below?.member.nid, above?.member.nid])
@@ -232,7 +232,7 @@ impl Group {
     /// Stores a node under a key. A node with several keys is found by its own SID, or else by the first.
     pub(crate) fn insert(&mut self, sid: Sid, node: NodeAddr) {
         let is_alias = self.contains(&node.key()) && !is_sid_of(&sid, &node.nid());
-        self.set(self.record(Named { sid, member: node.into() }), is_alias);
+        self.set(self.record(NamedMember { sid, member: node.into() }), is_alias);
     }
 
     pub(crate) fn seat_of(&self, nid: &Nid) -> Option<Seat> {
@@ -288,20 +288,20 @@ impl Group {
 
     /// Stores a node under a SID, and makes its key and its NID lead to that SID.
     pub(super) fn hold(&mut self, sid: Sid, key: Nid, node: NodeAddr) {
-        let named = self.record(Named { sid, member: Member { nid: key, node } });
+        let named = self.record(NamedMember { sid, member: Member { nid: key, node } });
         self.enlist(named.clone());
         self.index(&named);
     }
 
-    fn record(&self, named: Named) -> Record<Named> {
+    fn record(&self, named: NamedMember) -> SharedRecord<NamedMember> {
         match &self.table {
             Some(table) => table.member(named),
-            None => Record::new(named),
+            None => SharedRecord::new(named),
         }
     }
 
     /// Stores a member. An alias does not change the SID by which its node is found.
-    fn set(&mut self, named: Record<Named>, is_alias: bool) {
+    fn set(&mut self, named: SharedRecord<NamedMember>, is_alias: bool) {
         self.enlist(named.clone());
         if is_alias && self.contains(&named.member.nid) {
             self.by_sid.insert(named.sid.clone(), named);
@@ -311,14 +311,14 @@ impl Group {
     }
 
     /// Lists a member in the place of the one that has its SID, or else last. The caller must index it.
-    fn enlist(&mut self, named: Record<Named>) {
+    fn enlist(&mut self, named: SharedRecord<NamedMember>) {
         let place = self.named(named.sid.as_str()).cloned().map_or(self.len(), |replaced| self.take(&replaced));
         self.extra_bytes += named.member.node.extra_bytes();
         self.members.insert(place, named);
     }
 
     /// Makes a member the one that its key and its NID lead to.
-    fn index(&mut self, named: &Record<Named>) {
+    fn index(&mut self, named: &SharedRecord<NamedMember>) {
         let (sid, Member { nid, node }) = pair(named);
         if !is_sid_of(sid, nid) {
             self.by_sid.insert(sid.clone(), named.clone());
@@ -333,7 +333,7 @@ impl Group {
     }
 
     /// Takes a member out, and returns its place.
-    fn take(&mut self, named: &Record<Named>) -> usize {
+    fn take(&mut self, named: &SharedRecord<NamedMember>) -> usize {
         let (sid, Member { nid, node }) = pair(named);
         let place = self.members.iter().position(|other| other.is(named)).unwrap_or_default();
         self.members.remove(place);
@@ -353,17 +353,17 @@ impl Group {
     }
 
     /// Takes further members and the ring from a table.
-    pub(super) fn use_table(&mut self, table: &Table) {
+    pub(super) fn use_table(&mut self, table: &SharedMembers) {
         self.table.get_or_insert_with(|| table.clone());
     }
 
     /// Returns the same group with the members of a table.
-    pub(super) fn in_table(&self, table: &Table) -> Group {
+    pub(super) fn in_table(&self, table: &SharedMembers) -> Group {
         let mut group =
             Group { table: Some(table.clone()), members: Vec::with_capacity(self.len()), ..Group::default() };
         for named in &self.members {
             let is_alias = self.by_key.len() < self.len() && self.sid_of(&named.member.nid) != Some(&named.sid);
-            group.set(group.record(Named::clone(named)), is_alias);
+            group.set(group.record(NamedMember::clone(named)), is_alias);
         }
         group
     }
@@ -508,6 +508,6 @@ impl FromIterator<NodeAddr> for Group {
     }
 }
 
-fn pair(named: &Record<Named>) -> (&Sid, &Member) {
+fn pair(named: &SharedRecord<NamedMember>) -> (&Sid, &Member) {
     (&named.sid, &named.member)
 }

@@ -33,4 +33,4 @@ pub use members::{Group, MAX_MEMBERS};
 pub(crate) use seat::{Seat, is_named_by};
 pub use sharing::Sharing;
 pub use table::Member;
-pub(crate) use table::Table;
+pub(crate) use table::SharedMembers;

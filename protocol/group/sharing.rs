@@ -41,22 +41,22 @@ pub struct Sharing(Arc<Mutex<RecentSets>>);
 
 #[derive(Debug, Default)]
 struct RecentSets {
-    changes: VecDeque<Changed>,
+    changes: VecDeque<RememberedChange>,
     /// The set that was last read from a text.
     read: Option<(Text, Arc<Group>)>,
 }
 
 /// A set before and after a change.
 #[derive(Debug)]
-struct Changed {
+struct RememberedChange {
     before: Arc<Group>,
-    change: Change,
+    change: SetChange,
     after: Arc<Group>,
 }
 
 /// A change of a set. The same change of the same set has the same result.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Change {
+pub(super) enum SetChange {
     Add(NodeAddr),
     Forget(Nid),
     Seat(Seat),
@@ -76,12 +76,12 @@ impl Sharing {
     }
 
     /// Changes a set, in place if nobody else holds it.
-    pub(super) fn change(&self, members: &mut Arc<Group>, change: Change, make: impl FnOnce(&mut Group)) {
+    pub(super) fn change(&self, members: &mut Arc<Group>, change: SetChange, make: impl FnOnce(&mut Group)) {
         if let Some(own) = Arc::get_mut(members) {
             return make(own);
         }
         let remembered = &mut self.0.lock().unwrap_or_else(PoisonError::into_inner).changes;
-        let same = |known: &&Changed| Arc::ptr_eq(&known.before, members) && known.change == change;
+        let same = |known: &&RememberedChange| Arc::ptr_eq(&known.before, members) && known.change == change;
         if let Some(known) = remembered.iter().rev().find(same) {
             *members = known.after.clone();
             return;
@@ -94,6 +94,6 @@ impl Sharing {
         if remembered.len() >= MAX_REMEMBERED_CHANGES {
             remembered.pop_front();
         }
-        remembered.push_back(Changed { before, change, after });
+        remembered.push_back(RememberedChange { before, change, after });
     }
 }

@@ -1,10 +1,10 @@
-//! [`Table`]: the members and rings that groups have in common.
+//! [`SharedMembers`]: the members and rings that groups have in common.
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use crate::{
     identity::{Nid, NodeAddr, Sid},
-    records::{OfNode, Record, Records},
+    records::{OfNode, Records, SharedRecord},
     ring::Ring,
 };
 
@@ -29,12 +29,12 @@ impl From<NodeAddr> for Member {
 
 /// A member under a SID.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Named {
+pub(super) struct NamedMember {
     pub sid: Sid,
     pub member: Member,
 }
 
-impl OfNode for Named {
+impl OfNode for NamedMember {
     fn key(&self) -> &Nid {
         &self.member.nid
     }
@@ -42,12 +42,12 @@ impl OfNode for Named {
 
 /// What the groups of a node have in common, or those of all nodes of a simulation. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Table(Arc<(Records<Named>, Rings)>);
+pub(crate) struct SharedMembers(Arc<(Records<NamedMember>, Rings)>);
 
 type Rings = Mutex<Vec<Weak<Ring<Nid>>>>;
 
-impl Table {
-    pub(super) fn member(&self, named: Named) -> Record<Named> {
+impl SharedMembers {
+    pub(super) fn member(&self, named: NamedMember) -> SharedRecord<NamedMember> {
         self.0.0.share(named)
     }
 

@@ -27,11 +27,11 @@ use crate::{
 /// assert_eq!(node.sid().as_str(), "8bc87");
 /// ```
 #[derive(Clone)]
-pub struct NodeAddr(Arc<Parts>);
+pub struct NodeAddr(Arc<AddressFields>);
 
 /// Clones share these, so that an address is hashed once on its way through a node.
 #[derive(Clone)]
-struct Parts {
+struct AddressFields {
     ip: Text,
     port: u16,
     extra: Option<Object>,
@@ -47,7 +47,7 @@ impl PartialEq for NodeAddr {
 
 impl fmt::Debug for NodeAddr {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Parts { ip, port, extra, key: _ } = &*self.0;
+        let AddressFields { ip, port, extra, key: _ } = &*self.0;
         f.debug_struct("NodeAddr").field("ip", ip).field("port", port).field("extra", extra).finish()
     }
 }
@@ -55,7 +55,7 @@ impl fmt::Debug for NodeAddr {
 impl NodeAddr {
     /// Creates the address of the node at `ip` (an IP address or a host name) and `port`.
     pub fn new(ip: impl Into<Text>, port: u16) -> NodeAddr {
-        NodeAddr(Arc::new(Parts { ip: ip.into(), port, extra: None, key: OnceLock::new() }))
+        NodeAddr(Arc::new(AddressFields { ip: ip.into(), port, extra: None, key: OnceLock::new() }))
     }
 
     /// Returns the address with further keys beside `ip` and `port`, such as `onStart`.
@@ -102,7 +102,8 @@ impl NodeAddr {
     pub fn bare(&self) -> NodeAddr {
         match self.0.extra {
             None => self.clone(),
-            Some(_) => NodeAddr(Arc::new(Parts { extra: None, ..Parts::clone(&self.0) })).with_prefix(self.prefix()),
+            Some(_) => NodeAddr(Arc::new(AddressFields { extra: None, ..AddressFields::clone(&self.0) }))
+                .with_prefix(self.prefix()),
         }
     }
 
@@ -180,8 +181,12 @@ impl NodeAddr {
     /// Returns the node with its address spelled as in `other`, and with the prefix of `other`.
     #[must_use]
     pub fn spelled_like(&self, other: &NodeAddr) -> NodeAddr {
-        NodeAddr(Arc::new(Parts { ip: other.0.ip.clone(), key: OnceLock::new(), ..Parts::clone(&self.0) }))
-            .with_prefix(other.prefix())
+        NodeAddr(Arc::new(AddressFields {
+            ip: other.0.ip.clone(),
+            key: OnceLock::new(),
+            ..AddressFields::clone(&self.0)
+        }))
+        .with_prefix(other.prefix())
     }
 
     /// Returns whether both are one node under the same spelling, so that they have the same NID.

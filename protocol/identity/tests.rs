@@ -9,18 +9,18 @@ use crate::value::Value;
 fn identifiers_are_those_of_the_reference() {
     #[derive(Deserialize)]
     struct Vectors {
-        nodes: Vec<Node>,
-        ids: Vec<Id>,
+        nodes: Vec<NodeVector>,
+        ids: Vec<IdVector>,
     }
     #[derive(Deserialize)]
-    struct Node {
+    struct NodeVector {
         ip: String,
         port: u16,
         nid: String,
         sid: String,
     }
     #[derive(Deserialize)]
-    struct Id {
+    struct IdVector {
         value: Value,
         id: String,
     }

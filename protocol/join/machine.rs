@@ -11,7 +11,7 @@ use super::{
     Finding, Join, LINGER, Lead, Outcome, Reason, Report, SAMPLE, SeedRow, SeedState, Settling, SponsorCheck, Stage,
     Start, Step,
     admission::is_failed_call_back,
-    table::{Row, Table},
+    table::{SeedTable, SeedTableRow},
 };
 use crate::{
     Chance,
@@ -40,7 +40,7 @@ pub enum Heard {
 
 /// The round that is under way.
 #[derive(Debug, Default)]
-struct Round {
+struct CurrentRound {
     began: Duration,
     /// The names that are looked up in it.
     names: BTreeSet<String>,
@@ -57,7 +57,7 @@ struct Round {
 /// What matters until a node is settled.
 #[derive(Debug, Default)]
 struct Unsettled {
-    round: Round,
+    round: CurrentRound,
     /// The node from which this one has last taken the members and their facts, and when that began.
     joined_through: Option<(NodeAddr, Duration)>,
     /// The member that has last welcomed this node.
@@ -78,7 +78,7 @@ pub struct Joining {
     unsettled: Box<Unsettled>,
     /// The member through which a new node has settled, until the node is ready.
     sponsor: Option<NodeAddr>,
-    table: Table,
+    table: SeedTable,
     /// The number of the latest round, from 1.
     rounds: u32,
     has_attempted: bool,
@@ -266,7 +266,7 @@ impl Joining {
     pub fn begin_round(&mut self, now: Duration) {
         self.table.retain(now, |_, _| true);
         self.rounds += 1;
-        self.unsettled.round = Round { began: now, ..Round::default() };
+        self.unsettled.round = CurrentRound { began: now, ..CurrentRound::default() };
     }
 
     /// Returns whether a lead is to be looked up or asked, because this round has not done so.
@@ -353,7 +353,7 @@ impl Joining {
             self.hurry();
         }
         // A member may have been restarted with the seeds of another cluster.
-        let Round { names, leads, .. } = &mut self.unsettled.round;
+        let CurrentRound { names, leads, .. } = &mut self.unsettled.round;
         let unknown = seeds.into_iter().filter(|seed| is_new && is_seed && !names.contains(seed));
         let seeds: Vec<String> = unknown.take(MAX_LEADS - *leads).collect();
         *leads += seeds.len();
@@ -447,8 +447,8 @@ impl Joining {
             return self.settling.end_round(now, round.began, Finding::Refused);
         }
         let gravest = self.table.gravest(self.rounds);
-        self.unsettled.awaited = gravest.and_then(Row::silent_address);
-        let gravest = gravest.map(Row::shown);
+        self.unsettled.awaited = gravest.and_then(SeedTableRow::silent_address);
+        let gravest = gravest.map(SeedTableRow::shown);
         let (finding, mut text) = gravest.map_or((Finding::Own, String::new()), |row| (row.state.finding(), row.text));
         let began = self.unsettled.round.began;
         if (finding <= Finding::Nobody || finding == Finding::New && has_company) && self.steps.stop_waiting() {

@@ -137,7 +137,7 @@ enum Goal<P> {
 
 /// The outcomes of one round.
 #[derive(Debug, Default)]
-struct Round {
+struct RoundOutcomes {
     asked: usize,
     own: usize,
     strangers: usize,
@@ -150,7 +150,7 @@ pub struct Join<P> {
     goal: Goal<P>,
     plan: VecDeque<Step<P>>,
     /// `None` between two rounds.
-    round: Option<Round>,
+    round: Option<RoundOutcomes>,
     /// How many rounds have failed.
     failed: u32,
     next_round: Duration,
@@ -235,7 +235,7 @@ impl<P: Clone + PartialEq> Join<P> {
     }
 
     fn begin_round(&mut self, members: impl Iterator<Item = P>) {
-        self.round = Some(Round::default());
+        self.round = Some(RoundOutcomes::default());
         let through = |reason| move |member| Step::Member(member, reason);
         self.plan = match &self.goal {
             Goal::Start(Start::Seeds { count, .. }) => {
@@ -254,7 +254,7 @@ impl<P: Clone + PartialEq> Join<P> {
         };
     }
 
-    fn end_round(&mut self, round: &Round, now: Duration, chance: &mut Chance) -> Option<Step<P>> {
+    fn end_round(&mut self, round: &RoundOutcomes, now: Duration, chance: &mut Chance) -> Option<Step<P>> {
         // random, so that nodes do not try in step
         let pause =
             MIN_PAUSE.saturating_mul(1 << self.failed.min(16)).min(MAX_PAUSE).mul_f64(chance.random_range(0.75..1.25));

@@ -118,7 +118,7 @@ struct RowKey {
 }
 
 #[derive(Debug)]
-pub(super) struct Row {
+pub(super) struct SeedTableRow {
     lead: Lead,
     pub state: SeedState,
     /// The words that follow those for the lead.
@@ -133,7 +133,7 @@ pub(super) struct Row {
     pub is_mute: bool,
 }
 
-impl Row {
+impl SeedTableRow {
     /// Takes an answer. Returns whether the state is another one than before.
     pub(super) fn set(&mut self, state: SeedState, details: impl Into<String>) -> bool {
         self.details = details.into();
@@ -158,15 +158,15 @@ impl Row {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Table(BTreeMap<RowKey, Row>);
+pub(super) struct SeedTable(BTreeMap<RowKey, SeedTableRow>);
 
-impl Table {
+impl SeedTable {
     /// Returns the row of a lead that is asked, or answers, at `now`.
-    pub(super) fn row(&mut self, now: Duration, lead: &Lead) -> &mut Row {
+    pub(super) fn row(&mut self, now: Duration, lead: &Lead) -> &mut SeedTableRow {
         let state = SeedState::Untried;
         let details = ", which has not answered yet".to_owned();
         let row = self.0.entry(lead.key());
-        let row = row.or_insert_with(|| Row {
+        let row = row.or_insert_with(|| SeedTableRow {
             lead: lead.clone(),
             state,
             details,
@@ -193,14 +193,14 @@ impl Table {
     pub(super) fn shown(&self, now: Duration) -> Vec<SeedRow> {
         let mut rows = Vec::from_iter(self.0.values().filter(|row| now < row.at + ROW_LIFETIME));
         rows.sort_by_key(|row| Reverse(row.state));
-        rows.into_iter().take(MAX_SHOWN).map(Row::shown).collect()
+        rows.into_iter().take(MAX_SHOWN).map(SeedTableRow::shown).collect()
     }
 
     /// Returns the gravest row of a round, ignoring the addresses of an IP family that the network drops.
     ///
     /// For example, the IPv6 addresses of a name are ignored if nothing came back over IPv6, a node answered over IPv4, and the name
     /// has at least as many IPv4 addresses. Both families then lead to the same hosts.
-    pub(super) fn gravest(&self, round: u32) -> Option<&Row> {
+    pub(super) fn gravest(&self, round: u32) -> Option<&SeedTableRow> {
         let rows = || self.0.values().filter(|row| row.round == round);
         let mut addresses = BTreeMap::<_, usize>::new();
         let mut is_heard = [false; 2];
@@ -219,7 +219,8 @@ impl Table {
 
     /// Returns the names of the seeds at which a node may run, and for each whether it is silent.
     pub(super) fn promising(&self) -> BTreeMap<&str, bool> {
-        let may_run = |row: &&Row| matches!(row.state, SeedState::Settled | SeedState::New | SeedState::Silent);
+        let may_run =
+            |row: &&SeedTableRow| matches!(row.state, SeedState::Settled | SeedState::New | SeedState::Silent);
         let rows = self.0.values().filter(may_run);
         rows.filter_map(|row| Some((row.family()?.0, row.state == SeedState::Silent))).collect()
     }

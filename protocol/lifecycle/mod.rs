@@ -171,7 +171,7 @@ pub enum Output {
 
 /// A drain, a stop or a leave that is under way.
 #[derive(Clone, Debug)]
-struct Departure {
+struct Shutdown {
     /// When its work begins, which is after the delay.
     began: Duration,
     ends: Duration,
@@ -184,7 +184,7 @@ pub struct Lifecycle {
     parts: Vec<Text>,
     /// Each with what it waits for, which is empty until it says so.
     running: BTreeMap<Task, String>,
-    departure: Option<Departure>,
+    departure: Option<Shutdown>,
     kept: BTreeMap<String, String>,
     overrides: u64,
     knows_members: bool,
@@ -371,7 +371,7 @@ impl Lifecycle {
         self.told = self.told.into_iter().chain((phase == Phase::Draining).then_some(now)).min();
         self.enter(phase, out);
         self.kept.retain(|_, _| self.is_outside);
-        self.departure = Some(Departure { began: now, ends: ends.min(now + time) });
+        self.departure = Some(Shutdown { began: now, ends: ends.min(now + time) });
     }
 
     fn run(&mut self, task: Task, out: &mut Vec<Output>) {
@@ -423,7 +423,7 @@ impl Lifecycle {
 
     /// Returns when a departure stops waiting for a task.
     fn limit(&self, task: &Task) -> Option<Duration> {
-        let Departure { began, ends } = *self.departure.as_ref()?;
+        let Shutdown { began, ends } = *self.departure.as_ref()?;
         Some(ends.min(match task {
             Task::Delay => began,
             Task::Announce => began + ANNOUNCING,

@@ -5,7 +5,7 @@ fn ms(milliseconds: u64) -> Duration {
 }
 
 /// A node with the parts `a` and `b`, whose tasks end when the test says so.
-struct Node {
+struct LifecycleNode {
     machine: Lifecycle,
     now: Duration,
     running: Vec<Task>,
@@ -13,16 +13,16 @@ struct Node {
     departures: usize,
 }
 
-impl Node {
-    fn starting() -> Node {
+impl LifecycleNode {
+    fn starting() -> LifecycleNode {
         let machine = Lifecycle::new(vec!["a".into(), "b".into()]);
-        let mut node = Node { machine, now: ms(0), running: Vec::new(), wake: None, departures: 0 };
+        let mut node = LifecycleNode { machine, now: ms(0), running: Vec::new(), wake: None, departures: 0 };
         node.give(Input::Start);
         node
     }
 
-    fn ready() -> Node {
-        let mut node = Node::starting();
+    fn ready() -> LifecycleNode {
+        let mut node = LifecycleNode::starting();
         node.finish_all();
         node
     }
@@ -58,7 +58,7 @@ impl Node {
 
 #[test]
 fn a_node_is_ready_once_it_has_joined_and_every_part_has_caught_up() {
-    let mut node = Node::starting();
+    let mut node = LifecycleNode::starting();
     assert_eq!((node.machine.phase(), &node.running), (Phase::Starting, &vec![Task::Join]));
     node.finish(Task::Join);
     node.finish(Task::CatchUp("a".into()));
@@ -78,7 +78,7 @@ fn a_node_is_ready_once_it_has_joined_and_every_part_has_caught_up() {
 
 #[test]
 fn a_drain_whose_tasks_end_takes_no_time_and_hands_over_again_after_the_last_call() {
-    let mut node = Node::ready();
+    let mut node = LifecycleNode::ready();
     node.give(Input::Drain);
     node.finish(Task::HandOver("a".into()));
     node.finish(Task::Announce);
@@ -98,7 +98,7 @@ fn a_drain_whose_tasks_end_takes_no_time_and_hands_over_again_after_the_last_cal
 
 #[test]
 fn a_drain_whose_tasks_never_end_keeps_its_budget_and_reports_each() {
-    let mut node = Node::ready();
+    let mut node = LifecycleNode::ready();
     node.give(Input::Drain);
     node.give(Input::WaitsFor(Task::Announce, "a silent member".to_owned()));
     let mut times = Vec::new();
@@ -114,7 +114,7 @@ fn a_drain_whose_tasks_never_end_keeps_its_budget_and_reports_each() {
 
 #[test]
 fn a_stop_shortens_a_drain_and_still_hands_over() {
-    let mut node = Node::ready();
+    let mut node = LifecycleNode::ready();
     node.give(Input::Drain);
     node.now = ms(100);
     node.give(Input::Stop);
@@ -127,12 +127,12 @@ fn a_stop_shortens_a_drain_and_still_hands_over() {
 
 #[test]
 fn a_node_that_has_left_catches_up_again_when_it_returns() {
-    let mut node = Node::ready();
+    let mut node = LifecycleNode::ready();
     node.give(Input::Leave);
     assert_eq!((node.machine.phase(), node.machine.has_departed()), (Phase::Left, false));
     node.finish_all();
     assert_eq!((node.departures, node.machine.has_departed()), (1, true));
-    let mut draining = Node { machine: node.machine.clone(), running: Vec::new(), ..node };
+    let mut draining = LifecycleNode { machine: node.machine.clone(), running: Vec::new(), ..node };
     draining.give(Input::Drain);
     assert!(draining.machine.is_outside() && !draining.running.contains(&Task::Announce));
     node.give(Input::Start);
@@ -146,7 +146,7 @@ fn a_node_that_has_left_catches_up_again_when_it_returns() {
 #[test]
 fn a_drain_with_a_delay_begins_its_work_afterwards_and_a_stop_does_not_wait() {
     let draining = || {
-        let mut node = Node::ready();
+        let mut node = LifecycleNode::ready();
         node.machine = node.machine.with_delay(ms(5_000));
         node.give(Input::Drain);
         assert_eq!((node.machine.phase(), &node.running), (Phase::Draining, &vec![Task::Delay]));

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::{
     frames::{BATCH, Frames, Lane, Malformed},
-    message::{Head, NOTICE, Parcel, Succession, read_answer},
+    message::{MessageHead, NOTICE, Parcel, Succession, read_answer},
 };
 use crate::{
     call::{CallError, MAX_DEADLINE},
@@ -144,7 +144,7 @@ impl<T> CallerEnd<T> {
         self.last_heard = now;
         self.last_progress = now;
         if let Some(succession) = succession {
-            self.frames.push(Lane::own(NOTICE), NOTICE, &Head::Follows(succession), Bytes::new());
+            self.frames.push(Lane::own(NOTICE), NOTICE, &MessageHead::Follows(succession), Bytes::new());
         }
     }
 
@@ -191,7 +191,7 @@ impl<T> CallerEnd<T> {
 
     fn ping(&mut self) {
         if !std::mem::replace(&mut self.is_pinged, true) {
-            self.frames.push(Lane::own(NOTICE), NOTICE, &Head::Ping { id: NOTICE }, Bytes::new());
+            self.frames.push(Lane::own(NOTICE), NOTICE, &MessageHead::Ping { id: NOTICE }, Bytes::new());
         }
     }
 
@@ -224,7 +224,7 @@ impl<T> CallerEnd<T> {
             is_transfer,
             Ended { caller, names: ["link".into(), "ping".into()] },
         );
-        self.frames.push(lane, id, &Head::Ping { id }, Bytes::new());
+        self.frames.push(lane, id, &MessageHead::Ping { id }, Bytes::new());
     }
 
     fn next_id(&mut self) -> u32 {
@@ -322,7 +322,7 @@ impl<T> CallerEnd<T> {
         self.pending = under_way.into();
         for Pending { id, lane, .. } in &over {
             if !self.frames.withdraw(*lane, *id) {
-                self.frames.push(*lane, NOTICE, &Head::Cancel { id: *id }, Bytes::new());
+                self.frames.push(*lane, NOTICE, &MessageHead::Cancel { id: *id }, Bytes::new());
             }
         }
         if self.silent_since.is_some_and(|since| now >= since + PING_AFTER) {
@@ -330,7 +330,7 @@ impl<T> CallerEnd<T> {
         }
         if self.renewal == Renewal::Wanted && self.frames.unsent() == 0 {
             let id = self.next_id();
-            self.frames.push(Lane::own(id), NOTICE, &Head::Ping { id }, Bytes::new());
+            self.frames.push(Lane::own(id), NOTICE, &MessageHead::Ping { id }, Bytes::new());
             self.renewal = Renewal::Asked(id);
         }
         let deadlines = self.pending.iter().map(|pending| pending.deadline);

@@ -14,7 +14,7 @@ use crate::{
 };
 
 #[derive(Serialize, Deserialize)]
-pub(super) enum Head<'a> {
+pub(super) enum MessageHead<'a> {
     Call {
         id: u32,
         names: [&'a str; 3],
@@ -59,7 +59,7 @@ pub struct Succession {
 impl Succession {
     /// Reads a message if it states a succession.
     pub fn read(message: &Received) -> Option<Succession> {
-        let Ok(Head::Follows(succession)) = postcard::from_bytes(&message.bytes) else { return None };
+        let Ok(MessageHead::Follows(succession)) = postcard::from_bytes(&message.bytes) else { return None };
         Some(succession)
     }
 }
@@ -85,7 +85,7 @@ impl Parcel {
     pub(super) fn write(self, frames: &mut Frames, lane: Lane, id: u32) {
         let Call { gid, service, method, context, .. } = &self.call;
         let trace = context.trace.map(|trace| trace.to_string());
-        let head = Head::Call {
+        let head = MessageHead::Call {
             id,
             names: [gid.as_str(), service, method],
             time_left: u64::try_from(context.time_left.as_millis()).unwrap_or(u64::MAX).max(1),
@@ -135,11 +135,11 @@ pub enum Request {
 /// [`Malformed`] if it is no message of a caller.
 pub fn read_request(Received { bytes, is_too_long }: &Received, longest: Duration) -> Result<Request, Malformed> {
     match postcard::take_from_bytes(bytes).map_err(|_| Malformed)? {
-        (Head::Cancel { id }, _) => Ok(Request::Cancel(id)),
-        (Head::Ping { id }, _) => Ok(Request::Ping(id)),
-        (Head::Answer { .. } | Head::Follows(_), _) => Err(Malformed),
+        (MessageHead::Cancel { id }, _) => Ok(Request::Cancel(id)),
+        (MessageHead::Ping { id }, _) => Ok(Request::Ping(id)),
+        (MessageHead::Answer { .. } | MessageHead::Follows(_), _) => Err(Malformed),
         (
-            Head::Call {
+            MessageHead::Call {
                 id,
                 names: [gid, service, method],
                 time_left,
@@ -176,7 +176,7 @@ pub fn read_request(Received { bytes, is_too_long }: &Received, longest: Duratio
 
 /// Adds the answer to a request.
 pub fn write_answer(frames: &mut Frames, id: u32, answer: Result<Bytes, CallError>) {
-    let head = Head::Answer { id, is_error: answer.is_err() };
+    let head = MessageHead::Answer { id, is_error: answer.is_err() };
     let body = answer.unwrap_or_else(|error| {
         let text = wire::encode_within(&Value::from(error), Limits::default().written);
         text.unwrap_or_else(|why| wire::encode(&CallError::unwritten_answer(&why).into())).into()
@@ -195,7 +195,9 @@ pub(super) fn read_answer(
     length: usize,
     most: usize,
 ) -> Result<(u32, Result<Bytes, CallError>), Malformed> {
-    let Ok((Head::Answer { id, is_error }, body)) = postcard::take_from_bytes(bytes) else { return Err(Malformed) };
+    let Ok((MessageHead::Answer { id, is_error }, body)) = postcard::take_from_bytes(bytes) else {
+        return Err(Malformed);
+    };
     let answer = match (is_too_long, is_error) {
         (true, false) => Err(CallError::unread_answer(length - (bytes.len() - body.len()), most)),
         (true, true) => Err(CallError::new(

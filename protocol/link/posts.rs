@@ -177,7 +177,7 @@ pub struct Post {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Head<'a>(Option<u32>, u64, &'a str);
+struct PostHead<'a>(Option<u32>, u64, &'a str);
 
 impl Post {
     /// Returns the post as the message of a call.
@@ -198,7 +198,7 @@ impl Post {
                 bytes.push(WITH_CAUSES);
                 bytes = causes.write(bytes);
             }
-            let bytes = postcard::to_extend(&Head(self.stream, self.first, &self.actor), bytes).unwrap_or_default();
+            let bytes = postcard::to_extend(&PostHead(self.stream, self.first, &self.actor), bytes).unwrap_or_default();
             write_runs(runs.iter().copied(), write_letters(&self.letters, bytes))
         })
     }
@@ -218,7 +218,7 @@ impl Post {
     /// # Errors
     /// [`Malformed`] if they are no post.
     pub fn read(blob: &Bytes) -> Result<Post, Malformed> {
-        let (Head(stream, first, actor), rest) = postcard::take_from_bytes(blob).map_err(|_| Malformed)?;
+        let (PostHead(stream, first, actor), rest) = postcard::take_from_bytes(blob).map_err(|_| Malformed)?;
         // letters can wait for long, and must not keep the larger buffer alive in which they arrived
         Ok(Post { stream, first, actor: actor.into(), letters: read_letters(&Bytes::copy_from_slice(rest))? })
     }

@@ -125,7 +125,7 @@ fn members_of<'a>(groups: &'a Groups, gid: &Gid) -> impl Iterator<Item = &'a Nod
 
 /// The changes that wait for one peer.
 #[derive(Debug, Default)]
-struct Waiting {
+struct MissedChanges {
     /// The latest life in which the peer has missed a change, or 0 if that is not known.
     life: u64,
     /// The changes, by their rising numbers.
@@ -148,7 +148,7 @@ pub struct Delivery {
 }
 
 /// What is to be done with a change now.
-enum Step {
+enum HandoffStep {
     Call(&'static str, Vec<Value>),
     Wait,
     Drop,
@@ -157,7 +157,7 @@ enum Step {
 /// The changes that wait on one node.
 #[derive(Debug)]
 pub struct Handoff {
-    peers: BTreeMap<Nid, Waiting>,
+    peers: BTreeMap<Nid, MissedChanges>,
     numbers: u64,
     bounds: Bounds,
     bytes: Allowance,
@@ -231,7 +231,7 @@ impl Handoff {
 
     fn drop_oldest(&mut self) {
         let (mut count, most) = self.fill();
-        let first = |peer: Nid, waiting: &Waiting| Some(Reverse((*waiting.hints.first_key_value()?.0, peer)));
+        let first = |peer: Nid, waiting: &MissedChanges| Some(Reverse((*waiting.hints.first_key_value()?.0, peer)));
         let mut oldest = BinaryHeap::from_iter(self.peers.iter().filter_map(|(peer, waiting)| first(*peer, waiting)));
         while (count > most || self.bytes.held() > self.bytes.most())
             && let Some(Reverse((_, peer))) = oldest.pop()
@@ -280,17 +280,17 @@ impl Handoff {
                     return true;
                 }
                 let step = match &hint.ordered {
-                    Some(arguments) if waiting.plain_in != Some(life) => Step::Call("edit", arguments.clone()),
+                    Some(arguments) if waiting.plain_in != Some(life) => HandoffStep::Call("edit", arguments.clone()),
                     _ => hint.step(peer, known),
                 };
                 match step {
-                    Step::Call(method, arguments) => {
+                    HandoffStep::Call(method, arguments) => {
                         let call = Call::new(Gid::local(), "groups", method, arguments);
                         next = Some(Delivery { to: to.clone(), call, rights: hint.rights, number: *number });
                         true
                     }
-                    Step::Wait => true,
-                    Step::Drop => false,
+                    HandoffStep::Wait => true,
+                    HandoffStep::Drop => false,
                 }
             });
             due.extend(next);
@@ -336,29 +336,33 @@ impl Handoff {
 
 impl Hint {
     /// Compares the change with this node's own group.
-    fn step(&self, peer: &Nid, known: &dyn Membership) -> Step {
+    fn step(&self, peer: &Nid, known: &dyn Membership) -> HandoffStep {
         let gid = Value::from(self.gid.as_str());
         let Ok(entry) = known.groups().entry(&self.gid) else {
-            return if self.change == GroupChange::Delete { Step::Call("del", vec![gid]) } else { Step::Drop };
+            return if self.change == GroupChange::Delete {
+                HandoffStep::Call("del", vec![gid])
+            } else {
+                HandoffStep::Drop
+            };
         };
         let is_replaced = !std::ptr::eq(self.before.as_ptr(), Arc::as_ptr(&entry.config));
         match &self.change {
             GroupChange::Add(node) | GroupChange::Admit(node) => {
                 let nid = node.key();
                 match entry.members.by_nid(&nid) {
-                    Some(member) => Step::Call("add", vec![gid, member.node.to_value()]),
-                    None if known.away(&self.gid).contains(&nid) => Step::Wait,
-                    None => Step::Drop,
+                    Some(member) => HandoffStep::Call("add", vec![gid, member.node.to_value()]),
+                    None if known.away(&self.gid).contains(&nid) => HandoffStep::Wait,
+                    None => HandoffStep::Drop,
                 }
             }
             GroupChange::Remove(sid) if entry.members.key_for(sid).is_none() => {
-                Step::Call("rem", vec![gid, sid.as_str().into()])
+                HandoffStep::Call("rem", vec![gid, sid.as_str().into()])
             }
-            GroupChange::Delete if is_replaced && !entry.members.contains(peer) => Step::Call("del", vec![gid]),
+            GroupChange::Delete if is_replaced && !entry.members.contains(peer) => HandoffStep::Call("del", vec![gid]),
             GroupChange::Delete | GroupChange::Put if is_replaced => {
-                Step::Call("put", vec![entry.config.to_value(), entry.members.to_value()])
+                HandoffStep::Call("put", vec![entry.config.to_value(), entry.members.to_value()])
             }
-            GroupChange::Remove(_) | GroupChange::Delete | GroupChange::Put => Step::Drop,
+            GroupChange::Remove(_) | GroupChange::Delete | GroupChange::Put => HandoffStep::Drop,
         }
     }
 }

@@ -17,14 +17,14 @@ use serde::{
 use super::write::EMBEDDED;
 use crate::{
     bridge::{
-        de::{Key, all_read, visit_bytes_as_seq, visit_raw},
+        de::{KeyDeserializer, all_read, visit_bytes_as_seq, visit_raw},
         native::{BIGINT, DATE, ERROR, FUNCTION, RAW, VALUE},
     },
     value::{Array, ConversionError, Limits, Object, Value, number::widen, walk::Walk},
     wire,
 };
 
-type Read<T> = Result<T, ConversionError>;
+type Unpacked<T> = Result<T, ConversionError>;
 
 /// The first bytes of a positive and a negative bignum.
 const POSITIVE_BIGNUM: u8 = 0xc2;
@@ -34,7 +34,7 @@ const NEGATIVE_BIGNUM: u8 = 0xc3;
 const RAW_HEAD: [u8; 3] = [0xa1, 0x78, 30];
 
 /// Reads one item, after which the bytes must end.
-pub(super) fn whole<'b, T>(bytes: &'b [u8], read: impl FnOnce(&mut Reader<'b>) -> Read<T>) -> Read<T> {
+pub(super) fn whole<'b, T>(bytes: &'b [u8], read: impl FnOnce(&mut Reader<'b>) -> Unpacked<T>) -> Unpacked<T> {
     let Limits { depth, values, .. } = Limits::default();
     let mut reader = Reader { rest: bytes, levels: depth, values };
     let item = read(&mut reader)?;
@@ -74,24 +74,24 @@ fn exceeded(what: &str, most: usize) -> ConversionError {
 
 impl<'b> Reader<'b> {
     #[inline]
-    fn item<T: Decode<'b>>(&mut self) -> Read<T> {
+    fn item<T: Decode<'b>>(&mut self) -> Unpacked<T> {
         T::decode(self).map_err(malformed)
     }
 
     #[inline]
-    fn peek(&self) -> Read<u8> {
+    fn peek(&self) -> Unpacked<u8> {
         self.rest.first().copied().ok_or_else(|| malformed("they end too early"))
     }
 
     #[inline]
-    fn count(&mut self, values: usize) -> Read<()> {
+    fn count(&mut self, values: usize) -> Unpacked<()> {
         self.values = self.values.checked_sub(values).ok_or_else(|| exceeded("values", Limits::default().values))?;
         Ok(())
     }
 
     /// Reads what is one level deeper.
     #[inline]
-    fn below<T>(&mut self, read: impl FnOnce(&mut Self) -> Read<T>) -> Read<T> {
+    fn below<T>(&mut self, read: impl FnOnce(&mut Self) -> Unpacked<T>) -> Unpacked<T> {
         self.levels = self.levels.checked_sub(1).ok_or_else(|| exceeded("levels", Limits::default().depth))?;
         let item = read(self);
         self.levels += 1;
@@ -100,11 +100,11 @@ impl<'b> Reader<'b> {
 
     /// Reads an array or a map, all of whose entries `read` has to take.
     #[inline]
-    fn container<T>(&mut self, read: impl FnOnce(&mut Entries<'_, 'b>) -> Read<T>) -> Read<T> {
+    fn container<T>(&mut self, read: impl FnOnce(&mut CollectionAccess<'_, 'b>) -> Unpacked<T>) -> Unpacked<T> {
         let is_map = dec::if_major(self.peek()?) == major::MAP;
         let left = if is_map { types::Map::len(self) } else { types::Array::len(self) }.map_err(malformed)?;
         self.below(|reader| {
-            let mut entries = Entries { reader, left, index: 0, key: "", fields: &[] };
+            let mut entries = CollectionAccess { reader, left, index: 0, key: "", fields: &[] };
             let item = read(&mut entries)?;
             if entries.left == Some(0) { Ok(item) } else { entries.end(is_map).map(|()| item) }
         })
@@ -130,13 +130,13 @@ impl<'b> Reader<'b> {
     }
 
     /// Reads the JSON of a `RawValue`.
-    fn raw(&mut self) -> Read<&'b str> {
+    fn raw(&mut self) -> Unpacked<&'b str> {
         self.rest = &self.rest[RAW_HEAD.len() + RAW.len()..];
         self.item()
     }
 
     /// Reads the next item as a value.
-    pub(super) fn value(&mut self) -> Read<Value> {
+    pub(super) fn value(&mut self) -> Unpacked<Value> {
         if self.is_embedded() || self.is_raw() {
             let limits = Limits { bytes: usize::MAX, depth: self.levels, values: self.values, ..Limits::default() };
             let value = if self.is_raw() {
@@ -185,7 +185,7 @@ macro_rules! as_value {
 impl<'de> Deserializer<'de> for &mut Reader<'_> {
     type Error = ConversionError;
 
-    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Unpacked<V::Value> {
         let first = self.peek()?;
         match (dec::if_major(first), first) {
             (major::UNSIGNED, _) => visitor.visit_u64(self.item()?),
@@ -215,22 +215,22 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
         }
     }
 
-    fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+    fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Unpacked<V::Value> {
         if self.peek()? == marker::F32 { visitor.visit_f32(self.item()?) } else { self.deserialize_any(visitor) }
     }
 
-    fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+    fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Unpacked<V::Value> {
         match dec::if_major(self.peek()?) {
             major::BYTES => visitor.visit_bytes(self.item::<types::Bytes<&[u8]>>()?.0),
             _ => self.deserialize_any(visitor),
         }
     }
 
-    fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+    fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Unpacked<V::Value> {
         self.deserialize_bytes(visitor)
     }
 
-    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Unpacked<V::Value> {
         match self.peek()? {
             marker::NULL => {
                 self.rest = &self.rest[1..];
@@ -241,7 +241,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
         }
     }
 
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Read<V::Value> {
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Unpacked<V::Value> {
         if [VALUE, FUNCTION, BIGINT, DATE, ERROR, RAW].contains(&name) {
             if name == RAW && self.is_raw() {
                 visit_raw(self.raw()?, visitor)
@@ -258,7 +258,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
         name: &'static str,
         variants: &'static [&'static str],
         visitor: V,
-    ) -> Read<V::Value> {
+    ) -> Unpacked<V::Value> {
         match dec::if_major(self.peek()?) {
             major::STRING => visitor.visit_enum(de::value::StrDeserializer::new(self.item()?)),
             major::MAP if !self.is_raw() => {
@@ -268,7 +268,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
         }
     }
 
-    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Unpacked<V::Value> {
         self.deserialize_bytes(IgnoredAny)?;
         visitor.visit_unit()
     }
@@ -278,7 +278,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
         _: &'static str,
         fields: &'static [&'static str],
         visitor: V,
-    ) -> Read<V::Value> {
+    ) -> Unpacked<V::Value> {
         if dec::if_major(self.peek()?) != major::MAP || self.is_raw() {
             return self.deserialize_any(visitor);
         }
@@ -295,7 +295,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
 }
 
 /// Reads the elements of an array, or the keys and values of a map.
-struct Entries<'r, 'b> {
+struct CollectionAccess<'r, 'b> {
     reader: &'r mut Reader<'b>,
     /// `None` while the length is unknown.
     left: Option<usize>,
@@ -306,10 +306,10 @@ struct Entries<'r, 'b> {
     fields: &'static [&'static str],
 }
 
-impl Entries<'_, '_> {
+impl CollectionAccess<'_, '_> {
     /// Begins the next entry, if there is one.
     #[inline]
-    fn has_next(&mut self) -> Read<bool> {
+    fn has_next(&mut self) -> Unpacked<bool> {
         if self.left.is_none() && dec::is_break(self.reader).map_err(malformed)? {
             self.left = Some(0);
         }
@@ -322,7 +322,7 @@ impl Entries<'_, '_> {
     }
 
     /// Checks that no entry is left.
-    fn end(&mut self, is_map: bool) -> Read<()> {
+    fn end(&mut self, is_map: bool) -> Unpacked<()> {
         let taken = self.index;
         while self.has_next()? {
             for _ in 0..=usize::from(is_map) {
@@ -338,11 +338,11 @@ impl Entries<'_, '_> {
     }
 }
 
-impl<'de> SeqAccess<'de> for Entries<'_, '_> {
+impl<'de> SeqAccess<'de> for CollectionAccess<'_, '_> {
     type Error = ConversionError;
 
     #[inline]
-    fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Read<Option<S::Value>> {
+    fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Unpacked<Option<S::Value>> {
         if !self.has_next()? {
             return Ok(None);
         }
@@ -354,11 +354,11 @@ impl<'de> SeqAccess<'de> for Entries<'_, '_> {
     }
 }
 
-impl<'de> MapAccess<'de> for Entries<'_, '_> {
+impl<'de> MapAccess<'de> for CollectionAccess<'_, '_> {
     type Error = ConversionError;
 
     #[inline]
-    fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Read<Option<S::Value>> {
+    fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Unpacked<Option<S::Value>> {
         if !self.has_next()? {
             return Ok(None);
         }
@@ -367,11 +367,11 @@ impl<'de> MapAccess<'de> for Entries<'_, '_> {
             Some(field) => field,
             None => self.reader.item()?,
         };
-        seed.deserialize(Key(self.key)).map(Some)
+        seed.deserialize(KeyDeserializer(self.key)).map(Some)
     }
 
     #[inline]
-    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Read<S::Value> {
+    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Unpacked<S::Value> {
         seed.deserialize(&mut *self.reader).map_err(|error| error.within(self.key))
     }
 

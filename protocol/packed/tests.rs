@@ -175,14 +175,14 @@ fn plain_json_carries_large_integers_bytes_and_negative_zero() {
 #[test]
 fn raw_json_and_short_floats_keep_their_digits() {
     #[derive(Serialize, Deserialize)]
-    struct Order {
+    struct Purchase {
         price: f32,
         details: Box<serde_json::value::RawValue>,
     }
     const JSON: &str = r#"{"price":19.99,"details":{"id":1234567890123456789,"wide":123456789012345678901234567890}}"#;
     let from_client = wire::decode_plain(JSON.as_bytes(), &Limits::default()).unwrap();
-    let from_node = Packed::new(&serde_json::from_str::<Order>(JSON).unwrap()).unwrap();
-    let orders: [Order; 3] = [
+    let from_node = Packed::new(&serde_json::from_str::<Purchase>(JSON).unwrap()).unwrap();
+    let orders: [Purchase; 3] = [
         from_client.clone().deserialize().unwrap(),
         Packed::new(&from_client).unwrap().read().unwrap(),
         from_node.read().unwrap(),

@@ -43,7 +43,7 @@ pub(super) fn reusing<T: Serialize + ?Sized>(
 ) -> Result<Vec<u8>, ConversionError> {
     buffer.clear();
     // a guess: most messages fit, so that they are not copied while they grow
-    let mut writer = Writer(if buffer.capacity() == 0 { Vec::with_capacity(192) } else { buffer });
+    let mut writer = ByteWriter(if buffer.capacity() == 0 { Vec::with_capacity(192) } else { buffer });
     writer.0.extend_from_slice(head);
     value.serialize(&mut writer)?;
     Ok(writer.0)
@@ -62,9 +62,9 @@ fn is_native(value: &Value) -> bool {
     }
 }
 
-struct Writer(Vec<u8>);
+struct ByteWriter(Vec<u8>);
 
-impl enc::Write for Writer {
+impl enc::Write for ByteWriter {
     type Error = Infallible;
 
     #[inline]
@@ -74,7 +74,7 @@ impl enc::Write for Writer {
     }
 }
 
-impl Writer {
+impl ByteWriter {
     #[inline]
     fn item(&mut self, item: impl Encode) -> Written {
         item.encode(self).map_err(ConversionError::custom)
@@ -139,7 +139,7 @@ macro_rules! items {
     )*};
 }
 
-impl<'w> ser::Serializer for &'w mut Writer {
+impl<'w> ser::Serializer for &'w mut ByteWriter {
     type Ok = ();
     type Error = ConversionError;
     type SerializeSeq = Container<'w>;
@@ -285,7 +285,7 @@ enum ContainerKind {
 
 /// An array or a map that is being written.
 struct Container<'w> {
-    writer: &'w mut Writer,
+    writer: &'w mut ByteWriter,
     head: Range<usize>,
     /// The length that the head states.
     stated: usize,
@@ -386,7 +386,7 @@ impl ser::SerializeMap for Container<'_> {
 /// A serializer that takes a `u8` and nothing else.
 struct Byte;
 
-type Never = Impossible<u8, std::fmt::Error>;
+type NoCompoundByte = Impossible<u8, std::fmt::Error>;
 
 macro_rules! refuse {
     ($($method:ident $(<$T:ident>)? ($($argument:ty),*) -> $made:ty;)*) => {$(
@@ -399,13 +399,13 @@ macro_rules! refuse {
 impl ser::Serializer for Byte {
     type Ok = u8;
     type Error = std::fmt::Error;
-    type SerializeSeq = Never;
-    type SerializeTuple = Never;
-    type SerializeTupleStruct = Never;
-    type SerializeTupleVariant = Never;
-    type SerializeMap = Never;
-    type SerializeStruct = Never;
-    type SerializeStructVariant = Never;
+    type SerializeSeq = NoCompoundByte;
+    type SerializeTuple = NoCompoundByte;
+    type SerializeTupleStruct = NoCompoundByte;
+    type SerializeTupleVariant = NoCompoundByte;
+    type SerializeMap = NoCompoundByte;
+    type SerializeStruct = NoCompoundByte;
+    type SerializeStructVariant = NoCompoundByte;
 
     #[inline]
     fn serialize_u8(self, byte: u8) -> Result<u8, std::fmt::Error> {
@@ -422,9 +422,9 @@ impl ser::Serializer for Byte {
         serialize_unit_variant(&'static str, u32, &'static str) -> u8;
         serialize_newtype_struct<T>(&'static str, &T) -> u8;
         serialize_newtype_variant<T>(&'static str, u32, &'static str, &T) -> u8;
-        serialize_seq(Option<usize>) -> Never; serialize_tuple(usize) -> Never; serialize_map(Option<usize>) -> Never;
-        serialize_tuple_struct(&'static str, usize) -> Never; serialize_struct(&'static str, usize) -> Never;
-        serialize_tuple_variant(&'static str, u32, &'static str, usize) -> Never;
-        serialize_struct_variant(&'static str, u32, &'static str, usize) -> Never;
+        serialize_seq(Option<usize>) -> NoCompoundByte; serialize_tuple(usize) -> NoCompoundByte; serialize_map(Option<usize>) -> NoCompoundByte;
+        serialize_tuple_struct(&'static str, usize) -> NoCompoundByte; serialize_struct(&'static str, usize) -> NoCompoundByte;
+        serialize_tuple_variant(&'static str, u32, &'static str, usize) -> NoCompoundByte;
+        serialize_struct_variant(&'static str, u32, &'static str, usize) -> NoCompoundByte;
     }
 }

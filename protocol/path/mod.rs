@@ -49,12 +49,12 @@ const ANSWERS_PER_HEDGE: u8 = 16;
 
 /// The paths of one node. All its threads share them.
 #[derive(Debug)]
-pub struct Paths<P>(Mutex<Table<P>>);
+pub struct Paths<P>(Mutex<PathTable<P>>);
 
 #[derive(Debug)]
-struct Table<P> {
+struct PathTable<P> {
     /// In the order of their peers.
-    paths: Vec<Path>,
+    paths: Vec<PeerPath>,
     max_paths: usize,
     stalls: BTreeMap<P, Stall<P>>,
     /// The keys of `stalls`, once somebody has asked for them.
@@ -75,7 +75,7 @@ struct Table<P> {
 
 /// Times are microseconds since the node started, which keeps the record small.
 #[derive(Clone, Copy, Debug)]
-struct Path {
+struct PeerPath {
     /// The [bits](PeerId::bits) of the peer.
     peer: u64,
     round_trips: Samples<3>,
@@ -114,7 +114,7 @@ impl<P> Default for Paths<P> {
 impl<P> Paths<P> {
     /// Creates an empty table with these bounds.
     pub fn within(bounds: Bounds) -> Paths<P> {
-        Paths(Mutex::new(Table {
+        Paths(Mutex::new(PathTable {
             paths: Vec::new(),
             max_paths: bounds.or(Bounded::Paths, MAX_PATHS),
             stalls: BTreeMap::new(),
@@ -132,7 +132,7 @@ impl<P> Paths<P> {
 }
 
 impl<P: PeerId> Paths<P> {
-    fn table(&self) -> MutexGuard<'_, Table<P>> {
+    fn table(&self) -> MutexGuard<'_, PathTable<P>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -295,7 +295,7 @@ impl<P: PeerId> Paths<P> {
 
     /// Returns the peers whose last direct request has ended in silence, unless there are none.
     pub fn stalled(&self) -> Option<Arc<BTreeSet<P>>> {
-        let Table { stalls, stalled, .. } = &mut *self.table();
+        let PathTable { stalls, stalled, .. } = &mut *self.table();
         (!stalls.is_empty()).then(|| stalled.get_or_insert_with(|| Arc::new(stalls.keys().copied().collect())).clone())
     }
 
@@ -321,8 +321,8 @@ impl<P: PeerId> Paths<P> {
     }
 }
 
-impl<P: PeerId> Table<P> {
-    fn find(&self, peer: P) -> Option<&Path> {
+impl<P: PeerId> PathTable<P> {
+    fn find(&self, peer: P) -> Option<&PeerPath> {
         self.paths.get(self.paths.binary_search_by_key(&peer.bits(), |path| path.peer).ok()?)
     }
 
@@ -372,7 +372,7 @@ impl<P: PeerId> Table<P> {
         zone.answered = now;
         zone.unanswered = None;
         let place = self.paths.binary_search_by_key(&peer.bits(), |path| path.peer).unwrap_or_else(|place| {
-            let new = Path { peer: peer.bits(), round_trips: Samples::default(), sampled: 0, answered: 0 };
+            let new = PeerPath { peer: peer.bits(), round_trips: Samples::default(), sampled: 0, answered: 0 };
             if self.paths.len() < self.max_paths {
                 self.paths.insert(place, new);
                 return place;

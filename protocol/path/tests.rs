@@ -7,15 +7,15 @@ fn ms(time: u64) -> Duration {
 
 /// Paths with a clock.
 #[derive(Default)]
-struct Node {
+struct ClockedPaths {
     paths: Paths<u32>,
     now: Duration,
 }
 
-impl Node {
+impl ClockedPaths {
     /// Has had answers from ten peers after this time.
-    fn at_distance(round_trip: u64) -> Node {
-        let mut node = Node::default();
+    fn at_distance(round_trip: u64) -> ClockedPaths {
+        let mut node = ClockedPaths::default();
         (0..10).for_each(|peer| node.answer(peer, round_trip));
         node
     }
@@ -41,11 +41,11 @@ impl Node {
 
 #[test]
 fn waits_follow_the_round_trip_also_of_a_peer_without_a_record() {
-    assert_eq!(Node::default().hedge(1), ms(200));
+    assert_eq!(ClockedPaths::default().hedge(1), ms(200));
     for (round_trip, waits) in
         [(1, [21, 200, 800, 2_000]), (80, [100, 200, 800, 2_000]), (600, [750, 750, 3_000, 3_000])]
     {
-        let mut node = Node::at_distance(round_trip);
+        let mut node = ClockedPaths::at_distance(round_trip);
         (0..30).for_each(|_| node.answer(1, round_trip));
         for peer in [1, 99] {
             let patience = node.paths.patience(Some(peer));
@@ -59,7 +59,7 @@ fn waits_follow_the_round_trip_also_of_a_peer_without_a_record() {
 
 #[test]
 fn one_late_peer_changes_no_wait_and_several_make_all_longer() {
-    let mut node = Node::at_distance(1);
+    let mut node = ClockedPaths::at_distance(1);
     (0..2).for_each(|_| node.answer(1, 700));
     assert_eq!([node.hedge(1), node.hedge(2)], [ms(21); 2]);
     (2..4).for_each(|peer| node.answer(peer, 300));
@@ -70,7 +70,7 @@ fn one_late_peer_changes_no_wait_and_several_make_all_longer() {
 
 #[test]
 fn peers_that_answer_late_together_change_waits_little_if_others_were_timely() {
-    let mut node = Node::at_distance(1);
+    let mut node = ClockedPaths::at_distance(1);
     let sent = node.now;
     node.answer(0, 1);
     for peer in 1..4 {
@@ -81,7 +81,7 @@ fn peers_that_answer_late_together_change_waits_little_if_others_were_timely() {
 
 #[test]
 fn one_hiccup_of_the_process_restarts_the_waits_and_a_second_one_makes_them_longer() {
-    let node = Node::at_distance(1);
+    let node = ClockedPaths::at_distance(1);
     for late in [600, 300] {
         node.paths.note_timer(ms(10_000), ms(late));
     }
@@ -92,8 +92,8 @@ fn one_hiccup_of_the_process_restarts_the_waits_and_a_second_one_makes_them_long
 
 #[test]
 fn timely_answers_refill_the_budget_of_hedges() {
-    let mut node = Node::at_distance(1);
-    let hedges = |node: &Node| std::iter::from_fn(|| node.paths.take_hedge(ms(5)).then_some(())).count();
+    let mut node = ClockedPaths::at_distance(1);
+    let hedges = |node: &ClockedPaths| std::iter::from_fn(|| node.paths.take_hedge(ms(5)).then_some(())).count();
     assert!(!node.paths.take_hedge(node.now), "nobody has answered since");
     assert_eq!(hedges(&node), 8);
     (0..40).for_each(|_| node.answer(1, 1));
@@ -102,7 +102,7 @@ fn timely_answers_refill_the_budget_of_hedges() {
 
 #[test]
 fn a_path_stalls_by_silence_and_moves_by_a_direct_answer() {
-    let mut node = Node::at_distance(1);
+    let mut node = ClockedPaths::at_distance(1);
     node.time_out(1);
     node.paths.note_detour(node.now, 1, 2);
     node.paths.note(node.now, 1, node.now, Outcome::Refused);
@@ -117,7 +117,7 @@ fn a_path_stalls_by_silence_and_moves_by_a_direct_answer() {
 
 #[test]
 fn a_pause_of_the_node_stalls_no_path_whichever_it_notices_first() {
-    let mut node = Node::at_distance(1);
+    let mut node = ClockedPaths::at_distance(1);
     node.time_out(1);
     node.now += ms(100);
     let began = node.now;
@@ -131,7 +131,7 @@ fn a_pause_of_the_node_stalls_no_path_whichever_it_notices_first() {
 
 #[test]
 fn a_long_pause_shows_before_its_timer_has_run_and_briefly_afterwards() {
-    let paths = Node::at_distance(1).paths;
+    let paths = ClockedPaths::at_distance(1).paths;
     assert!(!paths.follows_long_pause(ms(0), None));
     assert!(!paths.follows_long_pause(ms(12_000), Some(ms(10_000))));
     paths.note_timer(ms(12_000), ms(2_000));
@@ -147,7 +147,7 @@ fn a_long_pause_shows_before_its_timer_has_run_and_briefly_afterwards() {
 
 #[test]
 fn a_zone_is_cut_off_while_two_members_are_silent_and_none_answers() {
-    let mut node = Node::at_distance(1);
+    let mut node = ClockedPaths::at_distance(1);
     (0..2).for_each(|_| node.time_out(1));
     assert!(!node.paths.is_zone_cut_off(5));
     node.time_out(2);
@@ -158,7 +158,7 @@ fn a_zone_is_cut_off_while_two_members_are_silent_and_none_answers() {
 
 #[test]
 fn the_table_is_bounded() {
-    let mut node = Node::default();
+    let mut node = ClockedPaths::default();
     for peer in 0..2 * MAX_PATHS as u32 {
         node.answer(peer, 1);
         assert_eq!(node.paths.last_round_trip(peer), Some(ms(1)));

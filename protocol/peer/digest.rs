@@ -12,9 +12,9 @@ use crate::{
 };
 
 /// What takes the bytes that are hashed.
-trait Sink: FnMut(&[u8]) {}
+trait HashSink: FnMut(&[u8]) {}
 
-impl<F: FnMut(&[u8])> Sink for F {}
+impl<F: FnMut(&[u8])> HashSink for F {}
 
 /// Returns a hash of a method and its arguments, or `None` if a reference node could change them when it passes them on.
 ///
@@ -51,13 +51,13 @@ fn shorten(hash: Hash) -> Option<u64> {
     hash.as_bytes().first_chunk().copied().map(u64::from_be_bytes)
 }
 
-fn add_remote(sink: &mut impl Sink, remote: &Remote) {
+fn add_remote(sink: &mut impl HashSink, remote: &Remote) {
     for name in [remote.gid.as_str(), &remote.service, &remote.method] {
         add_text(sink, name);
     }
 }
 
-fn add_value(sink: &mut impl Sink, value: &Value) -> Option<()> {
+fn add_value(sink: &mut impl HashSink, value: &Value) -> Option<()> {
     sink(value.type_name().as_bytes());
     match value {
         Value::Undefined | Value::Null => {}
@@ -94,12 +94,12 @@ fn has_special_key(object: &Object) -> bool {
         || object.get("type").and_then(Value::as_str) == Some("reference")
 }
 
-fn add_text(sink: &mut impl Sink, text: &str) {
+fn add_text(sink: &mut impl HashSink, text: &str) {
     add_number(sink, text.len() as u64);
     sink(text.as_bytes());
 }
 
-fn add_number(sink: &mut impl Sink, number: u64) {
+fn add_number(sink: &mut impl HashSink, number: u64) {
     sink(&number.to_le_bytes());
 }
 

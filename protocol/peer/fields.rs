@@ -108,9 +108,9 @@ pub(super) const fn is_false(flag: &bool) -> bool {
 pub(super) fn bounded<'de, D: Deserializer<'de>, T: Deserialize<'de>, const MOST: usize>(
     deserializer: D,
 ) -> Result<Vec<T>, D::Error> {
-    struct Elements<T, const MOST: usize>(PhantomData<T>);
+    struct BoundedListVisitor<T, const MOST: usize>(PhantomData<T>);
 
-    impl<'de, T: Deserialize<'de>, const MOST: usize> Visitor<'de> for Elements<T, MOST> {
+    impl<'de, T: Deserialize<'de>, const MOST: usize> Visitor<'de> for BoundedListVisitor<T, MOST> {
         type Value = Vec<T>;
 
         fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -134,7 +134,7 @@ pub(super) fn bounded<'de, D: Deserializer<'de>, T: Deserialize<'de>, const MOST
         }
     }
 
-    deserializer.deserialize_seq(Elements::<T, MOST>(PhantomData))
+    deserializer.deserialize_seq(BoundedListVisitor::<T, MOST>(PhantomData))
 }
 
 /// Reads a list that may be absent.
@@ -259,24 +259,24 @@ pub(super) mod heard {
 
 /// The index of a part of a view, which has at most [`MAX_PARTS`] parts.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub(super) struct Part(usize);
+pub(super) struct PartIndex(usize);
 
-impl<'de> Deserialize<'de> for Part {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Part, D::Error> {
+impl<'de> Deserialize<'de> for PartIndex {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<PartIndex, D::Error> {
         let part = usize::deserialize(deserializer)?;
-        let there = (part <= MAX_PARTS).then_some(Part(part));
+        let there = (part <= MAX_PARTS).then_some(PartIndex(part));
         there.ok_or_else(|| D::Error::custom(format!("a view has at most {MAX_PARTS} parts, not {part}")))
     }
 }
 
 /// Reads the number of parts of a view.
 pub(super) fn part<'de, D: Deserializer<'de>>(deserializer: D) -> Result<usize, D::Error> {
-    Part::deserialize(deserializer).map(|part| part.0)
+    PartIndex::deserialize(deserializer).map(|part| part.0)
 }
 
 /// Reads the indices of parts of a view.
 pub(super) fn parts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<usize>, D::Error> {
-    let parts = bounded::<D, Part, MAX_PARTS>(deserializer)?;
+    let parts = bounded::<D, PartIndex, MAX_PARTS>(deserializer)?;
     Ok(parts.into_iter().map(|part| part.0).collect())
 }
 

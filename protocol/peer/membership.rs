@@ -132,9 +132,9 @@ impl Entry {
 /// If it is not an array of at most [`MOST_NEWS`] entries.
 pub fn read_news(value: Value) -> Result<Vec<Entry>, ConversionError> {
     #[derive(Deserialize)]
-    struct News(#[serde(deserialize_with = "fields::bounded::<_, _, MOST_NEWS>")] Vec<Entry>);
+    struct NewsList(#[serde(deserialize_with = "fields::bounded::<_, _, MOST_NEWS>")] Vec<Entry>);
 
-    Ok(value.deserialize::<News>()?.0)
+    Ok(value.deserialize::<NewsList>()?.0)
 }
 
 /// Asks whether a node is alive. The answer is a [`Pong`], or anything else from a passive node.

@@ -184,11 +184,11 @@ impl Request {
         };
         #[derive(Default, serde::Deserialize)]
         #[serde(default)]
-        struct Sender {
+        struct SenderAddress {
             #[serde(with = "fields::some_address")]
             from: Option<NodeAddr>,
         }
-        let Sender { from } = part(argument).unwrap_or_default();
+        let SenderAddress { from } = part(argument).unwrap_or_default();
         Ok(Request { from: from.map(Member::from), stated: stated(argument), body })
     }
 }
@@ -202,10 +202,10 @@ impl fmt::Display for Request {
 /// A request that is being sent. It is cheap to clone, so that it can go to many peers, and is converted to a call at
 /// most once.
 #[derive(Clone, Debug)]
-pub struct Outgoing(Arc<Sent>);
+pub struct Outgoing(Arc<SharedRequest>);
 
 #[derive(Debug)]
-struct Sent {
+struct SharedRequest {
     request: Request,
     arc: Option<Handover>,
     call: OnceLock<Box<Call>>,
@@ -219,7 +219,7 @@ impl Outgoing {
     }
 
     fn new(request: Request, arc: Option<Handover>) -> Outgoing {
-        Outgoing(Arc::new(Sent { request, arc, call: OnceLock::new(), compact: OnceLock::new() }))
+        Outgoing(Arc::new(SharedRequest { request, arc, call: OnceLock::new(), compact: OnceLock::new() }))
     }
 
     /// Returns the arc that goes with the request.

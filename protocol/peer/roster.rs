@@ -32,14 +32,14 @@ struct Row<'a>(
     #[serde(borrow)] Cow<'a, str>,
     Whole,
     u32,
-    Option<Groups>,
-    Option<Groups>,
+    Option<DeclaredGroups>,
+    Option<DeclaredGroups>,
     #[serde(default, borrow)] Option<&'a RawValue>,
     #[serde(default, borrow)] Option<&'a RawValue>,
 );
 
 #[derive(Deserialize)]
-struct Groups(#[serde(deserialize_with = "fields::bounded::<_, _, MAX_LISTED_GROUPS>")] Vec<Gid>);
+struct DeclaredGroups(#[serde(deserialize_with = "fields::bounded::<_, _, MAX_LISTED_GROUPS>")] Vec<Gid>);
 
 /// Writes at most [`MAX_ROSTER`] members that are alive, each with all its facts in that life if these are known. Facts that plain
 /// JSON would change, and those past a megabyte, are left out: their node then sends them itself.
@@ -87,7 +87,7 @@ fn rows<'a, T: Deserialize<'a>>(text: &'a Value) -> impl Iterator<Item = T> {
 fn read_member(
     Row(address, Whole(life), turn, groups, remembered, change, set): Row<'_>,
 ) -> Option<(Entry, Option<Changes>)> {
-    let [groups, remembered] = [groups, remembered].map(|names| names.map(|Groups(names)| names));
+    let [groups, remembered] = [groups, remembered].map(|names| names.map(|DeclaredGroups(names)| names));
     let node: NodeAddr = address.parse().ok()?;
     let facts = change.zip(set).and_then(|(change, set)| {
         let version = Version { life, change: serde_json::from_str::<Whole>(change.get()).ok()?.0 };

@@ -49,9 +49,9 @@ struct StatedForm {
 /// Ignores malformed ids and those past [`FORMER_IDS`].
 fn former_ids<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Vec<Hex>, D::Error> {
     #[derive(Deserialize)]
-    struct Id(#[serde(deserialize_with = "fields::lenient")] Option<Hex>);
+    struct LenientId(#[serde(deserialize_with = "fields::lenient")] Option<Hex>);
 
-    let ids = Vec::<Id>::deserialize(deserializer).unwrap_or_default();
+    let ids = Vec::<LenientId>::deserialize(deserializer).unwrap_or_default();
     Ok(ids.into_iter().take(FORMER_IDS).filter_map(|id| id.0).collect())
 }
 

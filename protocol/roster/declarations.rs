@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use super::stamp::Stamp;
 use crate::{
-    group::{Groups, Table},
+    group::{Groups, SharedMembers},
     identity::{Gid, Nid, NodeAddr},
     peer::known::Known,
-    records::{OfNode, Record, Records},
+    records::{OfNode, Records, SharedRecord},
 };
 
 const START_MARKER: &str = "@started-in-life-";
@@ -120,7 +120,7 @@ impl OfNode for Declaration {
 /// The latest declaration of each node, this one included.
 #[derive(Debug, Default)]
 pub(super) struct Declarations {
-    by_node: BTreeSet<Record<Declaration>>,
+    by_node: BTreeSet<SharedRecord<Declaration>>,
     records: Records<Declaration>,
 }
 
@@ -142,7 +142,7 @@ impl Declarations {
         self.by_node.iter().map(|record| &**record).filter(|declaration| gid.is_all() || declaration.starts_in(gid))
     }
 
-    pub(super) fn replace(&mut self, declaration: Declaration) -> Option<Record<Declaration>> {
+    pub(super) fn replace(&mut self, declaration: Declaration) -> Option<SharedRecord<Declaration>> {
         self.by_node.replace(self.records.share(declaration))
     }
 
@@ -159,7 +159,7 @@ impl Declarations {
 /// simulation can have one table.
 #[derive(Clone, Debug, Default)]
 pub struct MemberTable {
-    members: Table,
+    members: SharedMembers,
     declarations: Records<Declaration>,
 }
 

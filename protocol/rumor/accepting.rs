@@ -14,15 +14,15 @@ use super::{
     doubts::MarkedFor,
     gossip::Gossip,
     history::{
-        seen::{Birth, Mark},
-        stay::Claim,
-        store::{Held, Source},
+        seen::{Birth, MarkOutcome},
+        stay::StayClaim,
+        store::{HeldRumor, RumorSource},
     },
     message::{Answer, Content, Id, Rumor, stable_hash},
     micros,
     push::{
         arcs::Handover,
-        traffic::{Queue, QueuedRumor},
+        traffic::{QueueKind, QueuedRumor},
     },
     repair::{arriving::LONG_PUSH, wants::Expected},
     turn::Turn,
@@ -41,7 +41,7 @@ const FRESH_TICKS: u32 = 5;
 /// A rumor that has just been marked as seen.
 struct Judged {
     born: Birth,
-    claim: Claim,
+    claim: StayClaim,
     /// Whether this node performs it.
     runs: bool,
 }
@@ -113,7 +113,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             return Continue(());
         }
         // An opaque id has no origin to ask, so its messages are not hashed.
-        let differs = |held: &Held<P, M>| held.message.digest() != rumor.message.digest();
+        let differs = |held: &HeldRumor<P, M>| held.message.digest() != rumor.message.digest();
         if id.origin().is_some() && self.store.get(id).is_some_and(differs) {
             self.doubt_held(turn, id);
         }
@@ -143,17 +143,17 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         } else if self.reports_gap_for(rumor) && self.store.get(id).is_none() {
             // this node may have performed it
             if runs {
-                claim = Claim::Doubtful;
+                claim = StayClaim::Doubtful;
             }
             runs = false;
             self.seen.insert(id, born, now, &self.config)
         } else {
-            Mark::Seen
+            MarkOutcome::Seen
         };
         match mark {
-            Mark::New => Continue(Judged { born, claim, runs }),
-            Mark::Full => Break(Answer::Busy),
-            Mark::Seen => {
+            MarkOutcome::New => Continue(Judged { born, claim, runs }),
+            MarkOutcome::Full => Break(Answer::Busy),
+            MarkOutcome::Seen => {
                 self.arrived(id, turn.out);
                 Break(Answer::Had)
             }
@@ -166,13 +166,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Returns whether a rumor with this claim runs here. News is of use at any age, unless the sponsor has had it.
-    pub(super) fn is_to_perform(&self, rumor: &Rumor<P, M>, claim: Claim) -> bool {
+    pub(super) fn is_to_perform(&self, rumor: &Rumor<P, M>, claim: StayClaim) -> bool {
         // The process that started it has performed it, even if it ended before its disk had the life of that rumor.
         if rumor.id.origin() == Some(self.me) && self.former.is_some() {
             return false;
         }
         let is_news = rumor.urgency.is_calm() && !self.stay.has_skipped(&rumor.id);
-        claim == Claim::Owed || rumor.replay || self.config.replay || is_news
+        claim == StayClaim::Owed || rumor.replay || self.config.replay || is_news
     }
 
     /// Moves the cursor of the rumor's stream, and has the rumor performed or reported.
@@ -189,7 +189,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         if runs {
             turn.out.push(Output::Perform { id: id.clone(), message: rumor.message.clone() });
-        } else if claim == Claim::Doubtful && self.reports_gap_for(rumor) {
+        } else if claim == StayClaim::Doubtful && self.reports_gap_for(rumor) {
             self.traffic_mut().doubtful.extend(rumor.message.extent().map(|extent| (id.clone(), extent)));
         }
     }
@@ -218,12 +218,15 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             return;
         }
         // An earlier rumor has been spread, so it is left to comparison. A push of it would look young to another newcomer.
-        let is_earlier = judged.claim != Claim::Owed && (!urgency.is_calm() || self.stay.has_skipped(&rumor.id));
+        let is_earlier = judged.claim != StayClaim::Owed && (!urgency.is_calm() || self.stay.has_skipped(&rumor.id));
         let is_fresh = age < self.tick_length() * FRESH_TICKS && !self.has_arcs_under_way(turn.now);
         let spreads = !is_earlier && !is_covered && (!expected.compared || is_fresh);
         let id = rumor.id.clone();
         let pushed_to = from.filter(|from| turn.view.is_reference(*from)).into_iter().collect();
-        self.hold(&id, Held { waiting: spreads, pushed_to, ..Held::new(rumor, judged.born, Source::Relay) });
+        self.hold(
+            &id,
+            HeldRumor { waiting: spreads, pushed_to, ..HeldRumor::new(rumor, judged.born, RumorSource::Relay) },
+        );
         if spreads {
             self.begin_epidemic(turn, QueuedRumor { id: id.clone(), size, from, arc: None }, urgency.is_calm());
         }
@@ -237,7 +240,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             // This node has nobody to pass it to, unless the rumor itself names members.
             self.calm_due = self.calm_due.max(micros(turn.now) + micros(self.config.calm_interval));
         }
-        self.enqueue(if is_calm { Queue::Calm } else { Queue::Main }, queued);
+        self.enqueue(if is_calm { QueueKind::Calm } else { QueueKind::Main }, queued);
     }
 
     /// Serves an arc that came with the offer of a rumor of so many bytes.

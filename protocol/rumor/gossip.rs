@@ -10,18 +10,18 @@ use super::{
     doubts::Doubts,
     history::{
         cursors::Cursors,
-        former::Former,
-        seen::{Birth, Seen},
-        sponsors::Inquiry,
+        former::FormerProcess,
+        seen::{Birth, SeenSet},
+        sponsors::HistoryInquiry,
         stay::Stay,
-        store::{BirthLimits, Held, Source, Store},
+        store::{BirthLimits, HeldRumor, RumorSource, Store},
     },
     message::{Answer, Content, Disbelief, Id, Request, Rumor, Size, Urgency},
     micros,
     push::{
         arcs::Handover,
         choice::following,
-        traffic::{Queue, QueuedRumor, Traffic},
+        traffic::{QueueKind, QueuedRumor, Traffic},
     },
     repair::{
         schedule::ComparisonSchedule,
@@ -53,16 +53,16 @@ pub struct Gossip<P, M> {
     /// The id after which the next comparison begins, if the last one was interrupted. Otherwise, with many pages and
     /// some loss, no comparison would reach the end.
     pub(super) resume: Option<Box<Id<P>>>,
-    pub(super) seen: Seen<P>,
+    pub(super) seen: SeenSet<P>,
     pub(super) store: Store<P, M>,
     /// The rumors that wait and the requests under way, or `None` at rest, so that an idle node is small.
     pub(super) traffic: Option<Box<Traffic<P>>>,
     pub(super) stay: Stay<P>,
     /// The question for the history, while it is open.
-    pub(super) inquiry: Option<Box<Inquiry<P>>>,
+    pub(super) inquiry: Option<Box<HistoryInquiry<P>>>,
     /// Whether the node has the history of the group, or needs none.
     pub(super) has_history: bool,
-    pub(super) former: Option<Box<Former<P>>>,
+    pub(super) former: Option<Box<FormerProcess<P>>>,
     pub(super) schedule: ComparisonSchedule,
     /// The time from which calm rumors of others may be spread again.
     pub(super) calm_due: Birth,
@@ -75,7 +75,7 @@ pub struct Gossip<P, M> {
 /// The rumors that a machine has seen, kept after its end: see [`Gossip::into_memory`].
 #[derive(Clone, Debug)]
 pub struct Memory<P> {
-    seen: Seen<P>,
+    seen: SeenSet<P>,
 }
 
 impl<P: Copy + Ord> Memory<P> {
@@ -110,7 +110,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             number: 0,
             comparison: 0,
             resume: None,
-            seen: Seen::default(),
+            seen: SeenSet::default(),
             store: Store::default(),
             traffic: None,
             stay: Stay::of_newcomer(0),
@@ -371,8 +371,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.traffic_mut().own.insert((incarnation, sequence), 0);
         let Manner { urgency, replay } = manner;
         let rumor = Rumor { id: id.clone(), hop: 0, age: Duration::ZERO, urgency, replay, former: None, size, message };
-        self.hold(&id, Held { waiting: true, ..Held::new(rumor, born, Source::Own) });
-        self.enqueue(Queue::Main, QueuedRumor { id: id.clone(), size, from: None, arc: None });
+        self.hold(&id, HeldRumor { waiting: true, ..HeldRumor::new(rumor, born, RumorSource::Own) });
+        self.enqueue(QueueKind::Main, QueuedRumor { id: id.clone(), size, from: None, arc: None });
         if !urgency.is_calm() && self.ring(turn).is_none() {
             self.wake(turn);
         }

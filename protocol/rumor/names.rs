@@ -76,13 +76,13 @@ impl<P: fmt::Display> Serialize for Stretch<P> {
 
 impl<'de, P: FromStr> Deserialize<'de> for Id<P> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(Named(PhantomData))
+        deserializer.deserialize_any(NameVisitor(PhantomData))
     }
 }
 
 impl<'de, P: FromStr> Deserialize<'de> for Stretch<P> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(Named(PhantomData))
+        deserializer.deserialize_any(NameVisitor(PhantomData))
     }
 }
 
@@ -119,9 +119,9 @@ impl<P: FromStr> Name for Stretch<P> {
     }
 }
 
-struct Named<T>(PhantomData<T>);
+struct NameVisitor<T>(PhantomData<T>);
 
-impl<'de, T: Name> Visitor<'de> for Named<T> {
+impl<'de, T: Name> Visitor<'de> for NameVisitor<T> {
     type Value = T;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

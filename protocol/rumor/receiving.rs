@@ -9,18 +9,18 @@ use super::{
     doubts::MarkedFor,
     gossip::Gossip,
     history::{
-        seen::{Birth, Mark},
-        store::{Held, Source},
+        seen::{Birth, MarkOutcome},
+        store::{HeldRumor, RumorSource},
     },
     message::{Answer, Content, Id, Rumor, Size, stable_hash},
     micros,
     push::{
         choice::choose,
-        handing::Missing,
+        handing::NoReceipt,
         spreading::{REPLACEMENTS, rumor},
-        traffic::{Queue, QueuedRumor, Sending, Sent},
+        traffic::{QueueKind, QueuedRumor, RequestKind, SentRequest},
     },
-    repair::wants::{Discovery, Expected, Unanswered},
+    repair::wants::{Discovery, Expected, PullFailure},
     turn::Turn,
 };
 use crate::peer_id::PeerId;
@@ -34,7 +34,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let expected = traffic.wants.arrived(id);
         if let Some(number) = expected.pull
             && let Some(at) = traffic.sent.iter().position(|(sent, _)| *sent == number)
-            && let Sending::Pull(ids) = &traffic.sent[at].1.what
+            && let RequestKind::Pull(ids) = &traffic.sent[at].1.what
             && !ids.iter().any(|id| traffic.wants.awaits(id, number))
         {
             traffic.sent.swap_remove(at);
@@ -115,11 +115,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if self
             .store
             .get(&former)
-            .is_some_and(|held| !held.waiting && held.source != Source::Own && held.hash(&former) == hash)
+            .is_some_and(|held| !held.waiting && held.source != RumorSource::Own && held.hash(&former) == hash)
         {
             self.store.remove(&former);
         }
-        if !known && self.seen.mark(&former, born, micros(turn.now), &self.config) == Mark::New {
+        if !known && self.seen.mark(&former, born, micros(turn.now), &self.config) == MarkOutcome::New {
             self.doubt(turn, &former, MarkedFor::Message(hash));
         }
         known
@@ -131,13 +131,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if self.started_formerly(id) {
             // Peers have forgotten its life for later ones, so they would perform it again under a new id. It had all of these lives to spread.
             if let Some(held) = self.store.get_mut(id) {
-                held.source = Source::Regained;
+                held.source = RumorSource::Regained;
             }
             return;
         }
         // it may have been sent again already; without room, it waits until it is next offered
         let Some(size) =
-            self.store.get(id).filter(|held| held.source == Source::Own && !held.waiting).map(|held| held.size)
+            self.store.get(id).filter(|held| held.source == RumorSource::Own && !held.waiting).map(|held| held.size)
         else {
             return;
         };
@@ -162,7 +162,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let own =
             self.store.between(None, None).filter(|id| id.origin() == Some(self.me) && !self.started_formerly(id));
         for id in Vec::from_iter(own.cloned()) {
-            let is_ordered = |held: &Held<P, M>| held.source == Source::Own && !held.waiting && !held.urgency.is_calm();
+            let is_ordered =
+                |held: &HeldRumor<P, M>| held.source == RumorSource::Own && !held.waiting && !held.urgency.is_calm();
             if self.store.get(&id).is_some_and(|held| is_ordered(held) && self.has_room(held.size)) {
                 self.reissue(turn, &id);
             }
@@ -180,8 +181,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let to = Id::Numbered { origin, incarnation, sequence: sequence_now };
         self.traffic_mut().own.insert((incarnation, sequence_now), 0);
         let former = held.former.or(Some((life, sequence)));
-        self.hold(&to, Held { former, hash: OnceLock::new(), waiting: true, served: None, ..held });
-        self.enqueue(Queue::Main, QueuedRumor { id: to.clone(), size, from: None, arc: None });
+        self.hold(&to, HeldRumor { former, hash: OnceLock::new(), waiting: true, served: None, ..held });
+        self.enqueue(QueueKind::Main, QueuedRumor { id: to.clone(), size, from: None, arc: None });
         turn.out.push(Output::Reissued { from: id.clone(), to });
         self.wake(turn);
     }
@@ -195,19 +196,19 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             })
     }
 
-    pub(super) fn hold(&mut self, id: &Id<P>, held: Held<P, M>) {
+    pub(super) fn hold(&mut self, id: &Id<P>, held: HeldRumor<P, M>) {
         self.schedule.note_progress();
         self.store.insert(id.clone(), held);
         self.store.trim(&self.config);
     }
 
     /// Adds a rumor to a queue.
-    pub(super) fn enqueue(&mut self, queue: Queue, waiting: QueuedRumor<P>) {
+    pub(super) fn enqueue(&mut self, queue: QueueKind, waiting: QueuedRumor<P>) {
         let traffic = self.traffic_mut();
         traffic.queue_bytes += waiting.size.memory;
         match queue {
-            Queue::Main => traffic.queue.push_back(waiting),
-            Queue::Calm => traffic.calm.push_back(waiting),
+            QueueKind::Main => traffic.queue.push_back(waiting),
+            QueueKind::Calm => traffic.calm.push_back(waiting),
         }
     }
 
@@ -247,29 +248,40 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Returns the own rumors that were sent again, by their former ids.
-    fn reissued(&self) -> BTreeMap<Id<P>, &Held<P, M>> {
+    fn reissued(&self) -> BTreeMap<Id<P>, &HeldRumor<P, M>> {
         let id = |(incarnation, sequence)| Id::Numbered { origin: self.me, incarnation, sequence };
         self.store.own().filter_map(|held| Some((id(held.former?), held))).collect()
     }
 
-    pub(super) fn finish(&mut self, token: Token, now: Duration, out: &mut Vec<Output<P, M>>) -> Option<Sent<P>> {
+    pub(super) fn finish(
+        &mut self,
+        token: Token,
+        now: Duration,
+        out: &mut Vec<Output<P, M>>,
+    ) -> Option<SentRequest<P>> {
         self.calm_answered(now, token.number);
         let traffic = self.traffic.as_deref_mut()?;
         let at = traffic.sent.iter().position(|(number, _)| *number == token.number)?;
         let (_, sent) = traffic.sent.swap_remove(at);
-        if let Sending::Push { id, first: true } = &sent.what {
+        if let RequestKind::Push { id, first: true } = &sent.what {
             traffic.settle(id, out);
         }
         Some(sent)
     }
 
-    pub(super) fn answered(&mut self, turn: &mut Turn<'_, P, M>, token: Token, sent: Sent<P>, answer: Answer<P, M>) {
+    pub(super) fn answered(
+        &mut self,
+        turn: &mut Turn<'_, P, M>,
+        token: Token,
+        sent: SentRequest<P>,
+        answer: Answer<P, M>,
+    ) {
         self.note_answer(turn, &sent);
         let ids = match &sent.what {
-            Sending::Pull(ids) => ids,
-            Sending::Verify(ids) => return self.origin_answered(turn, ids, Some(answer)),
-            Sending::Push { id, .. } => return self.taken(turn, &[(**id).clone()], sent, &answer),
-            Sending::Offer { ids, .. } => return self.taken(turn, &ids.clone(), sent, &answer),
+            RequestKind::Pull(ids) => ids,
+            RequestKind::Verify(ids) => return self.origin_answered(turn, ids, Some(answer)),
+            RequestKind::Push { id, .. } => return self.taken(turn, &[(**id).clone()], sent, &answer),
+            RequestKind::Offer { ids, .. } => return self.taken(turn, &ids.clone(), sent, &answer),
         };
         let Answer::Rumors { rumors, more } = answer else {
             return self.failed(turn, token, sent);
@@ -285,14 +297,14 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 self.accept(turn, Some(sent.to), rumor, is_covered);
             }
         }
-        let outcome = if more && progress { Unanswered::LeftOver } else { Unanswered::NotHeld };
+        let outcome = if more && progress { PullFailure::LeftOver } else { PullFailure::NotHeld };
         for id in ids.iter().rev() {
             self.traffic_mut().wants.unanswered(id, sent.to, token.number, outcome);
         }
     }
 
     /// Handles the answer to a push or an offer that is no receipt.
-    fn taken(&mut self, turn: &mut Turn<'_, P, M>, ids: &[Id<P>], sent: Sent<P>, answer: &Answer<P, M>) {
+    fn taken(&mut self, turn: &mut Turn<'_, P, M>, ids: &[Id<P>], sent: SentRequest<P>, answer: &Answer<P, M>) {
         if let Answer::Stale { incarnation } = *answer {
             // an offer is rejected as a whole, although only its rumors of earlier lives are stale
             let is_fresh = |id: &Id<P>| matches!(*id, Id::Numbered { incarnation: life, .. } if life == incarnation);
@@ -305,7 +317,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let is_linked = self.ring(turn).is_some_and(|ring| ring.linked.is_none_or(|linked| linked.contains(sent.to)));
         let is_served = !sent.awaits_receipt() && is_linked && matches!(answer, Answer::Fresh | Answer::Had);
         if sent.is_watched() && !is_served {
-            self.follow_up(turn, sent, Missing::Declined);
+            self.follow_up(turn, sent, NoReceipt::Declined);
         }
     }
 
@@ -317,25 +329,25 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
-    pub(super) fn failed(&mut self, turn: &mut Turn<'_, P, M>, token: Token, sent: Sent<P>) {
+    pub(super) fn failed(&mut self, turn: &mut Turn<'_, P, M>, token: Token, sent: SentRequest<P>) {
         match sent.what {
             _ if sent.is_watched() => {
-                let why = if turn.view.is_silent(sent.to) { Missing::Lost } else { Missing::Failed };
+                let why = if turn.view.is_silent(sent.to) { NoReceipt::Lost } else { NoReceipt::Failed };
                 self.follow_up(turn, sent, why);
             }
             _ if sent.arc.is_some() => {}
-            Sending::Pull(ids) => {
+            RequestKind::Pull(ids) => {
                 for id in ids.iter() {
-                    self.traffic_mut().wants.unanswered(id, sent.to, token.number, Unanswered::Failed);
+                    self.traffic_mut().wants.unanswered(id, sent.to, token.number, PullFailure::Failed);
                 }
                 // there may be no other peer to ask
                 self.wake(turn);
             }
-            Sending::Verify(ids) => self.origin_answered(turn, &ids, None),
+            RequestKind::Verify(ids) => self.origin_answered(turn, &ids, None),
             // the next rounds draw other peers
-            Sending::Push { .. } if sent.is_notice && self.has_rounds() => {}
-            Sending::Push { id, .. } => self.replace(turn, sent.to, Arc::new([*id]), REPLACEMENTS),
-            Sending::Offer { ids, replacements } => self.replace(turn, sent.to, ids, replacements),
+            RequestKind::Push { .. } if sent.is_notice && self.has_rounds() => {}
+            RequestKind::Push { id, .. } => self.replace(turn, sent.to, Arc::new([*id]), REPLACEMENTS),
+            RequestKind::Offer { ids, replacements } => self.replace(turn, sent.to, ids, replacements),
         }
     }
 

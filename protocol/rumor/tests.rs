@@ -19,7 +19,7 @@ mod pacing;
 mod resuming;
 mod staying;
 
-type Node = Gossip<u32, &'static str>;
+type GossipNode = Gossip<u32, &'static str>;
 type Outputs = Vec<Output<u32, &'static str>>;
 
 const CALM: Manner = Manner { urgency: Urgency::Calm, replay: false };
@@ -28,7 +28,7 @@ const CALM: Manner = Manner { urgency: Urgency::Calm, replay: false };
 const LARGE: usize = 4096;
 
 /// Members 0 to n - 1, of which those from `first_reference` on are reference nodes.
-struct Members {
+struct NumberedMembers {
     count: u32,
     first_reference: u32,
     /// The life that all of them state, if it is known.
@@ -39,7 +39,7 @@ struct Members {
     silent: BTreeSet<u32>,
 }
 
-impl View<u32> for Members {
+impl View<u32> for NumberedMembers {
     fn len(&self) -> usize {
         self.count as usize
     }
@@ -69,7 +69,7 @@ impl View<u32> for Members {
 
 /// Calls one node as its driver does: with the time, the members and a random generator.
 struct Driver {
-    members: Members,
+    members: NumberedMembers,
     fanout: usize,
     chance: Chance,
     now: Duration,
@@ -78,7 +78,7 @@ struct Driver {
 impl Driver {
     fn of(count: u32) -> Self {
         let fanout = crate::fanout::Fanout::Log.count(count as usize);
-        let members = Members {
+        let members = NumberedMembers {
             count,
             first_reference: u32::MAX,
             life: None,
@@ -89,11 +89,11 @@ impl Driver {
         Driver { members, fanout, chance: Chance::new(1), now: Duration::from_secs(1) }
     }
 
-    fn context(&mut self) -> Context<'_, Members> {
+    fn context(&mut self) -> Context<'_, NumberedMembers> {
         Context { now: self.now, view: &self.members, fanout: self.fanout, chance: &mut self.chance }
     }
 
-    fn broadcast(&mut self, node: &mut Node, bytes: usize) -> Outputs {
+    fn broadcast(&mut self, node: &mut GossipNode, bytes: usize) -> Outputs {
         let mut out = Vec::new();
         node.broadcast(&mut self.context(), "news", bytes, &mut out).unwrap();
         out
@@ -101,7 +101,7 @@ impl Driver {
 
     fn ask(
         &mut self,
-        node: &mut Node,
+        node: &mut GossipNode,
         from: u32,
         request: Request<u32, &'static str>,
     ) -> (Answer<u32, &'static str>, Outputs) {
@@ -110,24 +110,24 @@ impl Driver {
         (answer, out)
     }
 
-    fn tell(&mut self, node: &mut Node, input: Input<u32, &'static str>) -> Outputs {
+    fn tell(&mut self, node: &mut GossipNode, input: Input<u32, &'static str>) -> Outputs {
         let mut out = Vec::new();
         node.handle(&mut self.context(), input, &mut out);
         out
     }
 
-    fn answer(&mut self, node: &mut Node, sent: &Sent, answer: Answer<u32, &'static str>) -> Outputs {
+    fn answer(&mut self, node: &mut GossipNode, sent: &SendOutput, answer: Answer<u32, &'static str>) -> Outputs {
         self.tell(node, Input::Answer { token: sent.0, from: sent.1, answer })
     }
 }
 
-type Sent = (Token, u32, Request<u32, &'static str>);
+type SendOutput = (Token, u32, Request<u32, &'static str>);
 
-fn node(me: u32) -> Node {
+fn node(me: u32) -> GossipNode {
     Gossip::new(me, 1, Arc::new(GossipConfig::default()))
 }
 
-fn node_with(me: u32, change: impl FnOnce(&mut GossipConfig)) -> Node {
+fn node_with(me: u32, change: impl FnOnce(&mut GossipConfig)) -> GossipNode {
     let mut config = GossipConfig::default();
     change(&mut config);
     Gossip::new(me, 1, Arc::new(config))
@@ -154,7 +154,7 @@ fn offer(id: &Id<u32>) -> Request<u32, &'static str> {
     Request::Offer(Arc::new([id.clone()]))
 }
 
-fn sends(out: &Outputs) -> Vec<Sent> {
+fn sends(out: &Outputs) -> Vec<SendOutput> {
     let sent = out.iter().filter_map(|output| match output {
         Output::Send { token, to, request } => Some((*token, *to, request.clone())),
         _ => None,
@@ -166,11 +166,11 @@ fn performs(out: &Outputs) -> usize {
     out.iter().filter(|output| matches!(output, Output::Perform { .. })).count()
 }
 
-fn is_push(sent: &Sent) -> bool {
+fn is_push(sent: &SendOutput) -> bool {
     matches!(sent.2, Request::Push(_))
 }
 
-fn is_offer(sent: &Sent) -> bool {
+fn is_offer(sent: &SendOutput) -> bool {
     matches!(sent.2, Request::Offer(_))
 }
 

@@ -19,10 +19,10 @@ use super::{
     Output,
     doubts::{Doubt, MarkedFor},
     gossip::{Gossip, SEQUENCES_AHEAD},
-    history::store::{Held, Source},
+    history::store::{HeldRumor, RumorSource},
     message::{Answer, Content, Id, Page, Rumor, Stretch, stable_hash},
     micros,
-    push::traffic::Sending,
+    push::traffic::RequestKind,
     turn::Turn,
 };
 use crate::peer_id::PeerId;
@@ -41,9 +41,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(super) fn doubt_held(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>) {
         let Some(held) = self.store.get(id) else { return };
         match held.source {
-            Source::Relay => self.doubt(turn, id, MarkedFor::Message(held.hash(id))),
-            Source::Regained => self.doubt(turn, id, MarkedFor::Unknown),
-            Source::Own | Source::Verified => {}
+            RumorSource::Relay => self.doubt(turn, id, MarkedFor::Message(held.hash(id))),
+            RumorSource::Regained => self.doubt(turn, id, MarkedFor::Unknown),
+            RumorSource::Own | RumorSource::Verified => {}
         }
     }
 
@@ -87,7 +87,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(super) fn ask_origin(&mut self, turn: &mut Turn<'_, P, M>) -> bool {
         let batch = self.config.batch;
         let Some((origin, ids)) = self.doubts().and_then(|doubts| doubts.begin_request(batch)) else { return false };
-        self.send(turn, origin, Sending::Verify(ids));
+        self.send(turn, origin, RequestKind::Verify(ids));
         true
     }
 
@@ -108,7 +108,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                         self.correct(turn, real, doubt);
                     }
                     if let Some(held) = self.store.get_mut(id) {
-                        held.source = Source::Verified;
+                        held.source = RumorSource::Verified;
                     }
                 }
             }
@@ -139,7 +139,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if is_missed && !self.known_as(turn, real, born) && self.is_to_perform(real, claim) {
             turn.out.push(Output::Perform { id: id.clone(), message: real.message.clone() });
         }
-        self.hold(id, Held { waiting, ..Held::new(real.clone(), born, Source::Verified) });
+        self.hold(id, HeldRumor { waiting, ..HeldRumor::new(real.clone(), born, RumorSource::Verified) });
         self.wake(turn);
     }
 }

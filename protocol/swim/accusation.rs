@@ -10,7 +10,7 @@ use rand::RngExt;
 
 use super::interface::{Evidence, Output, Timer};
 use super::machine::Swim;
-use super::member::Member;
+use super::member::MemberRecord;
 use super::standing::{Claim, Incarnation, Status, Update};
 use super::suspicion::Suspicion;
 use crate::Chance;
@@ -64,7 +64,7 @@ impl<P: PeerId> Swim<P> {
         if votes >= self.accusers_needed(&accusation.peer) {
             return;
         }
-        let can_confirm = |member: &Member<P>| {
+        let can_confirm = |member: &MemberRecord<P>| {
             !member.incarnation.is_passive() && member.peer != accusation.peer && !confirmed.contains(&member.peer)
         };
         // during a sweep, many of them have failed, too
@@ -291,7 +291,7 @@ impl<P: PeerId> Swim<P> {
 
     /// Iterates over the members that could confirm an accusation: they are not passive, have answered this node, and are not under
     /// suspicion themselves.
-    fn voters(&self, peer: &P) -> impl Iterator<Item = &Member<P>> {
+    fn voters(&self, peer: &P) -> impl Iterator<Item = &MemberRecord<P>> {
         self.members.iter().filter(move |member| {
             let takes_part = member.has_answered() && !member.incarnation.is_passive();
             member.status() == Status::Alive && takes_part && member.peer != *peer

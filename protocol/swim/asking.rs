@@ -28,7 +28,7 @@ use rand::RngExt;
 use super::flight::Flight;
 use super::interface::{Evidence, MemberEvent, Output, Timer};
 use super::machine::{Swim, second};
-use super::member::{Contact, Introduction, Member, Past};
+use super::member::{Contact, MemberRecord, PeerIntroduction, PriorStanding};
 use super::standing::Status;
 use crate::Chance;
 use crate::peer_id::PeerId;
@@ -66,7 +66,7 @@ const ASKERS: f64 = 5.0;
 impl<P: PeerId> Swim<P> {
     /// Returns whether the members may lack news of a peer that an operator put, so that its answer to a probe is news.
     pub fn is_unannounced(&self, peer: &P) -> bool {
-        self.find(peer).is_some_and(|member| member.introduction != Introduction::Done)
+        self.find(peer).is_some_and(|member| member.introduction != PeerIntroduction::Done)
     }
 
     /// Notes that a member has probed this node. If that is the first probe, another node has begun to ask, and this one waits longer.
@@ -86,8 +86,8 @@ impl<P: PeerId> Swim<P> {
             self.asking.most = 0;
             self.asking.slowest = Duration::ZERO;
         }
-        let former = std::mem::replace(&mut self.members[at].introduction, Introduction::Waiting);
-        self.asking.waiting += usize::from(former != Introduction::Waiting);
+        let former = std::mem::replace(&mut self.members[at].introduction, PeerIntroduction::Waiting);
+        self.asking.waiting += usize::from(former != PeerIntroduction::Waiting);
         self.asking.most = self.asking.most.max(self.asking.waiting);
     }
 
@@ -101,15 +101,15 @@ impl<P: PeerId> Swim<P> {
                 // another node is at work
                 self.asking.quiet_since = now;
             }
-            self.members[at].introduction = Introduction::Done;
+            self.members[at].introduction = PeerIntroduction::Done;
         }
     }
 
     /// Returns whether the member waited for this node's turn.
     pub(super) fn end_wait(&mut self, at: usize) -> bool {
-        let waited = self.members[at].introduction == Introduction::Waiting;
+        let waited = self.members[at].introduction == PeerIntroduction::Waiting;
         if waited {
-            self.members[at].introduction = Introduction::Owed;
+            self.members[at].introduction = PeerIntroduction::Owed;
             self.asking.waiting -= 1;
         }
         waited
@@ -230,7 +230,7 @@ impl<P: PeerId> Swim<P> {
             return;
         };
         // Another member may have heard from it, or have removed it before this node listed it.
-        let able = |member: &&Member<P>| member.status() == Status::Alive && !member.incarnation.is_passive();
+        let able = |member: &&MemberRecord<P>| member.status() == Status::Alive && !member.incarnation.is_passive();
         let count = self.members.iter().filter(able).count();
         if count > 0
             && let Some(via) = self.members.iter().filter(able).nth(chance.random_range(0..count))
@@ -242,11 +242,11 @@ impl<P: PeerId> Swim<P> {
         if let Contact::Pending(past) = member.contact {
             member.contact = Contact::Unreachable(past);
             member.date(second(now));
-            if past == Past::Unknown {
+            if past == PriorStanding::Unknown {
                 self.outbox.push(Output::Event(MemberEvent::Unreachable { peer }));
             }
         }
-        if member.contact == Contact::Unreachable(Past::Member) {
+        if member.contact == Contact::Unreachable(PriorStanding::Member) {
             self.judge_former_member(now, at, flight, chance);
         }
     }
@@ -268,11 +268,11 @@ impl<P: PeerId> Swim<P> {
     /// Notes that a node of another cluster runs at an address. Its answers to calls do not show that a member has lived there.
     #[doc(hidden)]
     pub fn note_stranger(&mut self, peer: &P) {
-        self.set_past(peer, Past::Unknown);
+        self.set_past(peer, PriorStanding::Unknown);
     }
 
     /// Notes what a peer is of which nobody has had news.
-    pub(super) fn set_past(&mut self, peer: &P, known: Past) {
+    pub(super) fn set_past(&mut self, peer: &P, known: PriorStanding) {
         if let Ok(at) = self.position(peer)
             && !self.members[at].has_ended()
             && let Contact::Pending(past) | Contact::Unreachable(past) = &mut self.members[at].contact
@@ -284,8 +284,10 @@ impl<P: PeerId> Swim<P> {
     /// Returns whether a peer is only an address that an operator has put, at which no node has ever answered.
     pub(crate) fn has_never_answered(&self, peer: &P) -> bool {
         self.find(peer).is_some_and(|member| {
-            matches!(member.contact, Contact::Pending(Past::Unknown) | Contact::Unreachable(Past::Unknown))
-                && !member.expelled
+            matches!(
+                member.contact,
+                Contact::Pending(PriorStanding::Unknown) | Contact::Unreachable(PriorStanding::Unknown)
+            ) && !member.expelled
         })
     }
 

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use super::{
     machine::{Swim, second},
-    member::Member,
+    member::MemberRecord,
     standing::{Claim, Incarnation, Status},
 };
 use crate::peer_id::PeerId;
@@ -133,7 +133,7 @@ impl<P: PeerId> Swim<P> {
     }
 
     fn drop_remnants(&mut self, now: Duration) {
-        let is_of_use = |member: &Member<P>| match member.status() {
+        let is_of_use = |member: &MemberRecord<P>| match member.status() {
             Status::Left => member.age(second(now)) < RECENTLY_GONE_SECONDS,
             status => status == Status::Failed,
         };
@@ -141,7 +141,7 @@ impl<P: PeerId> Swim<P> {
         self.members.retain(|member| !member.is_remnant || is_of_use(member));
         self.forgetting.remnants -= before - self.members.len();
         for status in [Status::Failed, Status::Left] {
-            let is_meant = |member: &Member<P>| member.is_remnant && member.status() == status;
+            let is_meant = |member: &MemberRecord<P>| member.is_remnant && member.status() == status;
             let count = self.members.iter().filter(|member| is_meant(member)).count();
             for _ in MAX_REMNANTS.max(self.most_remembered())..count {
                 if let Some(at) = self.oldest(is_meant) {
@@ -152,7 +152,7 @@ impl<P: PeerId> Swim<P> {
     }
 
     /// Returns the place of the peer that was removed first, among some. One that an operator has removed comes last.
-    fn oldest(&self, is_meant: impl Fn(&Member<P>) -> bool) -> Option<usize> {
+    fn oldest(&self, is_meant: impl Fn(&MemberRecord<P>) -> bool) -> Option<usize> {
         let removed =
             self.members.iter().enumerate().filter(|(_, member)| !member.status().is_present() && is_meant(member));
         removed.min_by_key(|(_, member)| (member.expelled, member.since)).map(|(at, _)| at)

@@ -12,7 +12,7 @@
 use std::time::Duration;
 
 use super::machine::Swim;
-use super::member::{Introduction, Member};
+use super::member::{MemberRecord, PeerIntroduction};
 use super::standing::{Status, Update};
 use crate::peer_id::PeerId;
 
@@ -126,11 +126,11 @@ impl<P: PeerId> Swim<P> {
         for (peer, by) in std::mem::take(&mut self.introducing.newcomers) {
             if let Ok(at) = self.position(&peer)
                 && self.members[at].status() == Status::Alive
-                && self.members[at].introduction != Introduction::Done
+                && self.members[at].introduction != PeerIntroduction::Done
             {
                 self.end_wait(at);
-                self.members[at].introduction = Introduction::Done;
-                let Member { incarnation, claim, .. } = self.members[at];
+                self.members[at].introduction = PeerIntroduction::Done;
+                let MemberRecord { incarnation, claim, .. } = self.members[at];
                 self.broadcast(Update { peer, incarnation, claim, by });
             }
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{
     interface::{MemberEvent, Output},
     machine::{Swim, second},
-    member::{Contact, Introduction, Member, Past},
+    member::{Contact, MemberRecord, PeerIntroduction, PriorStanding},
     rejoin::RETURNING,
     standing::{Claim, Incarnation, Status, Update},
     statement::{Hearing, Relation, Statement},
@@ -167,7 +167,7 @@ impl<P: PeerId> Swim<P> {
             }
             Err(at) => {
                 self.vouching.vouched += usize::from(self.comparing.takes_over);
-                self.insert(at, Member::reported(peer, incarnation, claim));
+                self.insert(at, MemberRecord::reported(peer, incarnation, claim));
                 (None, None, incarnation.life, at)
             }
         };
@@ -228,7 +228,8 @@ impl<P: PeerId> Swim<P> {
         self.make_room_for(&peer);
         match self.position(&peer) {
             Err(at) if self.members.len() < self.config.members as usize => {
-                let member = Member { introduction: Introduction::Owed, ..Member::met(peer, incarnation) };
+                let member =
+                    MemberRecord { introduction: PeerIntroduction::Owed, ..MemberRecord::met(peer, incarnation) };
                 self.insert(at, member);
                 self.drift.changed = now;
                 self.count(None, at);
@@ -470,7 +471,7 @@ impl<P: PeerId> Swim<P> {
 
     /// Handles an answer without a statement.
     pub(super) fn answered(&mut self, now: Duration, peer: P, chance: &mut Chance) {
-        self.set_past(&peer, Past::Member);
+        self.set_past(&peer, PriorStanding::Member);
         match self.status(&peer) {
             // Calls on large groups travel down trees. If each relay introduced those that answer it, every member
             // would get hundreds of rumors.

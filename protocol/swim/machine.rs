@@ -8,8 +8,10 @@ use rand::RngExt;
 use super::config::{SwimConfig, SwimConfigError};
 use super::flight::Flight;
 use super::interface::{Input, Output, Timer};
-use super::member::Member;
-use super::parts::{Comparing, Forgetting, Introducing, Leaving, Probing, Reachability, Sweeping, Turn, Vouching};
+use super::member::MemberRecord;
+use super::parts::{
+    AskingTurn, Comparing, Forgetting, Introducing, Leaving, Probing, Reachability, Sweeping, Vouching,
+};
 use super::standing::{Claim, Incarnation, Status, Update, supersedes};
 use super::statement::{Cluster, Hearing, Statement};
 use super::suspicion::Suspicion;
@@ -34,7 +36,7 @@ pub struct Swim<P> {
     pub(super) lives: Lives,
     pub(super) cluster: Cluster,
     /// All known peers, in the order of their ids.
-    pub(super) members: Vec<Member<P>>,
+    pub(super) members: Vec<MemberRecord<P>>,
     /// The number of them that are alive or suspected.
     pub(super) known: usize,
     /// The most that there have been at once.
@@ -49,7 +51,7 @@ pub struct Swim<P> {
     pub(super) suspicions: BTreeMap<P, Suspicion<P>>,
     pub(super) flights: BTreeMap<u64, Flight<P>>,
     pub(super) leaving: Leaving<P>,
-    pub(super) asking: Turn<P>,
+    pub(super) asking: AskingTurn<P>,
     pub(super) introducing: Introducing<P>,
     pub(super) probing: Probing,
     pub(super) reachability: Reachability<P>,
@@ -90,7 +92,7 @@ impl<P: PeerId> Swim<P> {
             suspicions: BTreeMap::new(),
             flights: BTreeMap::new(),
             leaving: Leaving::new(),
-            asking: Turn::new(),
+            asking: AskingTurn::new(),
             introducing: Introducing::new(),
             probing: Probing::default(),
             reachability: Reachability { reached: None, unrefuted: None },
@@ -186,7 +188,7 @@ impl<P: PeerId> Swim<P> {
 
     /// Returns the status of a peer, or `None` if the peer is unknown.
     pub fn status(&self, peer: &P) -> Option<Status> {
-        self.find(peer).map(Member::status)
+        self.find(peer).map(MemberRecord::status)
     }
 
     /// Returns the latest known incarnation of a peer, or `None` if the peer is unknown.
@@ -316,8 +318,9 @@ impl<P: PeerId> Swim<P> {
             return;
         }
         // A node that starts among members does not take the time from the first one alone. Another one counts until it answers itself.
-        let is_other =
-            |member: &&Member<P>| member.has_answered() && member.peer != *peer && !member.incarnation.is_passive();
+        let is_other = |member: &&MemberRecord<P>| {
+            member.has_answered() && member.peer != *peer && !member.incarnation.is_passive()
+        };
         if self.lives.has_no_witness()
             && let Some(other) = self.members.iter().find(is_other)
         {
@@ -413,7 +416,7 @@ impl<P: PeerId> Swim<P> {
         if let Err(at) = place
             && self.members.len() < self.config.members as usize
         {
-            let member = Member::met(peer, incarnation);
+            let member = MemberRecord::met(peer, incarnation);
             self.insert(at, member);
             self.count(None, at);
         }
@@ -439,7 +442,7 @@ impl<P: PeerId> Swim<P> {
                 self.await_turn(now, at);
             }
             Err(at) if self.members.len() < self.config.members as usize => {
-                self.insert(at, Member::placed(peer));
+                self.insert(at, MemberRecord::placed(peer));
                 self.count(None, at);
                 self.await_turn(now, at);
             }
@@ -455,7 +458,7 @@ impl<P: PeerId> Swim<P> {
         let (before, at) = match self.position(&peer) {
             Ok(at) => (self.standing(at), at),
             Err(at) => {
-                self.insert(at, Member::placed(peer));
+                self.insert(at, MemberRecord::placed(peer));
                 (None, at)
             }
         };
@@ -468,7 +471,7 @@ impl<P: PeerId> Swim<P> {
     }
 
     /// Inserts a peer. The list grows by an eighth, because doubling would waste a quarter of a large cluster's memory.
-    pub(super) fn insert(&mut self, at: usize, member: Member<P>) {
+    pub(super) fn insert(&mut self, at: usize, member: MemberRecord<P>) {
         if self.members.len() == self.members.capacity() {
             self.members.reserve_exact(4 + self.members.len() / 8);
         }
@@ -479,7 +482,7 @@ impl<P: PeerId> Swim<P> {
         self.members.binary_search_by(|member| member.peer.cmp(peer))
     }
 
-    pub(super) fn find(&self, peer: &P) -> Option<&Member<P>> {
+    pub(super) fn find(&self, peer: &P) -> Option<&MemberRecord<P>> {
         self.members.get(self.position(peer).ok()?)
     }
 

@@ -1,4 +1,4 @@
-//! [`Member`]: what a node keeps of each peer.
+//! [`MemberRecord`]: what a node keeps of each peer.
 
 use super::standing::{Claim, Incarnation, Status, supersedes};
 
@@ -6,9 +6,9 @@ use super::standing::{Claim, Incarnation, Status, supersedes};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Contact {
     /// Nobody since an operator has put it here, and this node has yet to ask it.
-    Pending(Past),
+    Pending(PriorStanding),
     /// Nobody, and it has not answered this node.
-    Unreachable(Past),
+    Unreachable(PriorStanding),
     /// A former process of this node, which has stored no status. The peer counts as failed, but there is no verdict to pass on.
     Stored,
     /// Another node, which has sent news of it.
@@ -19,7 +19,7 @@ pub(super) enum Contact {
 
 /// What a peer was before an operator put it here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Past {
+pub(super) enum PriorStanding {
     Unknown,
     /// A node had heard from it, so it is removed again if it does not answer.
     Member,
@@ -27,7 +27,7 @@ pub(super) enum Past {
 
 /// What this node owes the members about a peer that was put here, or has joined through it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Introduction {
+pub(super) enum PeerIntroduction {
     /// To ask the peer when this node's turn comes, and then to tell them.
     Waiting,
     /// To tell them.
@@ -49,12 +49,12 @@ pub(super) struct Errands {
 
 /// What is kept of each peer. Times are in seconds since the node's start.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Member<P> {
+pub(super) struct MemberRecord<P> {
     pub(super) peer: P,
     pub(super) incarnation: Incarnation,
     pub(super) claim: Claim,
     pub(super) contact: Contact,
-    pub(super) introduction: Introduction,
+    pub(super) introduction: PeerIntroduction,
     pub(super) errands: Errands,
     /// Whether an operator has removed it.
     pub(super) expelled: bool,
@@ -74,15 +74,15 @@ pub(super) struct Member<P> {
     pub(super) ahead: u16,
 }
 
-impl<P> Member<P> {
+impl<P> MemberRecord<P> {
     /// Creates the entry of a peer that an operator put in a group.
     pub(super) const fn placed(peer: P) -> Self {
         Self {
             peer,
             incarnation: Incarnation::of_life(0),
             claim: Claim::Alive,
-            contact: Contact::Pending(Past::Unknown),
-            introduction: Introduction::Done,
+            contact: Contact::Pending(PriorStanding::Unknown),
+            introduction: PeerIntroduction::Done,
             errands: Errands { merge: true, welcome: false, inquire: false },
             expelled: false,
             indirect: false,
@@ -133,7 +133,7 @@ impl<P> Member<P> {
     /// Notes that an operator adds the peer again, so that its removal and suspicions are forgotten.
     pub(super) const fn place_again(&mut self) {
         if let Contact::Stored | Contact::Reported | Contact::Answered = self.contact {
-            self.contact = Contact::Pending(Past::Member);
+            self.contact = Contact::Pending(PriorStanding::Member);
         }
         self.expelled = false;
         self.errands.merge = true;

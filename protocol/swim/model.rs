@@ -46,7 +46,7 @@ enum Action {
     Restart { at: u32, seed: u32 },
 }
 
-struct Group {
+struct ModelGroup {
     /// The nodes that probes can miss.
     missed: &'static [u32],
     /// The last turn that a node may take.
@@ -139,7 +139,7 @@ fn boot(me: u32, life: u64) -> Swim<u32> {
     swim
 }
 
-impl Model for Group {
+impl Model for ModelGroup {
     type State = State;
     type Action = Action;
 
@@ -281,7 +281,7 @@ impl Model for Group {
     }
 }
 
-fn check(group: Group) -> usize {
+fn check(group: ModelGroup) -> usize {
     // The short form searches in depth, so that its few states include the ends of schedules.
     match sized(Some(8_000), None) {
         Some(states) => judge(&group.checker().target_state_count(states).spawn_dfs().join()),
@@ -289,7 +289,7 @@ fn check(group: Group) -> usize {
     }
 }
 
-fn judge(checker: &impl Checker<Group>) -> usize {
+fn judge(checker: &impl Checker<ModelGroup>) -> usize {
     checker.assert_properties();
     println!("{} states", checker.unique_state_count());
     checker.unique_state_count()
@@ -298,16 +298,16 @@ fn judge(checker: &impl Checker<Group>) -> usize {
 #[test]
 #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn one_of_three_nodes_is_silent() {
-    assert!(check(Group { missed: &[2], turns: 1, crash: false }) > 1_000);
+    assert!(check(ModelGroup { missed: &[2], turns: 1, crash: false }) > 1_000);
 }
 
 #[test]
 #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn one_of_three_nodes_crashes_and_restarts() {
-    assert!(check(Group { missed: &[2], turns: 0, crash: true }) > 1_000);
+    assert!(check(ModelGroup { missed: &[2], turns: 0, crash: true }) > 1_000);
 }
 
 #[test]
 fn two_of_three_nodes_are_silent() {
-    assert!(check(Group { missed: &[1, 2], turns: 0, crash: false }) > 1_000);
+    assert!(check(ModelGroup { missed: &[1, 2], turns: 0, crash: false }) > 1_000);
 }

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::standing::Update;
-use super::sync::Comparison;
+use super::sync::ViewComparison;
 
 /// How this node compares its view with those of others. See `view.rs`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Comparing<P> {
-    pub(super) comparison: Option<Comparison<P>>,
+    pub(super) comparison: Option<ViewComparison<P>>,
     /// Whether this node knew members besides the peer when the comparison began, which may lack what it learns.
     pub(super) company: bool,
     /// The seed whose view this node takes over, because it joins through it.
@@ -127,7 +127,7 @@ pub(super) struct Forgetting {
 
 /// The work on peers that an operator put. See `asking.rs`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Turn<P> {
+pub(super) struct AskingTurn<P> {
     /// The number of members that wait for this node's turn.
     pub(super) waiting: usize,
     /// The most members that have waited at once since none did.
@@ -148,9 +148,9 @@ pub(super) struct Turn<P> {
     pub(super) budget: (Duration, u32),
 }
 
-impl<P> Turn<P> {
+impl<P> AskingTurn<P> {
     pub(super) fn new() -> Self {
-        Turn {
+        AskingTurn {
             waiting: 0,
             most: 0,
             quiet_since: Duration::ZERO,

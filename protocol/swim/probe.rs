@@ -13,7 +13,7 @@ use rand::seq::SliceRandom;
 use super::flight::Flight;
 use super::interface::{Outcome, Output, Timer, Token};
 use super::machine::Swim;
-use super::member::Member;
+use super::member::MemberRecord;
 use super::standing::{Claim, Status, Update};
 use super::statement::{Hearing, Relation, Statement};
 use crate::Chance;
@@ -105,12 +105,12 @@ impl<P: PeerId> Swim<P> {
     }
 
     /// Returns whether this node itself has failed to reach a member.
-    pub(super) fn accuses(&self, member: &Member<P>) -> bool {
+    pub(super) fn accuses(&self, member: &MemberRecord<P>) -> bool {
         self.suspicions.get(&member.peer).is_some_and(|suspicion| suspicion.is_held_by(&self.me))
     }
 
     /// Returns the other members, in the order of their ids from this node on.
-    fn round(&self) -> impl Iterator<Item = &Member<P>> {
+    fn round(&self) -> impl Iterator<Item = &MemberRecord<P>> {
         let here = self.position(&self.me).unwrap_or_else(|at| at);
         let (before, after) = self.members.split_at(here);
         after.iter().chain(before).filter(|member| member.status().is_known())
@@ -124,7 +124,7 @@ impl<P: PeerId> Swim<P> {
     }
 
     /// Draws up to `count` members that fit and are not under suspicion.
-    pub(super) fn draw(&self, count: usize, chance: &mut Chance, fits: impl Fn(&Member<P>) -> bool) -> Vec<P> {
+    pub(super) fn draw(&self, count: usize, chance: &mut Chance, fits: impl Fn(&MemberRecord<P>) -> bool) -> Vec<P> {
         if count == 0 {
             return Vec::new();
         }

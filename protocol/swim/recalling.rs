@@ -8,7 +8,7 @@ use std::{cmp::Reverse, time::Duration};
 use super::{
     forgetting::Departure,
     machine::Swim,
-    member::{Contact, Member},
+    member::{Contact, MemberRecord},
     standing::{Claim, Incarnation, Status},
 };
 use crate::peer_id::PeerId;
@@ -26,7 +26,7 @@ impl<P: PeerId> Swim<P> {
     ) {
         for (peer, Departure { incarnation, has_left, since }) in departed {
             let claim = if has_left { Claim::Left } else { Claim::Dead };
-            self.restore_one(Member { since, ..Member::reported(peer, incarnation, claim) });
+            self.restore_one(MemberRecord { since, ..MemberRecord::reported(peer, incarnation, claim) });
         }
         self.forget_old(Duration::ZERO);
         self.forget_some(Duration::ZERO);
@@ -36,13 +36,13 @@ impl<P: PeerId> Swim<P> {
         failed.sort_by_key(|member| Reverse(member.since));
         self.recalling.extend(failed.iter().take(LAST_FAILED).map(|member| member.peer));
         for (peer, life) in unjudged {
-            let member = Member::reported(peer, Incarnation::of_life(life), Claim::Dead);
-            self.restore_one(Member { contact: Contact::Stored, ..member });
+            let member = MemberRecord::reported(peer, Incarnation::of_life(life), Claim::Dead);
+            self.restore_one(MemberRecord { contact: Contact::Stored, ..member });
             self.recalling.push(peer);
         }
     }
 
-    fn restore_one(&mut self, member: Member<P>) {
+    fn restore_one(&mut self, member: MemberRecord<P>) {
         if let Err(at) = self.position(&member.peer)
             && member.peer != self.me
             && self.members.len() < self.config.members as usize

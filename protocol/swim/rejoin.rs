@@ -18,7 +18,7 @@ use rand::RngExt;
 
 use super::interface::Timer;
 use super::machine::{Swim, second};
-use super::member::Member;
+use super::member::MemberRecord;
 use super::standing::{Claim, Status, Update};
 use crate::Chance;
 use crate::peer_id::{PeerId, mix};
@@ -54,7 +54,7 @@ impl<P: PeerId> Swim<P> {
         if !self.running || !matches!(update.claim, Claim::Suspect | Claim::Dead) {
             return false;
         }
-        let was_apart = |by: &Member<P>| by.status() == Status::Failed || second(now) < by.believed_from;
+        let was_apart = |by: &MemberRecord<P>| by.status() == Status::Failed || second(now) < by.believed_from;
         let Some(member) = self.find(&update.by).filter(|by| was_apart(by)).and_then(|_| self.find(&update.peer))
         else {
             return false;
@@ -83,7 +83,7 @@ impl<P: PeerId> Swim<P> {
 
     pub(super) fn reconnect(&mut self, now: Duration, chance: &mut Chance) {
         self.reconnecting = false;
-        let mut failed: Vec<&Member<P>> =
+        let mut failed: Vec<&MemberRecord<P>> =
             self.members.iter().filter(|member| member.status() == Status::Failed).collect();
         let Some(youngest) = failed.iter().map(|member| member.age(second(now))).min() else { return };
         let draws =
@@ -99,7 +99,8 @@ impl<P: PeerId> Swim<P> {
         let mut peers: Vec<P> = draws.iter().filter_map(|draw| take(*draw, &mut failed, chance)).collect();
         if self.known == 0 {
             // The farewell of a passive peer holds until an operator adds it, whatever it answers.
-            let may_return = |member: &&Member<P>| member.status() == Status::Left && !member.incarnation.is_passive();
+            let may_return =
+                |member: &&MemberRecord<P>| member.status() == Status::Left && !member.incarnation.is_passive();
             let mut left = self.members.iter().filter(may_return).collect();
             peers.extend(take(Draw::Latest, &mut left, chance));
         }
@@ -121,9 +122,9 @@ impl<P: PeerId> Swim<P> {
 
 /// Draws a peer, and removes it from the list. A draw that prefers some peers takes the first of them with probability 1/2, the second
 /// with 1/4, and so on, however many there are.
-fn take<P: PeerId>(draw: Draw, failed: &mut Vec<&Member<P>>, chance: &mut Chance) -> Option<P> {
+fn take<P: PeerId>(draw: Draw, failed: &mut Vec<&MemberRecord<P>>, chance: &mut Chance) -> Option<P> {
     let last = failed.len().checked_sub(1)?;
-    let mut preferring = |key: fn(&Member<P>) -> i128| {
+    let mut preferring = |key: fn(&MemberRecord<P>) -> i128| {
         let rank = last.min(chance.random::<u32>().trailing_zeros() as usize);
         // equal peers have equal chances
         let salt = chance.random::<u64>();

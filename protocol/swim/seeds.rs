@@ -16,7 +16,7 @@ use std::time::Duration;
 use rand::RngExt as _;
 
 use super::machine::Swim;
-use super::member::Member;
+use super::member::MemberRecord;
 use super::standing::Status;
 use super::statement::Statement;
 use crate::Chance;
@@ -80,7 +80,7 @@ impl<P: PeerId> Swim<P> {
     /// Returns what the process is that has made this statement at the address of a seed.
     pub fn seed_standing(&self, seed: &P, stated: &Statement) -> SeedStanding<P> {
         let life = stated.incarnation.life;
-        let has_life = |member: &&Member<P>| member.incarnation.life == life;
+        let has_life = |member: &&MemberRecord<P>| member.incarnation.life == life;
         // A member may state a name, and be reached at an address. Only its life identifies it then.
         let by_life = || if stated.is_passive() { None } else { self.members.iter().find(has_life) };
         let member = self.find(seed).filter(|member| has_life(member) || stated.is_passive()).or_else(by_life);

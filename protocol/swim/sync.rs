@@ -51,7 +51,7 @@ pub enum SyncError {
 
 /// A comparison under way.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Comparison<P> {
+pub(super) struct ViewComparison<P> {
     pub(super) peer: P,
     /// The time at which it is given up if the peer has not answered.
     pub(super) until: Duration,

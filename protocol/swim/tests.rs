@@ -24,7 +24,7 @@ fn says(by: u32, peer: u32, turn: u32, claim: Claim) -> Update<u32> {
 }
 
 /// A machine, its clock, and its pending outputs.
-struct Node {
+struct SwimNode {
     swim: Swim<u32>,
     chance: Chance,
     now: Duration,
@@ -32,7 +32,7 @@ struct Node {
     events: Vec<MemberEvent<u32>>,
 }
 
-impl Node {
+impl SwimNode {
     fn new(config: SwimConfig) -> Self {
         Self {
             swim: Swim::new(ME, LIFE, config).unwrap(),
@@ -140,7 +140,7 @@ fn broadcasts(outputs: &[Output<u32>]) -> Vec<Update<u32>> {
 
 #[test]
 fn the_number_of_members_is_bounded() {
-    let mut node = Node::new(SwimConfig { members: 3, ..SwimConfig::default() });
+    let mut node = SwimNode::new(SwimConfig { members: 3, ..SwimConfig::default() });
     node.tell(Input::Start);
     for peer in 1..=3 {
         node.tell(Input::Update(says(peer, peer, 0, Claim::Alive)));
@@ -152,7 +152,7 @@ fn the_number_of_members_is_bounded() {
 
 #[test]
 fn nothing_is_sent_before_the_start() {
-    let mut node = Node::new(SwimConfig::default());
+    let mut node = SwimNode::new(SwimConfig::default());
     node.tell(Input::Add(1));
     node.tell(Input::Heard { peer: 1, stated: Statement::of(at(0)) });
     node.tell(Input::Told(says(2, 2, 0, Claim::Alive)));
@@ -164,14 +164,14 @@ fn nothing_is_sent_before_the_start() {
 
 #[test]
 fn news_sent_to_one_node_is_passed_on_but_a_newcomers_view_is_not() {
-    let mut node = Node::among(1..=3);
+    let mut node = SwimNode::among(1..=3);
     let news = says(4, 4, 0, Claim::Alive);
     assert_eq!(broadcasts(&node.tell(Input::Told(news))), [news]);
     assert_eq!(broadcasts(&node.tell(Input::Told(news))), []);
     let view: Vec<_> = (4..=6).map(|peer| says(4, peer, 0, Claim::Alive)).collect();
     let outputs = node.told_view(4, &view);
     assert_eq!(broadcasts(&outputs), [], "the peer that began the comparison tells the others, if they do not know");
-    let mut newcomer = Node::among([]);
+    let mut newcomer = SwimNode::among([]);
     let outputs = newcomer.told_view(4, &view);
     assert_eq!(broadcasts(&outputs), [], "nobody else is known here");
     assert_eq!(newcomer.events.len(), 3);

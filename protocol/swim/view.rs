@@ -21,11 +21,11 @@ use std::time::Duration;
 use super::forgetting::RECENTLY_GONE_SECONDS;
 use super::interface::Output;
 use super::machine::{Swim, second};
-use super::member::{Contact, Member};
+use super::member::{Contact, MemberRecord};
 use super::standing::{Claim, Incarnation, Status, Update};
-use super::sync::{Comparison, MAX_ENTRIES, PAGE, Page, Sync, SyncError, entry_hash};
+use super::sync::{MAX_ENTRIES, PAGE, Page, Sync, SyncError, ViewComparison, entry_hash};
 use crate::Chance;
-use crate::digest::{Digest, MAX_PARTS, is_division, part_of, parts_for};
+use crate::digest::{MAX_PARTS, TableDigest, is_division, part_of, parts_for};
 use crate::peer_id::PeerId;
 
 impl<P: PeerId> Swim<P> {
@@ -50,8 +50,8 @@ impl<P: PeerId> Swim<P> {
         all.map(move |(peer, incarnation)| Update { peer, incarnation, claim: Claim::Alive, by })
     }
 
-    fn digest(&self, parts: usize) -> Digest {
-        Digest::new(self.entries().map(|entry| (entry.peer, entry_hash(&entry.peer, entry.incarnation))), parts)
+    fn digest(&self, parts: usize) -> TableDigest {
+        TableDigest::new(self.entries().map(|entry| (entry.peer, entry_hash(&entry.peer, entry.incarnation))), parts)
     }
 
     /// Begins a comparison with a seed, for a node that joins. Returns the first request.
@@ -108,16 +108,16 @@ impl<P: PeerId> Swim<P> {
     /// Returns the latest farewells and verdicts, for a node that joins. Gossip still brings that node the news that these members
     /// were alive.
     pub fn departures(&self, now: Duration) -> Vec<Update<P>> {
-        let is_recent = |member: &&Member<P>| {
+        let is_recent = |member: &&MemberRecord<P>| {
             matches!(member.status(), Status::Failed | Status::Left) && member.age(second(now)) < RECENTLY_GONE_SECONDS
         };
-        let mut gone: Vec<&Member<P>> = self.members.iter().filter(is_recent).collect();
+        let mut gone: Vec<&MemberRecord<P>> = self.members.iter().filter(is_recent).collect();
         gone.sort_by_key(|member| Reverse(member.since));
         gone.iter().take(MAX_ENTRIES / 2).filter_map(|member| self.known_of(&member.peer)).collect()
     }
 
     /// Returns a peer whose status this node can pass on.
-    fn judged(&self, peer: &P) -> Option<&Member<P>> {
+    fn judged(&self, peer: &P) -> Option<&MemberRecord<P>> {
         self.find(peer).filter(|member| member.contact != Contact::Stored)
     }
 
@@ -259,7 +259,7 @@ impl<P: PeerId> Swim<P> {
             // the view of a node that joins is not that of another cluster, although it lacks most members
             self.comparing.company = self.known > 1;
         }
-        self.comparing.comparison = Some(Comparison { peer, until: now + timeout });
+        self.comparing.comparison = Some(ViewComparison { peer, until: now + timeout });
         self.outbox.push(Output::Sync { peer, sync: self.begin_sync(), timeout });
     }
 

@@ -15,7 +15,7 @@ pub const MOST_STATED_BYTES: usize = 32 << 20;
 pub type EntryId = (Nid, u64);
 
 /// A topic, and the number of an entry in it, or 0 for the interest in it.
-pub(super) type Key = (Text, u64);
+pub(super) type DirectoryKey = (Text, u64);
 
 /// An entry of presence.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,7 +34,7 @@ impl Presence {
 
 /// Whether a member knows that this node publishes on a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Introduction {
+pub(super) enum PublisherIntroduction {
     Unsent,
     Sent,
     Taken,
@@ -52,7 +52,7 @@ pub(super) struct Topic {
     /// statements that it has yet to confirm.
     pub doubted: Vec<(Nid, u64)>,
     /// The other members that have subscribers, in order.
-    pub audience: Vec<(Nid, Introduction)>,
+    pub audience: Vec<(Nid, PublisherIntroduction)>,
     pub present: BTreeMap<EntryId, Presence>,
     pub watchers: BTreeMap<u64, Watcher<EntryId, Presence>>,
 }
@@ -88,9 +88,9 @@ pub(super) struct Directory {
     me: Nid,
     /// A topic is here while anything refers to it.
     pub topics: BTreeMap<Text, Topic>,
-    own: BTreeSet<Key>,
+    own: BTreeSet<DirectoryKey>,
     /// The own statements that have changed, as far as a feed has yet to send them.
-    changes: VecDeque<Key>,
+    changes: VecDeque<DirectoryKey>,
     /// The number of all changes so far.
     pub version: u64,
 }
@@ -123,29 +123,32 @@ impl Directory {
     }
 
     /// Notes that an own statement is new or has changed.
-    pub(super) fn note_stated(&mut self, key: Key) {
+    pub(super) fn note_stated(&mut self, key: DirectoryKey) {
         self.own.insert(key.clone());
         self.record_change(key);
     }
 
     /// Notes that an own statement no longer exists.
-    pub(super) fn note_withdrawn(&mut self, key: Key) {
+    pub(super) fn note_withdrawn(&mut self, key: DirectoryKey) {
         self.own.remove(&key);
         self.record_change(key);
     }
 
-    fn record_change(&mut self, key: Key) {
+    fn record_change(&mut self, key: DirectoryKey) {
         self.changes.push_back(key);
         self.version += 1;
     }
 
     /// Iterates over the own statements after this one.
-    pub(super) fn statements_after(&self, last: Option<&Key>) -> impl Iterator<Item = &Key> + use<'_> {
+    pub(super) fn statements_after(
+        &self,
+        last: Option<&DirectoryKey>,
+    ) -> impl Iterator<Item = &DirectoryKey> + use<'_> {
         self.own.range((last.cloned().map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded))
     }
 
     /// Iterates over the changes since a version that has not been forgotten.
-    pub(super) fn changes_since(&self, version: u64) -> impl Iterator<Item = &Key> {
+    pub(super) fn changes_since(&self, version: u64) -> impl Iterator<Item = &DirectoryKey> {
         self.changes.range(self.changes.len().saturating_sub((self.version - version) as usize)..)
     }
 
@@ -157,7 +160,7 @@ impl Directory {
     }
 
     /// Returns the item that says how an own statement is now.
-    pub(super) fn item(&self, (name, id): &Key) -> Item {
+    pub(super) fn item(&self, (name, id): &DirectoryKey) -> Item {
         let stated = self.topics.get(name).and_then(|topic| match id {
             0 => (!topic.subscribers.is_empty()).then(|| Item::Interest(name.clone(), topic.is_established)),
             _ => topic

@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::{
-    directory::{Directory, Key},
+    directory::{Directory, DirectoryKey},
     wire::{Batch, ITEM_BYTES, Item, Run},
 };
 use crate::{
@@ -46,27 +46,27 @@ pub enum Failure {
 
 /// How far a feed has got with the statements that the node had when it opened.
 #[derive(Debug)]
-enum Snapshot {
-    After(Option<Key>),
+enum SnapshotProgress {
+    After(Option<DirectoryKey>),
     Complete,
 }
 
 /// A feed that the member has given an id.
 #[derive(Debug)]
-struct Open {
+struct OpenFeed {
     id: u64,
-    snapshot: Snapshot,
+    snapshot: SnapshotProgress,
     /// The version up to which the changes have been put into batches.
     sent: u64,
     /// The version up to which the member has all statements.
     confirmed: Option<u64>,
     /// Each batch has one number.
-    window: SendWindow<Unanswered>,
+    window: SendWindow<UnansweredBatch>,
 }
 
 /// A batch that is sent until it is answered.
 #[derive(Debug)]
-pub(super) struct Unanswered {
+pub(super) struct UnansweredBatch {
     pub items: Arc<Vec<Item>>,
     /// The version up to which the member has all statements once it has this batch.
     confirms: Option<u64>,
@@ -74,7 +74,7 @@ pub(super) struct Unanswered {
 
 #[derive(Debug, Default)]
 pub(super) struct Feed {
-    open: Option<Open>,
+    open: Option<OpenFeed>,
     queue: VecDeque<Item>,
     bytes: usize,
     /// How many messages of each topic were dropped after those in the queue.
@@ -327,8 +327,8 @@ impl Feed {
 
     /// Takes the id that the member has given the feed.
     pub(super) fn opened(&mut self, id: u64, version: u64) {
-        let snapshot = Snapshot::After(None);
-        self.open = Some(Open { id, snapshot, sent: version, confirmed: None, window: SendWindow::default() });
+        let snapshot = SnapshotProgress::After(None);
+        self.open = Some(OpenFeed { id, snapshot, sent: version, confirmed: None, window: SendWindow::default() });
         self.asking.clear();
         self.contact();
     }
@@ -340,7 +340,7 @@ impl Feed {
         token: u64,
         full: Vec<Text>,
         update: Option<WindowUpdate>,
-    ) -> Vec<Unanswered> {
+    ) -> Vec<UnansweredBatch> {
         let Some((ticket, open)) = self.end_request(token).zip(self.open.as_mut()) else { return Vec::new() };
         // a member passes a batch on as it takes it, whatever it says
         let update = update.map(|update| WindowUpdate { next: update.next.max(ticket.first() + 1), ..update });
@@ -375,7 +375,7 @@ impl Feed {
     }
 }
 
-impl Open {
+impl OpenFeed {
     /// Returns whether a batch has to be sent again, or statements up to a version have yet to be put into one.
     fn has_news(&self, stated: Option<u64>) -> bool {
         self.window.has_unsent() || stated.is_some_and(|version| self.complete_up_to() < Some(version))
@@ -383,32 +383,32 @@ impl Open {
 
     /// Returns the version up to which the batches so far have all statements.
     fn complete_up_to(&self) -> Option<u64> {
-        matches!(self.snapshot, Snapshot::Complete).then_some(self.sent)
+        matches!(self.snapshot, SnapshotProgress::Complete).then_some(self.sent)
     }
 
     /// Makes a batch of some items and the next statements, as the window takes it.
-    fn next_batch(&mut self, mut items: Vec<Item>, directory: &Directory) -> (Unanswered, u64, usize) {
+    fn next_batch(&mut self, mut items: Vec<Item>, directory: &Directory) -> (UnansweredBatch, u64, usize) {
         self.add_statements(&mut items, directory);
         let bytes = items.iter().map(Item::bytes).sum();
-        (Unanswered { items: Arc::new(items), confirms: self.complete_up_to() }, 1, bytes)
+        (UnansweredBatch { items: Arc::new(items), confirms: self.complete_up_to() }, 1, bytes)
     }
 
     fn add_statements(&mut self, items: &mut Vec<Item>, directory: &Directory) {
         let mut bytes = 0;
-        let mut add = |key: &Key| {
+        let mut add = |key: &DirectoryKey| {
             let item = (bytes < BATCH_BYTES).then(|| directory.item(key));
             bytes += item.as_ref().map_or(0, Item::bytes);
             item.map(|item| items.push(item)).is_some()
         };
-        let was_complete = matches!(self.snapshot, Snapshot::Complete);
-        if let Snapshot::After(last) = &mut self.snapshot {
+        let was_complete = matches!(self.snapshot, SnapshotProgress::Complete);
+        if let SnapshotProgress::After(last) = &mut self.snapshot {
             for key in directory.statements_after(last.as_ref()) {
                 if !add(key) {
                     return;
                 }
                 *last = Some(key.clone());
             }
-            self.snapshot = Snapshot::Complete;
+            self.snapshot = SnapshotProgress::Complete;
         }
         self.sent += directory.changes_since(self.sent).take_while(|key| add(key)).count() as u64;
         items.extend((!was_complete).then_some(Item::Complete));

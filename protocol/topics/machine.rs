@@ -13,7 +13,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    directory::{Directory, EntryId, Introduction, MOST_STATED_BYTES, Presence},
+    directory::{Directory, EntryId, MOST_STATED_BYTES, Presence, PublisherIntroduction},
     feed::{Feed, PATIENCE},
     queue::{Delivery, Gap, Queues, SlowSubscriber, WhenSlow},
     wire::{ITEM_BYTES, Item, Request, Run, Sender},
@@ -148,7 +148,7 @@ pub struct Sending {
 
 /// Another member.
 #[derive(Debug, Default)]
-struct Peer {
+struct TopicPeer {
     process: Option<u64>,
     feed: Feed,
     /// The id of the member's feed to this node, and how far it has got.
@@ -177,7 +177,7 @@ pub struct Topics {
     config: TopicsConfig,
     directory: Directory,
     queues: Queues,
-    peers: BTreeMap<Nid, Peer>,
+    peers: BTreeMap<Nid, TopicPeer>,
     /// The members whose statements may still be awaited, so that a publisher need not look at all.
     unknown: BTreeSet<Nid>,
     /// The former members whose feeds had a [timely interest](Feed::has_timely_interest) under way, the latest one last.
@@ -304,7 +304,7 @@ impl Topics {
     }
 
     fn add_peer(&mut self, now: Duration, member: Nid) {
-        let mut peer = Peer { unknown_since: Some(now), ..Peer::default() };
+        let mut peer = TopicPeer { unknown_since: Some(now), ..TopicPeer::default() };
         if let Some(place) = self.dropped.iter().position(|dropped| *dropped == member) {
             self.dropped.remove(place);
             peer.feed.follows_timely_interest = true;
@@ -501,7 +501,7 @@ impl Topics {
             return true;
         }
         let peer = |member: &Nid| self.peers.get(member);
-        let is_recent = |peer: &Peer| peer.unknown_since.is_some_and(|since| now.saturating_sub(since) < PATIENCE);
+        let is_recent = |peer: &TopicPeer| peer.unknown_since.is_some_and(|since| now.saturating_sub(since) < PATIENCE);
         self.unknown.retain(|member| peer(member).is_some_and(is_recent));
         self.unknown.iter().filter_map(peer).all(|peer| peer.feed.is_left_behind(now, PATIENCE))
     }
@@ -560,8 +560,8 @@ impl Topics {
                 {
                     self.busy.0.insert(*member);
                 }
-                if *introduction != Introduction::Taken {
-                    *introduction = Introduction::Sent;
+                if *introduction != PublisherIntroduction::Taken {
+                    *introduction = PublisherIntroduction::Sent;
                     is_first = true;
                 }
             }
@@ -595,9 +595,9 @@ impl Topics {
     /// Returns whether every member that answers, and that a message on the topic was sent to, has had one. It reports a gap from then on
     /// if this node disappears.
     pub fn has_introduced(&self, now: Duration, name: &str) -> bool {
-        let is_awaited = |(member, introduction): &(Nid, Introduction)| {
+        let is_awaited = |(member, introduction): &(Nid, PublisherIntroduction)| {
             let feed = self.peers.get(member).map(|peer| &peer.feed);
-            *introduction == Introduction::Sent
+            *introduction == PublisherIntroduction::Sent
                 && feed.is_some_and(|feed| feed.has_messages() && !feed.is_left_behind(now, PATIENCE))
         };
         !self.directory.topics.get(name).is_some_and(|topic| topic.audience.iter().any(is_awaited))
@@ -625,8 +625,9 @@ impl Topics {
 
     /// Iterates over the members that may still run, and have yet to take messages.
     pub fn behind(&self) -> impl Iterator<Item = &Nid> {
-        let is_behind =
-            |peer: &Peer| !peer.feed.is_left_behind(Duration::ZERO, Duration::MAX) && !peer.feed.topics().is_empty();
+        let is_behind = |peer: &TopicPeer| {
+            !peer.feed.is_left_behind(Duration::ZERO, Duration::MAX) && !peer.feed.topics().is_empty()
+        };
         self.peers.iter().filter(move |(_, peer)| is_behind(peer)).map(|(member, _)| member)
     }
 

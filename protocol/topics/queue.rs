@@ -66,7 +66,7 @@ pub enum Delivery {
 }
 
 #[derive(Debug, Default)]
-struct Queue {
+struct DeliveryQueue {
     /// Each with its share of the memory, because the subscribers of a topic share a message.
     waiting: VecDeque<(Delivery, usize)>,
     bytes: usize,
@@ -80,7 +80,7 @@ struct Queue {
     missed: u64,
 }
 
-impl Queue {
+impl DeliveryQueue {
     fn holds_up(&mut self, now: Duration, limit: usize, stall_time: Duration) -> bool {
         if self.bytes < limit {
             return false;
@@ -107,7 +107,7 @@ impl Queue {
 /// The queues of all subscribers, by their ids.
 #[derive(Debug)]
 pub(super) struct Queues {
-    queues: BTreeMap<u64, Queue>,
+    queues: BTreeMap<u64, DeliveryQueue>,
     pub bytes: usize,
     /// Has these bytes beside those of the node's other groups.
     pub of_node: Allowance,
@@ -126,7 +126,7 @@ impl Queues {
     }
 
     pub(super) fn add(&mut self, id: u64) {
-        self.queues.insert(id, Queue::default());
+        self.queues.insert(id, DeliveryQueue::default());
     }
 
     pub(super) fn remove(&mut self, id: u64) {
@@ -144,7 +144,7 @@ impl Queues {
 
     /// Describes a subscriber if it is slow.
     pub(super) fn slow(&self, now: Duration, id: u64) -> Option<SlowSubscriber> {
-        let Queue { name, when_slow, bytes, missed, last_full, is_away, .. } = self.queues.get(&id)?;
+        let DeliveryQueue { name, when_slow, bytes, missed, last_full, is_away, .. } = self.queues.get(&id)?;
         (!is_away && now.saturating_sub((*last_full)?) < SLOW_FOR).then(|| SlowSubscriber {
             name: name.to_string(),
             when_slow: *when_slow,

@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// Machines whose requests the test carries.
-struct World {
+struct TopicWorld {
     nids: Vec<Nid>,
     nodes: Vec<Topics>,
     now: Duration,
@@ -22,18 +22,18 @@ struct World {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Fate {
+enum RequestFate {
     Arrives,
     RequestLost,
     AnswerLost,
 }
 
-impl World {
-    fn new(nodes: usize) -> World {
+impl TopicWorld {
+    fn new(nodes: usize) -> TopicWorld {
         let nids: Vec<Nid> = (0..nodes).map(|index| NodeAddr::new("127.0.0.1", index as u16 + 1).key()).collect();
         let nodes =
             (0..).zip(&nids).map(|(index, nid)| Topics::new(*nid, index << 32, TopicsConfig::default())).collect();
-        let mut world = World { nids, nodes, now: Duration::ZERO, items: 0, old: Vec::new() };
+        let mut world = TopicWorld { nids, nodes, now: Duration::ZERO, items: 0, old: Vec::new() };
         (0..world.nodes.len()).for_each(|node| world.see(node, None));
         world
     }
@@ -43,20 +43,20 @@ impl World {
         self.nodes[node].set_members(self.now, members);
     }
 
-    fn carry(&mut self, from: usize, fate: Fate) -> usize {
+    fn carry(&mut self, from: usize, fate: RequestFate) -> usize {
         let (requests, _) = self.nodes[from].requests(self.now);
         let count = requests.len();
         for Sending { to, token, request } in requests {
             let receiver = self.nids.iter().position(|nid| *nid == to).unwrap();
             self.items += request.batch.as_ref().map_or(0, |batch| batch.items.len());
             self.old.push((from, receiver, request.clone()));
-            let answer =
-                (fate != Fate::RequestLost).then(|| self.nodes[receiver].receive(self.now, self.nids[from], request));
+            let answer = (fate != RequestFate::RequestLost)
+                .then(|| self.nodes[receiver].receive(self.now, self.nids[from], request));
             self.nodes[from].answered(
                 self.now,
                 to,
                 token,
-                answer.filter(|_| fate == Fate::Arrives).ok_or(Failure::Silent),
+                answer.filter(|_| fate == RequestFate::Arrives).ok_or(Failure::Silent),
             );
         }
         count
@@ -64,7 +64,7 @@ impl World {
 
     fn settle(&mut self) {
         for _ in 0..1_000 {
-            if (0..self.nodes.len()).map(|node| self.carry(node, Fate::Arrives)).sum::<usize>() == 0 {
+            if (0..self.nodes.len()).map(|node| self.carry(node, RequestFate::Arrives)).sum::<usize>() == 0 {
                 return;
             }
         }
@@ -86,7 +86,7 @@ impl World {
 #[test]
 fn a_change_costs_one_item_for_each_member_however_many_topics_there_are() {
     for topics in [10, 10_000] {
-        let mut world = World::new(3);
+        let mut world = TopicWorld::new(3);
         (0..topics).for_each(|topic| drop(world.nodes[0].subscribe(world.now, &topic.to_string().into())));
         world.settle();
         let before = world.items;
@@ -100,7 +100,7 @@ fn a_change_costs_one_item_for_each_member_however_many_topics_there_are() {
 
 #[test]
 fn a_member_that_restarts_and_does_not_list_this_node_leaves_no_presence_behind() {
-    let (mut world, ada) = (World::new(2), Presence { key: "ada".into(), state: Packed::NOTHING });
+    let (mut world, ada) = (TopicWorld::new(2), Presence { key: "ada".into(), state: Packed::NOTHING });
     world.nodes[1].track(world.now, &"room".into(), None, ada).unwrap();
     world.settle();
     assert_eq!(world.nodes[0].present("room").count(), 1);
@@ -113,7 +113,7 @@ fn a_member_that_restarts_and_does_not_list_this_node_leaves_no_presence_behind(
 
 #[test]
 fn a_subscriber_that_takes_nothing_holds_up_its_topic_alone_and_only_for_the_stall_time() {
-    let (mut world, message) = (World::new(2), Packed::new(&"x".repeat(50_000)).unwrap());
+    let (mut world, message) = (TopicWorld::new(2), Packed::new(&"x".repeat(50_000)).unwrap());
     let (slow, _) = (world.subscribe(0, "slow"), world.subscribe(0, "quick"));
     world.nodes[1].knows_members(world.now);
     let mut published = 0;
@@ -135,7 +135,7 @@ fn a_subscriber_that_takes_nothing_holds_up_its_topic_alone_and_only_for_the_sta
 #[test]
 fn a_thin_line_holds_up_a_topic_only_for_subscribers_that_take_no_gaps() {
     for when_slow in [WhenSlow::Wait, WhenSlow::Gap] {
-        let (mut world, message) = (World::new(2), Packed::new(&"x".repeat(50_000)).unwrap());
+        let (mut world, message) = (TopicWorld::new(2), Packed::new(&"x".repeat(50_000)).unwrap());
         let id = world.subscribe(0, "prices");
         world.nodes[0].describe(id, "screen".into(), when_slow);
         world.nodes[1].knows_members(world.now);
@@ -157,7 +157,7 @@ fn a_thin_line_holds_up_a_topic_only_for_subscribers_that_take_no_gaps() {
 
 #[test]
 fn a_publisher_that_ends_in_order_leaves_no_gap_and_one_that_fails_does() {
-    let mut world = World::new(3);
+    let mut world = TopicWorld::new(3);
     let (id, other) = (world.subscribe(0, "room"), world.subscribe(0, "other"));
     for node in [1, 2] {
         world.nodes[node].knows_members(world.now);
@@ -174,7 +174,7 @@ fn a_publisher_that_ends_in_order_leaves_no_gap_and_one_that_fails_does() {
 
 #[test]
 fn oversized_names_messages_and_states_are_refused_with_their_limits() {
-    let (mut world, long) = (World::new(1), Text::from("x".repeat(MOST_NAME_BYTES + 1)));
+    let (mut world, long) = (TopicWorld::new(1), Text::from("x".repeat(MOST_NAME_BYTES + 1)));
     let (node, now, room) = (&mut world.nodes[0], Duration::ZERO, Text::from("room"));
     let bytes = |count| Packed::from(bytes::Bytes::from(vec![0; count]));
     assert!(node.subscribe(now, &long).unwrap_err().message.contains("1024"));
@@ -185,29 +185,29 @@ fn oversized_names_messages_and_states_are_refused_with_their_limits() {
 }
 
 #[derive(Clone, Debug)]
-enum Event {
+enum TopicEvent {
     Subscribe,
     Unsubscribe,
     Track,
     Publish(bool),
-    Carry(Fate),
+    Carry(RequestFate),
     Repeat(usize),
     See(Option<usize>),
     Wait(u64),
 }
 
-fn events() -> impl Strategy<Value = Vec<(usize, Event)>> {
+fn events() -> impl Strategy<Value = Vec<(usize, TopicEvent)>> {
     let event = prop_oneof![
-        2 => Just(Event::Subscribe),
-        1 => Just(Event::Unsubscribe),
-        1 => Just(Event::Track),
-        8 => any::<bool>().prop_map(Event::Publish),
-        12 => Just(Event::Carry(Fate::Arrives)),
-        2 => Just(Event::Carry(Fate::RequestLost)),
-        2 => Just(Event::Carry(Fate::AnswerLost)),
-        1 => any::<usize>().prop_map(Event::Repeat),
-        1 => (0..6_usize).prop_map(|node| Event::See((node < 3).then_some(node))),
-        3 => (0..6_000_u64).prop_map(Event::Wait),
+        2 => Just(TopicEvent::Subscribe),
+        1 => Just(TopicEvent::Unsubscribe),
+        1 => Just(TopicEvent::Track),
+        8 => any::<bool>().prop_map(TopicEvent::Publish),
+        12 => Just(TopicEvent::Carry(RequestFate::Arrives)),
+        2 => Just(TopicEvent::Carry(RequestFate::RequestLost)),
+        2 => Just(TopicEvent::Carry(RequestFate::AnswerLost)),
+        1 => any::<usize>().prop_map(TopicEvent::Repeat),
+        1 => (0..6_usize).prop_map(|node| TopicEvent::See((node < 3).then_some(node))),
+        3 => (0..6_000_u64).prop_map(TopicEvent::Wait),
     ];
     prop::collection::vec((0..3_usize, event), 0..150)
 }
@@ -221,40 +221,40 @@ struct Subscriber {
 }
 
 /// Lets events happen, heals everything, and checks that subscribers have each message or a gap, and that presence has converged.
-fn check_events(events: Vec<(usize, Event)>) {
-    let (mut world, room) = (World::new(3), Text::from("room"));
+fn check_events(events: Vec<(usize, TopicEvent)>) {
+    let (mut world, room) = (TopicWorld::new(3), Text::from("room"));
     let (mut published, mut subscribers, mut tracked) = ([0_u8; 3], Vec::<Subscriber>::new(), BTreeMap::new());
     for (node, event) in events {
         let (now, machine) = (world.now, &mut world.nodes[node]);
         match event {
-            Event::Subscribe => {
+            TopicEvent::Subscribe => {
                 let (id, version) = machine.subscribe(now, &room).unwrap();
                 subscribers.push(Subscriber { node, id, version, next: None });
             }
-            Event::Unsubscribe => {
+            TopicEvent::Unsubscribe => {
                 subscribers.extract_if(.., |of| of.node == node).for_each(|of| machine.remove(&room, of.id))
             }
-            Event::Track => match tracked.remove(&node) {
+            TopicEvent::Track => match tracked.remove(&node) {
                 Some(id) => machine.remove(&room, id),
                 None => drop(tracked.insert(
                     node,
                     machine.track(now, &room, None, Presence { key: "ada".into(), state: Packed::NOTHING }).unwrap().0,
                 )),
             },
-            Event::Publish(is_large) => {
+            TopicEvent::Publish(is_large) => {
                 let mut bytes = vec![0; if is_large { 200_000 } else { 2 }];
                 bytes[..2].copy_from_slice(&[node as u8, published[node]]);
                 published[node] +=
                     u8::from(machine.is_member() && world.publish(node, "room", &bytes::Bytes::from(bytes).into()));
             }
-            Event::Carry(fate) => drop(world.carry(node, fate)),
-            Event::Repeat(which) => {
+            TopicEvent::Carry(fate) => drop(world.carry(node, fate)),
+            TopicEvent::Repeat(which) => {
                 if let Some((from, to, request)) = world.old.get(which % world.old.len().max(1)).cloned() {
                     world.nodes[to].receive(now, world.nids[from], request);
                 }
             }
-            Event::See(without) => world.see(node, without),
-            Event::Wait(milliseconds) => world.now += Duration::from_millis(milliseconds),
+            TopicEvent::See(without) => world.see(node, without),
+            TopicEvent::Wait(milliseconds) => world.now += Duration::from_millis(milliseconds),
         }
         for subscriber in subscribers.iter_mut().filter(|subscriber| subscriber.next.is_none()) {
             subscriber.next =
@@ -297,7 +297,7 @@ fn check_events(events: Vec<(usize, Event)>) {
 
 #[test]
 fn a_message_for_a_former_subscriber_hides_no_gap_from_the_next_one() {
-    use {Event::*, Fate::*};
+    use {RequestFate::*, TopicEvent::*};
     check_events(vec![
         (2, Subscribe),
         (2, Carry(Arrives)),
@@ -318,7 +318,7 @@ fn a_message_for_a_former_subscriber_hides_no_gap_from_the_next_one() {
 
 #[test]
 fn a_subscription_that_reaches_a_dropped_member_late_has_a_gap_before_its_first_message() {
-    use {Event::*, Fate::*};
+    use {RequestFate::*, TopicEvent::*};
     check_events(vec![
         (2, Track),
         (0, Subscribe),
@@ -334,17 +334,17 @@ fn a_subscription_that_reaches_a_dropped_member_late_has_a_gap_before_its_first_
 
 #[test]
 fn a_delayed_batch_of_a_former_feed_does_not_displace_that_of_the_next() {
-    let mut world = World::new(2);
+    let mut world = TopicWorld::new(2);
     let room = Text::from("room");
     let entry = |key: &str| Presence { key: key.into(), state: Packed::NOTHING };
     world.nodes[1].track(world.now, &room, None, entry("ada")).unwrap();
-    world.carry(1, Fate::Arrives);
-    world.carry(1, Fate::RequestLost);
+    world.carry(1, RequestFate::Arrives);
+    world.carry(1, RequestFate::RequestLost);
     let (_, _, delayed) = world.old.last().cloned().unwrap();
     world.see(1, Some(0));
     world.see(1, None);
     world.nodes[1].track(world.now, &room, None, entry("bob")).unwrap();
-    world.carry(1, Fate::Arrives);
+    world.carry(1, RequestFate::Arrives);
     world.nodes[0].receive(world.now, world.nids[1], delayed);
     world.settle();
     assert_eq!(world.nodes[0].present("room").count(), 2);

@@ -11,19 +11,19 @@ use std::collections::HashMap;
 use super::conversion::{ConversionError, Mismatch};
 use super::limits::Limits;
 use super::locate::{AMPLE, Lost, child, locate};
-use super::reference::{Segment, Step, absolute, relative};
+use super::reference::{BorrowedSegment, Segment, absolute, relative};
 use super::tree::{Array, Object, Value};
 
 /// How much extraction may still cost.
 #[derive(Clone, Debug)]
-pub(crate) struct Bounds {
+pub(crate) struct ExtractionBudget {
     /// The depth to which the part may nest.
     pub(crate) depth: usize,
     /// The number of values that may still be created.
     pub(crate) values: usize,
     /// The number of bytes of text that may still be copied.
     pub(crate) bytes: usize,
-    /// What following references may still cost, in units of [`Step::cost`].
+    /// What following references may still cost, in units of [`BorrowedSegment::cost`].
     pub(crate) steps: usize,
 }
 
@@ -35,7 +35,7 @@ pub(crate) enum Excess {
     Bytes,
 }
 
-impl Bounds {
+impl ExtractionBudget {
     fn spend(&mut self, values: usize, bytes: usize) -> Result<(), Excess> {
         self.values = self.values.checked_sub(values).ok_or(Excess::Values)?;
         self.bytes = self.bytes.checked_sub(bytes).ok_or(Excess::Bytes)?;
@@ -95,14 +95,15 @@ impl Value {
 #[derive(Debug)]
 pub struct Parts<'v> {
     whole: &'v Value,
-    bounds: Bounds,
+    bounds: ExtractionBudget,
     /// The memory that further parts may take, in bytes.
     memory: usize,
 }
 
 impl<'v> Parts<'v> {
     fn within(whole: &'v Value, memory: usize) -> Parts<'v> {
-        let bounds = Bounds { depth: Limits::default().depth, values: usize::MAX, bytes: usize::MAX, steps: AMPLE };
+        let bounds =
+            ExtractionBudget { depth: Limits::default().depth, values: usize::MAX, bytes: usize::MAX, steps: AMPLE };
         Parts { whole, bounds, memory }
     }
 
@@ -118,7 +119,7 @@ impl<'v> Parts<'v> {
     }
 
     fn take(&mut self, path: &[Segment]) -> Result<Value, ConversionError> {
-        let path = path.iter().map(Step::from).collect();
+        let path = path.iter().map(BorrowedSegment::from).collect();
         let (place, part) = locate(self.whole, path, &mut self.bounds.steps).map_err(Mismatch::from)?;
         Ok(extract(self.whole, place, part, &mut self.bounds).map_err(Mismatch::from)?)
     }
@@ -137,9 +138,9 @@ impl From<Excess> for Mismatch {
 /// reference that leads nowhere becomes `undefined`.
 pub(crate) fn extract<'v>(
     root: &'v Value,
-    place: Vec<Step<'v>>,
+    place: Vec<BorrowedSegment<'v>>,
     part: &'v Value,
-    bounds: &mut Bounds,
+    bounds: &mut ExtractionBudget,
 ) -> Result<Value, Excess> {
     let mut extraction = Extraction { root, copies: HashMap::new(), source: place, copy: Vec::new(), bounds };
     extraction.copy_first(part)
@@ -159,12 +160,12 @@ struct Extraction<'v, 'b> {
     root: &'v Value,
     /// The position of the copy of a value, by the address of the original. This holds the part itself and the targets
     /// of references; values inside those are found through them.
-    copies: HashMap<*const Value, Vec<Step<'v>>>,
+    copies: HashMap<*const Value, Vec<BorrowedSegment<'v>>>,
     /// The current position in the original.
-    source: Vec<Step<'v>>,
+    source: Vec<BorrowedSegment<'v>>,
     /// The current position in the copy.
-    copy: Vec<Step<'v>>,
-    bounds: &'b mut Bounds,
+    copy: Vec<BorrowedSegment<'v>>,
+    bounds: &'b mut ExtractionBudget,
 }
 
 impl<'v> Extraction<'v, '_> {
@@ -212,7 +213,7 @@ impl<'v> Extraction<'v, '_> {
                 let mut slots = Vec::with_capacity(array.len());
                 for (index, slot) in (0..).zip(array.iter()) {
                     slots.push(match slot {
-                        Some(element) => Some(self.descend(Step::Index(index), element)?),
+                        Some(element) => Some(self.descend(BorrowedSegment::Index(index), element)?),
                         None => None,
                     });
                 }
@@ -223,7 +224,7 @@ impl<'v> Extraction<'v, '_> {
                 let mut copy = Object::new();
                 for (key, member) in object.iter() {
                     self.bounds.spend(1, key.len())?;
-                    let member = self.descend(Step::Key(key), member)?;
+                    let member = self.descend(BorrowedSegment::Key(key), member)?;
                     copy.insert(key, member);
                 }
                 Ok(Value::Object(copy))
@@ -235,7 +236,7 @@ impl<'v> Extraction<'v, '_> {
         }
     }
 
-    fn descend(&mut self, step: Step<'v>, value: &'v Value) -> Result<Value, Excess> {
+    fn descend(&mut self, step: BorrowedSegment<'v>, value: &'v Value) -> Result<Value, Excess> {
         self.source.push(step);
         self.copy.push(step);
         let copy = self.copy(value);
@@ -245,7 +246,7 @@ impl<'v> Extraction<'v, '_> {
     }
 
     /// Returns where in the copy the value at `path` of the original is, or will be.
-    fn copied(&self, path: &[Step<'v>]) -> Option<Vec<Step<'v>>> {
+    fn copied(&self, path: &[BorrowedSegment<'v>]) -> Option<Vec<BorrowedSegment<'v>>> {
         let mut here = self.root;
         let mut found = self.copies.get(&std::ptr::from_ref(here)).map(|to| (to, 0));
         for (depth, &step) in path.iter().enumerate() {
@@ -261,7 +262,7 @@ impl<'v> Extraction<'v, '_> {
         Some(place)
     }
 
-    fn refer(&mut self, target: &[Step<'v>]) -> Result<Value, Excess> {
+    fn refer(&mut self, target: &[BorrowedSegment<'v>]) -> Result<Value, Excess> {
         let reference = relative(&self.copy, target);
         let text = target.iter().map(|step| step.cost()).sum();
         self.bounds.spend(1 + reference.path.len(), text)?;
@@ -289,7 +290,7 @@ impl<'v> Extraction<'v, '_> {
                 })
             }
             Value::Reference(reference) => {
-                let text = reference.path.iter().map(|part| Step::from(part).cost());
+                let text = reference.path.iter().map(|part| BorrowedSegment::from(part).cost());
                 self.bounds.spend(1 + reference.path.len(), text.sum())
             }
             // the text of a function is shared, not copied

@@ -15,9 +15,9 @@ use std::sync::Arc;
 /// assert_eq!(double.source(), "(x) => 2 * x");
 /// ```
 #[derive(Clone)]
-pub struct Function(Arc<Source>);
+pub struct Function(Arc<FunctionSource>);
 
-struct Source {
+struct FunctionSource {
     text: Box<str>,
     original: Option<Original>,
 }
@@ -28,7 +28,7 @@ type Original = Arc<dyn Any + Send + Sync>;
 impl Function {
     /// Creates a function from its source. The source is not parsed here; a node that runs the function does that.
     pub fn new(source: impl Into<Box<str>>) -> Self {
-        Self(Arc::new(Source { text: source.into(), original: None }))
+        Self(Arc::new(FunctionSource { text: source.into(), original: None }))
     }
 
     /// Returns the source text.
@@ -51,7 +51,7 @@ impl Function {
     /// ```
     #[must_use]
     pub fn with_original(self, original: Arc<dyn Any + Send + Sync>) -> Self {
-        Self(Arc::new(Source { text: self.source().into(), original: Some(original) }))
+        Self(Arc::new(FunctionSource { text: self.source().into(), original: Some(original) }))
     }
 
     /// Returns what [`with_original`](Self::with_original) attached, if it has this type.

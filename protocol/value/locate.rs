@@ -2,7 +2,7 @@
 
 use super::Mismatch;
 use super::number::array_index;
-use super::reference::{Segment, Step, absolute};
+use super::reference::{BorrowedSegment, Segment, absolute};
 use super::tree::Value;
 
 /// Why a path or a reference leads to no value.
@@ -23,22 +23,22 @@ const MAX_REFERENCE_HOPS: usize = 512;
 pub(crate) const AMPLE: usize = 1 << 24;
 
 /// Returns the value that `container` holds at `step`, and the step as the container itself names it.
-pub(crate) fn child<'v>(container: &'v Value, step: Step<'_>) -> Option<(Step<'v>, &'v Value)> {
+pub(crate) fn child<'v>(container: &'v Value, step: BorrowedSegment<'_>) -> Option<(BorrowedSegment<'v>, &'v Value)> {
     match container {
         Value::Array(array) => {
             let index = match step {
-                Step::Index(index) => index,
-                Step::Key(key) => array_index(key)?,
+                BorrowedSegment::Index(index) => index,
+                BorrowedSegment::Key(key) => array_index(key)?,
             };
             let value = array.get(usize::try_from(index).ok()?)?;
-            Some((Step::Index(index), value))
+            Some((BorrowedSegment::Index(index), value))
         }
         Value::Object(object) => {
             let (key, value) = match step {
-                Step::Index(index) => object.entry_at_index(index),
-                Step::Key(key) => object.entry(key),
+                BorrowedSegment::Index(index) => object.entry_at_index(index),
+                BorrowedSegment::Key(key) => object.entry(key),
             }?;
-            Some((Step::Key(key), value))
+            Some((BorrowedSegment::Key(key), value))
         }
         _ => None,
     }
@@ -48,9 +48,9 @@ pub(crate) fn child<'v>(container: &'v Value, step: Step<'_>) -> Option<(Step<'v
 /// reference, and its real position, on the way to which there is none.
 pub(crate) fn locate<'v: 'p, 'p>(
     root: &'v Value,
-    mut path: Vec<Step<'p>>,
+    mut path: Vec<BorrowedSegment<'p>>,
     budget: &mut usize,
-) -> Result<(Vec<Step<'p>>, &'v Value), Lost> {
+) -> Result<(Vec<BorrowedSegment<'p>>, &'v Value), Lost> {
     let mut spend = |cost: usize| {
         *budget = budget.checked_sub(cost).ok_or(Lost::Costly)?;
         Ok(())
@@ -92,7 +92,7 @@ impl Value {
     /// Returns the value that `path` leads to from here, following references on the way and at the end. This value
     /// must be self-contained.
     pub fn at(&self, path: &[Segment]) -> Option<&Self> {
-        let path = path.iter().map(Step::from).collect();
+        let path = path.iter().map(BorrowedSegment::from).collect();
         let found = locate(self, path, &mut AMPLE.clone());
         found.ok().map(|(_, value)| value)
     }

@@ -78,14 +78,14 @@ impl fmt::Display for Segment {
 
 /// A [`Segment`] that borrows its key, so that walking a tree does not allocate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Step<'v> {
+pub(crate) enum BorrowedSegment<'v> {
     /// The element of an array.
     Index(u32),
     /// The member of an object.
     Key(&'v str),
 }
 
-impl Step<'_> {
+impl BorrowedSegment<'_> {
     /// Returns the segment that owns its key.
     pub(crate) fn to_segment(self) -> Segment {
         match self {
@@ -103,7 +103,7 @@ impl Step<'_> {
     }
 }
 
-impl<'v> From<&'v Segment> for Step<'v> {
+impl<'v> From<&'v Segment> for BorrowedSegment<'v> {
     fn from(segment: &'v Segment) -> Self {
         match segment {
             Segment::Index(index) => Self::Index(*index),
@@ -113,17 +113,20 @@ impl<'v> From<&'v Segment> for Step<'v> {
 }
 
 /// Returns the absolute path that a reference at `place` means, without checking that anything is there.
-pub(crate) fn absolute<'v>(place: &[Step<'v>], reference: &'v Reference) -> Option<Vec<Step<'v>>> {
+pub(crate) fn absolute<'v>(
+    place: &[BorrowedSegment<'v>],
+    reference: &'v Reference,
+) -> Option<Vec<BorrowedSegment<'v>>> {
     let up = usize::try_from(reference.up).ok().filter(|&up| up > 0)?;
     let base = place.get(..place.len().checked_sub(up)?)?;
     let mut path = Vec::with_capacity(base.len() + reference.path.len());
     path.extend_from_slice(base);
-    path.extend(reference.path.iter().map(Step::from));
+    path.extend(reference.path.iter().map(BorrowedSegment::from));
     Some(path)
 }
 
 /// Returns the reference that means `target` if it is at `place`.
-pub(crate) fn relative(place: &[Step<'_>], target: &[Step<'_>]) -> Reference {
+pub(crate) fn relative(place: &[BorrowedSegment<'_>], target: &[BorrowedSegment<'_>]) -> Reference {
     let common = place.iter().zip(target).take_while(|(here, there)| here == there).count();
     Reference {
         up: u32::try_from(place.len() - common).unwrap_or(u32::MAX),

@@ -153,9 +153,9 @@ impl Serialize for Text {
 
 impl<'de> Deserialize<'de> for Text {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Text, D::Error> {
-        struct Read;
+        struct TextReader;
 
-        impl Visitor<'_> for Read {
+        impl Visitor<'_> for TextReader {
             type Value = Text;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -167,7 +167,7 @@ impl<'de> Deserialize<'de> for Text {
             }
         }
 
-        deserializer.deserialize_str(Read)
+        deserializer.deserialize_str(TextReader)
     }
 }
 

@@ -281,12 +281,12 @@ impl<V: Into<Value>> Extend<V> for Array {
 /// assert_eq!(keys, ["9", "10", "b", "a"]);
 /// ```
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct Object(Arc<Members>);
+pub struct Object(Arc<ObjectMembers>);
 
 /// The members of an object. They are behind a pointer, so that a [`Value`] stays small, and shared until one of the
 /// owners changes them, so that a message to many peers is held once.
 #[derive(Clone, Default, PartialEq, Eq)]
-struct Members {
+struct ObjectMembers {
     /// The members whose keys look like an array index. The text of the key is kept beside it, so that it can be lent.
     indexed: BTreeMap<u32, (Text, Value)>,
     /// The other members, in the order in which they were inserted.
@@ -364,9 +364,9 @@ impl Object {
         const ENTRY: usize = size_of::<(Text, Value)>();
         /// A node of a B-tree has room for eleven entries and for its links, and ascending insertion fills six.
         const NODE: usize = 11 * (size_of::<u32>() + ENTRY) + 16;
-        let Members { indexed, named } = &*self.0;
+        let ObjectMembers { indexed, named } = &*self.0;
         let nodes = if indexed.len() <= 11 { indexed.len().min(1) } else { indexed.len().div_ceil(6) };
-        let mut bytes = 2 * size_of::<usize>() + size_of::<Members>() + nodes * NODE;
+        let mut bytes = 2 * size_of::<usize>() + size_of::<ObjectMembers>() + nodes * NODE;
         let capacity = named.capacity();
         if capacity > 0 {
             // a list of entries with their hashes, and a hash table of indices that is filled up to seven eighths
@@ -399,7 +399,7 @@ impl Object {
 
     /// Iterates over keys and values in JavaScript's order, for changing the values in place.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = (&str, &mut Value)> {
-        let Members { indexed, named } = Arc::make_mut(&mut self.0);
+        let ObjectMembers { indexed, named } = Arc::make_mut(&mut self.0);
         let indexed = indexed.values_mut();
         let named = named.iter_mut();
         indexed.map(|(key, value)| (key.as_str(), value)).chain(named.map(|(key, value)| (key.as_str(), value)))

@@ -7,17 +7,17 @@
 use std::cell::{Cell, RefCell};
 
 use super::conversion::Mismatch;
-use super::extract::{Bounds, extract, has_reference};
+use super::extract::{ExtractionBudget, extract, has_reference};
 use super::limits::Limits;
 use super::locate::{AMPLE, Lost, locate};
-use super::reference::{Step, absolute};
+use super::reference::{BorrowedSegment, absolute};
 use super::tree::Value;
 
 /// One walk, below one root: a value, or the cause of an error in it.
 pub(crate) struct Walk<'v> {
     root: &'v Value,
     /// The current position in the tree, to which references are relative.
-    place: RefCell<Vec<Step<'v>>>,
+    place: RefCell<Vec<BorrowedSegment<'v>>>,
     /// The addresses of the containers that the walk is in, whether it entered them directly or through a reference.
     open: RefCell<Vec<*const Value>>,
     /// The number of values that may still be visited.
@@ -25,7 +25,7 @@ pub(crate) struct Walk<'v> {
     /// The number of bytes of text that may still be visited through references. Text that is visited once needs no
     /// bound.
     text: Cell<usize>,
-    /// What following references may still cost, in units of [`Step::cost`]. All references share it, because each can
+    /// What following references may still cost, in units of [`BorrowedSegment::cost`]. All references share it, because each can
     /// have a long path and show something short.
     steps: Cell<usize>,
     /// The number of references that led to the current position.
@@ -35,7 +35,7 @@ pub(crate) struct Walk<'v> {
 }
 
 /// A value on the walk.
-pub(crate) struct Node<'w, 'v> {
+pub(crate) struct WalkedValue<'w, 'v> {
     pub(crate) walk: &'w Walk<'v>,
     value: &'v Value,
 }
@@ -46,7 +46,7 @@ pub(crate) struct Visit<'w, 'v> {
     /// The value, which is never a reference.
     pub(crate) value: &'v Value,
     /// The position before a reference was followed.
-    before: Option<Vec<Step<'v>>>,
+    before: Option<Vec<BorrowedSegment<'v>>>,
 }
 
 impl<'v> Walk<'v> {
@@ -87,7 +87,7 @@ impl<'v> Walk<'v> {
     }
 
     /// Follows a path from the root, at the expense of this walk.
-    fn locate<'p>(&self, path: Vec<Step<'p>>) -> Result<(Vec<Step<'p>>, &'v Value), Lost>
+    fn locate<'p>(&self, path: Vec<BorrowedSegment<'p>>) -> Result<(Vec<BorrowedSegment<'p>>, &'v Value), Lost>
     where
         'v: 'p,
     {
@@ -98,12 +98,12 @@ impl<'v> Walk<'v> {
     }
 
     /// Returns the root.
-    pub(crate) fn node(&self) -> Node<'_, 'v> {
-        Node { walk: self, value: self.root }
+    pub(crate) fn node(&self) -> WalkedValue<'_, 'v> {
+        WalkedValue { walk: self, value: self.root }
     }
 }
 
-impl<'w, 'v> Node<'w, 'v> {
+impl<'w, 'v> WalkedValue<'w, 'v> {
     /// Visits this value, following references.
     pub(crate) fn visit(&self) -> Result<Visit<'w, 'v>, Mismatch> {
         let walk = self.walk;
@@ -141,8 +141,12 @@ impl<'w, 'v> Node<'w, 'v> {
         }
         let place = walk.place.borrow().clone();
         let (place, part) = walk.locate(place)?;
-        let mut bounds =
-            Bounds { depth: walk.levels, values: walk.left.get(), bytes: walk.text.get(), steps: walk.steps.get() };
+        let mut bounds = ExtractionBudget {
+            depth: walk.levels,
+            values: walk.left.get(),
+            bytes: walk.text.get(),
+            steps: walk.steps.get(),
+        };
         let value = extract(walk.root, place, part, &mut bounds)?;
         walk.left.set(bounds.values);
         walk.text.set(bounds.bytes);
@@ -161,9 +165,14 @@ impl<'w, 'v> Node<'w, 'v> {
 
 impl<'w, 'v> Visit<'w, 'v> {
     /// Calls `act` with the value that this one holds at `step`.
-    pub(crate) fn descend<R>(&self, step: Step<'v>, value: &'v Value, act: impl FnOnce(Node<'w, 'v>) -> R) -> R {
+    pub(crate) fn descend<R>(
+        &self,
+        step: BorrowedSegment<'v>,
+        value: &'v Value,
+        act: impl FnOnce(WalkedValue<'w, 'v>) -> R,
+    ) -> R {
         self.walk.place.borrow_mut().push(step);
-        let result = act(Node { walk: self.walk, value });
+        let result = act(WalkedValue { walk: self.walk, value });
         self.walk.place.borrow_mut().pop();
         result
     }

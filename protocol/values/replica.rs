@@ -100,19 +100,19 @@ impl Entry {
 pub(super) struct Bucket {
     /// The hashes of the dots, combined by XOR.
     pub hash: u64,
-    pub entries: BTreeMap<Key, (Entry, Arrival)>,
+    pub entries: BTreeMap<Key, (Entry, EntryMetadata)>,
 }
 
 /// What a replica knows of an entry beside the write itself.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Arrival {
+pub(super) struct EntryMetadata {
     /// When it came.
     pub came: Duration,
     /// When the [`Era`] of its writer began, or 0 if that is not known.
     pub era: u64,
 }
 
-impl Arrival {
+impl EntryMetadata {
     /// Returns whether the entry was written before the group was deleted.
     const fn is_before(self, deleted: u64) -> bool {
         self.era > 0 && self.era < deleted
@@ -219,7 +219,7 @@ impl Replica {
         };
         if let Some(Saved { entries, seen }) = saved {
             for (key, entry) in entries {
-                replica.apply(key, entry, Arrival { came: Duration::ZERO, era: 0 });
+                replica.apply(key, entry, EntryMetadata { came: Duration::ZERO, era: 0 });
             }
             replica.see(&seen);
             replica.unsaved = Some(Unsaved::default());
@@ -319,7 +319,7 @@ impl Replica {
     /// Returns the entries of a map, in the order of their keys.
     pub fn entries(&self, map: &Text) -> Vec<(Text, Packed)> {
         let keys = Key(map.clone(), Slot::Key(Text::default()))..Key(map.clone(), Slot::Writer(0));
-        let read = |(Key(_, slot), (entry, _)): (&Key, &(Entry, Arrival))| match slot {
+        let read = |(Key(_, slot), (entry, _)): (&Key, &(Entry, EntryMetadata))| match slot {
             Slot::Key(key) => Some((key.clone(), entry.live()?.clone())),
             Slot::Writer(_) => None,
         };
@@ -434,7 +434,7 @@ impl Replica {
         }
         self.written = dot.number;
         self.figures.writes += 1;
-        self.apply(key.clone(), entry.clone(), Arrival { came: now, era: self.era.began });
+        self.apply(key.clone(), entry.clone(), EntryMetadata { came: now, era: self.era.began });
         Ok((key, entry))
     }
 
@@ -506,7 +506,7 @@ impl Replica {
         if self.seen.contains(entry.dot) {
             return Ok(false);
         }
-        let arrival = Arrival { came: now, era };
+        let arrival = EntryMetadata { came: now, era };
         if arrival.is_before(self.era.deleted) {
             self.see_range(entry.dot.writer, entry.dot.number, entry.dot.number);
             return Ok(false);
@@ -516,7 +516,7 @@ impl Replica {
         Ok(true)
     }
 
-    fn apply(&mut self, key: Key, entry: Entry, arrival: Arrival) {
+    fn apply(&mut self, key: Key, entry: Entry, arrival: EntryMetadata) {
         self.see_range(entry.dot.writer, entry.dot.number, entry.dot.number);
         if self.entry(&key).is_none_or(|held| (held.stamp, held.dot) < (entry.stamp, entry.dot)) {
             self.replace(key, Some((entry, arrival)));
@@ -540,7 +540,7 @@ impl Replica {
     }
 
     /// The only place that changes an entry.
-    fn replace(&mut self, key: Key, entry: Option<(Entry, Arrival)>) {
+    fn replace(&mut self, key: Key, entry: Option<(Entry, EntryMetadata)>) {
         if let (Slot::Key(slot), Some(watchers)) = (&key.1, self.watchers.get_mut(&key.0)) {
             let value = entry.as_ref().and_then(|(entry, _)| entry.live());
             for (reader, watcher) in watchers {
@@ -579,7 +579,7 @@ impl Replica {
     }
 
     /// Drops entries of one bucket, or of all. Their dots stay seen.
-    pub(super) fn drop_if(&mut self, bucket: Option<u16>, is_dead: impl Fn(&Entry, Arrival) -> bool) {
+    pub(super) fn drop_if(&mut self, bucket: Option<u16>, is_dead: impl Fn(&Entry, EntryMetadata) -> bool) {
         let buckets = self.buckets.range(bucket.unwrap_or(0)..=bucket.unwrap_or(u16::MAX));
         let dead =
             buckets.flat_map(|(_, bucket)| &bucket.entries).filter(|(_, (entry, arrival))| is_dead(entry, *arrival));

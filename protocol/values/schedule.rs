@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use super::search::{Confirmation, Outcome, Search};
+use super::search::{CatchUpSearch, Confirmation, Outcome};
 use crate::{group::Group, identity::Nid};
 
 /// The pause between two comparisons. It doubles from the first to the second while they find nothing. Both are guesses.
@@ -36,7 +36,7 @@ pub struct Schedule {
     /// A member that waits until this replica has its values, and when such a member can be served next.
     urging: (Option<Nid>, Duration),
     /// `None` once the replica has caught up.
-    search: Option<Search>,
+    search: Option<CatchUpSearch>,
     /// Whether the node knows who the members are.
     is_settled: bool,
     /// Whether the membership has to confirm the members before the search can end without one that has caught up.
@@ -50,7 +50,7 @@ pub struct Schedule {
 
 impl Default for Schedule {
     fn default() -> Schedule {
-        let search = Some(Search::default());
+        let search = Some(CatchUpSearch::default());
         Schedule {
             due: Default::default(),
             ended: Default::default(),
@@ -96,7 +96,7 @@ impl Schedule {
     /// Returns whether the search needs a witness, and has no member left whose silence would make it look for one.
     #[doc(hidden)]
     pub fn awaits_outsider(&self) -> bool {
-        self.search.as_ref().is_some_and(Search::doubts_removal) && self.awaited().next().is_none()
+        self.search.as_ref().is_some_and(CatchUpSearch::doubts_removal) && self.awaited().next().is_none()
     }
 
     /// Notes that a node outside of the group has answered.
@@ -118,13 +118,13 @@ impl Schedule {
 
     /// Iterates over the members that keep the replica from catching up.
     pub fn awaited(&self) -> impl Iterator<Item = &Nid> {
-        let silent = self.search.iter().flat_map(Search::silent).filter(|member| !self.asking.contains(member));
+        let silent = self.search.iter().flat_map(CatchUpSearch::silent).filter(|member| !self.asking.contains(member));
         silent.chain(&self.asking)
     }
 
     /// Notes that the replica has been whole before, as one from a disk has. It catches up with one round of attempts.
     pub fn resume(&mut self) {
-        self.search = Some(Search::brief());
+        self.search = Some(CatchUpSearch::brief());
         self.due = Duration::ZERO;
         self.pause = Duration::ZERO;
     }
@@ -349,7 +349,8 @@ impl Schedule {
     }
 
     fn conclude(&mut self, peers: usize) {
-        let may_end = |search: &mut Search| !self.needs_confirmation || search.confirmation == Confirmation::Given;
+        let may_end =
+            |search: &mut CatchUpSearch| !self.needs_confirmation || search.confirmation == Confirmation::Given;
         if self.has_asked_all(peers)
             && let Some(search) = self.search.take_if(may_end)
         {

@@ -1,4 +1,4 @@
-//! [`Search`]: which members a new replica asks for the values that were written before it started.
+//! [`CatchUpSearch`]: which members a new replica asks for the values that were written before it started.
 //!
 //! One member that has caught up is enough. If there is none, as in a new group, somebody has to ask every member, because any of them could
 //! hold values. The lowest member on the ring that answers does that, and the others wait for it. This takes O(n) questions in all.
@@ -51,7 +51,7 @@ pub(super) enum Confirmation {
 
 /// What a replica has found out while it catches up.
 #[derive(Debug, Default)]
-pub(super) struct Search {
+pub(super) struct CatchUpSearch {
     /// Whether the replica has been whole before, so that what it lacks is recent. One round of attempts then ends the search.
     pub is_brief: bool,
     outcomes: BTreeMap<Nid, Outcome>,
@@ -66,9 +66,9 @@ pub(super) struct Search {
     pub confirmation: Confirmation,
 }
 
-impl Search {
-    pub(super) fn brief() -> Search {
-        Search { is_brief: true, ..Search::default() }
+impl CatchUpSearch {
+    pub(super) fn brief() -> CatchUpSearch {
+        CatchUpSearch { is_brief: true, ..CatchUpSearch::default() }
     }
 
     pub(super) fn has_begun(&self) -> bool {

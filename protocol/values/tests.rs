@@ -234,7 +234,7 @@ fn a_full_replica_refuses_more_and_still_takes_removals_and_can_be_copied() {
 }
 
 #[derive(Clone, Debug)]
-enum Event {
+enum ReplicaEvent {
     Set(usize, bool),
     Add(i8),
     Rumor(usize),
@@ -244,14 +244,14 @@ enum Event {
     Restart,
 }
 
-fn events() -> impl Strategy<Value = Vec<(usize, u64, Event)>> {
+fn events() -> impl Strategy<Value = Vec<(usize, u64, ReplicaEvent)>> {
     let event = prop_oneof![
-        4 => (0..4_usize, any::<bool>()).prop_map(|(key, exists)| Event::Set(key, exists)),
-        2 => any::<i8>().prop_map(Event::Add),
-        4 => any::<usize>().prop_map(Event::Rumor),
-        3 => (1..3_usize, 1..5_usize).prop_map(|(peer, questions)| Event::Pull(peer, questions)),
-        1 => Just(Event::Forget),
-        1 => Just(Event::Restart),
+        4 => (0..4_usize, any::<bool>()).prop_map(|(key, exists)| ReplicaEvent::Set(key, exists)),
+        2 => any::<i8>().prop_map(ReplicaEvent::Add),
+        4 => any::<usize>().prop_map(ReplicaEvent::Rumor),
+        3 => (1..3_usize, 1..5_usize).prop_map(|(peer, questions)| ReplicaEvent::Pull(peer, questions)),
+        1 => Just(ReplicaEvent::Forget),
+        1 => Just(ReplicaEvent::Restart),
     ];
     prop::collection::vec((0..3_usize, 0..100_u64, event), 0..60)
 }
@@ -266,31 +266,31 @@ proptest! {
         let (mut latest, mut has_forgotten) = (BTreeMap::new(), false);
         for (step, (node, time_of_day, event)) in (3..).zip(events) {
             match event {
-                Event::Set(key, exists) => {
+                ReplicaEvent::Set(key, exists) => {
                     replaced.extend(replicas[node].get(&map(), &key.to_string().into()).cloned());
                     let (slot, entry) = set(&mut replicas[node], time_of_day, key, exists.then_some(step));
                     rumors.push((slot, entry.clone()));
                     let written = (entry.stamp, entry.dot, exists.then_some(step));
                     latest.entry(key).and_modify(|last| *last = written.max(*last)).or_insert(written);
                 }
-                Event::Add(amount) => {
+                ReplicaEvent::Add(amount) => {
                     sum += i64::from(amount);
                     rumors.push(replicas[node].add(NOW, time_of_day, &map(), amount.into()).unwrap());
                 }
-                Event::Rumor(which) => {
+                ReplicaEvent::Rumor(which) => {
                     if let Some((key, entry)) = rumors.get(which % rumors.len().max(1)).cloned() {
                         replicas[node].merge(NOW, key, entry).unwrap();
                     }
                 }
-                Event::Pull(peer, questions) => {
+                ReplicaEvent::Pull(peer, questions) => {
                     let [replica, peer] = replicas.get_disjoint_mut([node, (node + peer) % 3]).unwrap();
                     pull(replica, peer, questions);
                 }
-                Event::Forget => {
+                ReplicaEvent::Forget => {
                     replicas[node].forget_removals(NOW, Duration::ZERO);
                     has_forgotten = true;
                 }
-                Event::Restart => {
+                ReplicaEvent::Restart => {
                     let mut recorder = Recorder::new(&Memory::default(), 0);
                     recorder.values(&Gid::all(), &mut replicas[node]);
                     durable::apply(&recorder.take(), &mut files[node]);

@@ -46,7 +46,7 @@ fn full_batches_use_the_credit_that_small_ones_leave() {
 }
 
 #[derive(Clone, Debug)]
-enum Event {
+enum WindowEvent {
     Send(u64),
     /// The request at this place among those under way arrives, and its answer does too, or not.
     Arrive(usize, bool),
@@ -54,20 +54,20 @@ enum Event {
     Pass,
 }
 
-fn events() -> impl Strategy<Value = Vec<Event>> {
+fn events() -> impl Strategy<Value = Vec<WindowEvent>> {
     let place = || prop_oneof![6 => Just(0), 1 => 0..8_usize];
     let event = prop_oneof![
-        6 => (1..4_u64).prop_map(Event::Send),
-        6 => (place(), prop::bool::weighted(0.9)).prop_map(|(place, is_answered)| Event::Arrive(place, is_answered)),
-        1 => place().prop_map(Event::Lose),
-        3 => Just(Event::Pass),
+        6 => (1..4_u64).prop_map(WindowEvent::Send),
+        6 => (place(), prop::bool::weighted(0.9)).prop_map(|(place, is_answered)| WindowEvent::Arrive(place, is_answered)),
+        1 => place().prop_map(WindowEvent::Lose),
+        3 => Just(WindowEvent::Pass),
     ];
     prop::collection::vec(event, 0..200)
 }
 
 /// Both ends of a stream whose batches are their own numbers.
 #[derive(Default)]
-struct Pair {
+struct StreamEnds {
     sender: SendWindow<Ticket>,
     receiver: ReceiveWindow,
     under_way: Vec<Ticket>,
@@ -76,19 +76,19 @@ struct Pair {
     acknowledged: Vec<u64>,
 }
 
-impl Pair {
+impl StreamEnds {
     fn send(&mut self, count: Option<u64>) {
         let numbers = count.map(|count| Ticket { first: self.sender.end, end: self.sender.end + count });
         let sent = self.sender.send(TRIP, || Some((numbers?, count?, BATCH))).map(|(ticket, _)| ticket);
         self.under_way.extend(sent.or_else(|| self.sender.ask()));
     }
 
-    fn happen(&mut self, event: &Event) {
+    fn happen(&mut self, event: &WindowEvent) {
         match *event {
-            Event::Send(count) => self.send(Some(count)),
-            Event::Arrive(place, _) | Event::Lose(place) if place >= self.under_way.len() => {}
-            Event::Lose(place) => self.sender.failed(self.under_way.remove(place), true),
-            Event::Arrive(place, is_answered) => {
+            WindowEvent::Send(count) => self.send(Some(count)),
+            WindowEvent::Arrive(place, _) | WindowEvent::Lose(place) if place >= self.under_way.len() => {}
+            WindowEvent::Lose(place) => self.sender.failed(self.under_way.remove(place), true),
+            WindowEvent::Arrive(place, is_answered) => {
                 let ticket = self.under_way.remove(place);
                 let is_behind_gap = ticket.first > self.receiver.taken();
                 if !is_behind_gap && ticket.end > self.receiver.taken() {
@@ -101,7 +101,7 @@ impl Pair {
                 let batches = self.sender.answered(TRIP, ticket, Some(self.receiver.update(TRIP, usize::MAX)));
                 self.acknowledged.extend(batches.into_iter().flat_map(|batch| batch.first..batch.end));
             }
-            Event::Pass => {
+            WindowEvent::Pass => {
                 if let Some(Ticket { first, end }) = self.waiting.pop_front() {
                     self.receiver.pass(TRIP, end, BATCH);
                     self.passed.extend(first..end);
@@ -116,14 +116,14 @@ proptest! {
 
     #[test]
     fn under_any_failures_each_number_is_passed_on_once_and_in_order(events in events()) {
-        let mut pair = Pair::default();
+        let mut pair = StreamEnds::default();
         for event in &events {
             pair.happen(event);
             prop_assert!(pair.passed.starts_with(&pair.acknowledged));
         }
         for _ in 0..1_000 {
             pair.send(None);
-            for event in &[Event::Arrive(0, true), Event::Pass] { pair.happen(event); }
+            for event in &[WindowEvent::Arrive(0, true), WindowEvent::Pass] { pair.happen(event); }
         }
         let all = Vec::from_iter(0..pair.sender.end);
         prop_assert_eq!((&pair.passed, &pair.acknowledged), (&all, &all));
@@ -131,7 +131,7 @@ proptest! {
 
     #[test]
     fn a_stream_that_ends_knows_which_batches_the_receiver_has_and_lacks(events in events()) {
-        let mut pair = Pair::default();
+        let mut pair = StreamEnds::default();
         for event in &events { pair.happen(event); }
         for (batch, fate) in pair.sender.into_batches() {
             let is_taken = batch.end <= pair.receiver.taken();

@@ -13,7 +13,7 @@ use crate::value::Limits;
 /// any depth of the latter (whose text doubles with each level).
 const REREADS: usize = 8;
 
-pub(super) struct Context<'c> {
+pub(super) struct ReadContext<'c> {
     pub(super) limits: &'c Limits,
     /// The message.
     text: &'c str,
@@ -25,7 +25,7 @@ pub(super) struct Context<'c> {
     fault: RefCell<Option<DecodeError>>,
 }
 
-impl<'c> Context<'c> {
+impl<'c> ReadContext<'c> {
     pub(super) const fn new(text: &'c str, limits: &'c Limits) -> Self {
         Self {
             limits,

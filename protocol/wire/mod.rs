@@ -64,16 +64,16 @@ mod wide;
 #[cfg(test)]
 mod tests;
 
-use crate::stringify::{Bounded, Full, Sink};
-use crate::value::extract::{Bounds, Excess, extract};
+use crate::stringify::{BoundedText, JsonSink, SinkFull};
+use crate::value::extract::{Excess, ExtractionBudget, extract};
 use crate::value::locate::{AMPLE, locate};
-use crate::value::reference::Step;
+use crate::value::reference::BorrowedSegment;
 use crate::value::{ErrorValue, Value};
 
 pub use crate::value::Limits;
 pub use error::{DecodeError, EncodeError, Reason};
 
-use context::Context;
+use context::ReadContext;
 
 /// The form of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -113,8 +113,8 @@ pub fn encode_into(value: &Value, out: &mut Vec<u8>) {
 ///
 /// [`EncodeError::TooLong`], as soon as that many bytes have been written.
 pub fn encode_within(value: &Value, most: usize) -> Result<String, EncodeError> {
-    let mut out = Bounded::new(most);
-    typed::value(value, &mut out).map_err(|Full| EncodeError::TooLong { limit: most })?;
+    let mut out = BoundedText::new(most);
+    typed::value(value, &mut out).map_err(|SinkFull| EncodeError::TooLong { limit: most })?;
     Ok(text_of(out.into_bytes()))
 }
 
@@ -137,7 +137,7 @@ pub fn encoded_len(value: &Value) -> usize {
 ///
 /// [`EncodeError::TooLong`], as soon as that many bytes have been counted.
 pub fn encoded_len_within(value: &Value, most: usize) -> Result<usize, EncodeError> {
-    typed::length(value, most).map_err(|Full| EncodeError::TooLong { limit: most })
+    typed::length(value, most).map_err(|SinkFull| EncodeError::TooLong { limit: most })
 }
 
 /// Returns the plain form of a value as JSON text, if it has at most `most` bytes.
@@ -157,7 +157,7 @@ pub fn encoded_len_within(value: &Value, most: usize) -> Result<usize, EncodeErr
 /// [`EncodeError::TooLong`], as soon as that many bytes have been written, and [`EncodeError::NoPlainForm`] if the value
 /// holds itself or exceeds the default [`Limits`] once every reference is replaced by its target.
 pub fn encode_plain_within(value: &Value, most: usize) -> Result<String, EncodeError> {
-    let mut out = Bounded::new(most);
+    let mut out = BoundedText::new(most);
     plain::write(value, &mut out)?;
     Ok(text_of(out.into_bytes()))
 }
@@ -165,7 +165,7 @@ pub fn encode_plain_within(value: &Value, most: usize) -> Result<String, EncodeE
 /// Like [`encode_plain_within`], for a value that is read again: -0 keeps its sign, and a number that is not finite is an error.
 #[doc(hidden)]
 pub fn encode_exact_within(value: &Value, most: usize) -> Result<String, EncodeError> {
-    let mut out = Bounded::new(most);
+    let mut out = BoundedText::new(most);
     plain::write_exact(value, &mut out)?;
     Ok(text_of(out.into_bytes()))
 }
@@ -176,7 +176,7 @@ pub fn encode_exact_within(value: &Value, most: usize) -> Result<String, EncodeE
 ///
 /// As [`encode_plain_within`].
 pub fn encode_pretty_within(value: &Value, most: usize) -> Result<String, EncodeError> {
-    let mut out = Bounded::new(most);
+    let mut out = BoundedText::new(most);
     plain::write_pretty(value, &mut out)?;
     Ok(text_of(out.into_bytes()))
 }
@@ -203,8 +203,8 @@ fn text_of(bytes: Vec<u8>) -> String {
 ///
 /// [`EncodeError::TooLong`] past [`Limits::written`].
 pub fn encode_arguments(values: &[Value], limits: &Limits) -> Result<Vec<u8>, EncodeError> {
-    let mut out = Bounded::new(limits.written);
-    typed::array(values, &mut out).map_err(|Full| EncodeError::TooLong { limit: limits.written })?;
+    let mut out = BoundedText::new(limits.written);
+    typed::array(values, &mut out).map_err(|SinkFull| EncodeError::TooLong { limit: limits.written })?;
     Ok(out.into_bytes())
 }
 
@@ -229,10 +229,10 @@ pub fn encode_arguments(values: &[Value], limits: &Limits) -> Result<Vec<u8>, En
 ///
 /// [`EncodeError::TooLong`] past [`Limits::written`].
 pub fn encode_pair(error: &Value, value: &Value, form: Form, limits: &Limits) -> Result<Vec<u8>, EncodeError> {
-    let mut out = Bounded::new(limits.written);
+    let mut out = BoundedText::new(limits.written);
     match form {
         Form::Typed => {
-            let too_long = |Full| EncodeError::TooLong { limit: limits.written };
+            let too_long = |SinkFull| EncodeError::TooLong { limit: limits.written };
             typed::array([error, value], &mut out).map_err(too_long)?;
         }
         Form::Plain => match plain_pair(error, value, &mut out) {
@@ -247,9 +247,9 @@ pub fn encode_pair(error: &Value, value: &Value, form: Form, limits: &Limits) ->
     Ok(out.into_bytes())
 }
 
-fn plain_pair(error: &Value, value: &Value, out: &mut Bounded) -> Result<(), EncodeError> {
+fn plain_pair(error: &Value, value: &Value, out: &mut BoundedText) -> Result<(), EncodeError> {
     let most = out.most();
-    let put = |bytes, out: &mut Bounded| out.put(bytes).map_err(|Full| EncodeError::TooLong { limit: most });
+    let put = |bytes, out: &mut BoundedText| out.put(bytes).map_err(|SinkFull| EncodeError::TooLong { limit: most });
     put(b"[", out)?;
     plain::write(error, out)?;
     put(b",", out)?;
@@ -339,19 +339,19 @@ fn form_of(text: &str) -> Form {
 }
 
 /// A message that was read.
-struct Message {
+struct DecodedMessage {
     root: Value,
     /// Whether the message has a reference.
     referred: bool,
 }
 
-fn read(text: &str, form: Form, limits: &Limits) -> Result<Message, DecodeError> {
-    let context = Context::new(text, limits);
+fn read(text: &str, form: Form, limits: &Limits) -> Result<DecodedMessage, DecodeError> {
+    let context = ReadContext::new(text, limits);
     let context = &context;
     let depth = 0;
     let read = match form {
         Form::Typed => context.read(text, typed::Typed { context, depth }),
-        Form::Plain => context.read(text, plain::Read { context, depth }),
+        Form::Plain => context.read(text, plain::PlainReader { context, depth }),
     };
     let Ok(mut root) = read else {
         return Err(context.take_fault());
@@ -360,12 +360,12 @@ fn read(text: &str, form: Form, limits: &Limits) -> Result<Message, DecodeError>
     if referred {
         settle::settle(&mut root, context)?;
     }
-    Ok(Message { root, referred })
+    Ok(DecodedMessage { root, referred })
 }
 
 /// Returns the first `most` elements of a message that is an array, each of them self-contained.
-fn elements(message: Message, most: usize, limits: &Limits) -> Result<Vec<Value>, DecodeError> {
-    let Message { root, referred } = message;
+fn elements(message: DecodedMessage, most: usize, limits: &Limits) -> Result<Vec<Value>, DecodeError> {
+    let DecodedMessage { root, referred } = message;
     let Value::Array(array) = &root else {
         return Err(DecodeError::new(Reason::NotArray(root.type_name()), None));
     };
@@ -380,12 +380,12 @@ fn elements(message: Message, most: usize, limits: &Limits) -> Result<Vec<Value>
     let bytes = limits.bytes;
     // settling has bounded what all references of the message cost, in proportion to its length
     let steps = AMPLE.max(limits.bytes.saturating_mul(8));
-    let mut bounds = Bounds { depth: limits.depth, values: limits.values, bytes, steps };
+    let mut bounds = ExtractionBudget { depth: limits.depth, values: limits.values, bytes, steps };
     let mut values = Vec::with_capacity(array.len().min(most));
     for (index, slot) in (0..).zip(array.iter()).take(most) {
         let part = match slot {
             Some(Value::Reference(_)) | None => part_of(&root, index),
-            Some(element) => Some((vec![Step::Index(index)], element)),
+            Some(element) => Some((vec![BorrowedSegment::Index(index)], element)),
         };
         values.push(match part {
             Some((place, part)) => extract(&root, place, part, &mut bounds).map_err(|excess| {
@@ -403,6 +403,6 @@ fn elements(message: Message, most: usize, limits: &Limits) -> Result<Vec<Value>
 }
 
 /// Returns the target of the reference at `index` of an array.
-fn part_of(root: &Value, index: u32) -> Option<(Vec<Step<'_>>, &Value)> {
-    locate(root, vec![Step::Index(index)], &mut AMPLE.clone()).ok()
+fn part_of(root: &Value, index: u32) -> Option<(Vec<BorrowedSegment<'_>>, &Value)> {
+    locate(root, vec![BorrowedSegment::Index(index)], &mut AMPLE.clone()).ok()
 }

@@ -5,13 +5,13 @@ use std::borrow::Cow;
 use serde::de::{DeserializeSeed, MapAccess};
 
 use super::Reason;
-use super::context::Context;
+use super::context::ReadContext;
 use super::text::ReadText;
 use crate::value::{Object, Value, shortened};
 
 /// Reads an object. `member` creates the seed that reads a member. A key that occurs twice is rejected.
 pub(super) fn read<'de, A: MapAccess<'de>, S: DeserializeSeed<'de, Value = Value>>(
-    context: &Context<'_>,
+    context: &ReadContext<'_>,
     mut map: A,
     member: impl Fn() -> S,
 ) -> Result<Value, A::Error> {
@@ -22,7 +22,7 @@ pub(super) fn read<'de, A: MapAccess<'de>, S: DeserializeSeed<'de, Value = Value
 /// Reads an object whose first key has been read, if it has one.
 pub(super) fn read_from<'de, A: MapAccess<'de>, S: DeserializeSeed<'de, Value = Value>>(
     mut next: Option<Cow<'de, str>>,
-    context: &Context<'_>,
+    context: &ReadContext<'_>,
     mut map: A,
     member: impl Fn() -> S,
 ) -> Result<Value, A::Error> {

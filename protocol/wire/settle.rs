@@ -4,14 +4,14 @@
 //! followed to its target, possibly through other references, and replaced by one that leads there directly: a settled
 //! value has no reference to a reference. A reference that leads nowhere or in a circle is rejected.
 
-use super::context::Context;
+use super::context::ReadContext;
 use super::{DecodeError, Reason};
 use crate::value::locate::{Lost, locate};
-use crate::value::reference::{Step, absolute, relative};
+use crate::value::reference::{BorrowedSegment, absolute, relative};
 use crate::value::{Reference, Segment, Value, shortened};
 
 /// Settles the references below `root`. This takes two more passes, so skip it for messages without references.
-pub(super) fn settle(root: &mut Value, context: &Context<'_>) -> Result<(), DecodeError> {
+pub(super) fn settle(root: &mut Value, context: &ReadContext<'_>) -> Result<(), DecodeError> {
     // The paths that were read are together not longer than the message. Following chains, or a path that is relative
     // to a deeper level, can cost more, and so can keeping a long path for a short one. Both factors are guesses.
     let length = context.length();
@@ -22,7 +22,7 @@ pub(super) fn settle(root: &mut Value, context: &Context<'_>) -> Result<(), Deco
     settle_root(root, &mut budget)
 }
 
-/// How much settling may still cost, in units of [`Step::cost`].
+/// How much settling may still cost, in units of [`BorrowedSegment::cost`].
 struct Budget {
     /// The cost of walking.
     steps: usize,
@@ -35,7 +35,7 @@ fn settle_root(root: &mut Value, budget: &mut Budget) -> Result<(), DecodeError>
     let mut marked = Marked { place: Vec::new(), budget };
     marked.unmark(root)?;
     let mut settled = Vec::new();
-    let mut search = Search { root, place: Vec::new(), budget, settled: &mut settled };
+    let mut search = TargetSearch { root, place: Vec::new(), budget, settled: &mut settled };
     search.look_up(root)?;
     // reversed, so that the last pass can pop them in the order of the second
     settled.reverse();
@@ -89,14 +89,14 @@ impl Marked<'_> {
 }
 
 /// Second pass: looks up the targets, in the order of the references.
-struct Search<'v, 's> {
+struct TargetSearch<'v, 's> {
     root: &'v Value,
-    place: Vec<Step<'v>>,
+    place: Vec<BorrowedSegment<'v>>,
     budget: &'s mut Budget,
     settled: &'s mut Vec<Reference>,
 }
 
-impl<'v> Search<'v, '_> {
+impl<'v> TargetSearch<'v, '_> {
     fn look_up(&mut self, value: &'v Value) -> Result<(), DecodeError> {
         match value {
             Value::Reference(reference) => {
@@ -105,7 +105,7 @@ impl<'v> Search<'v, '_> {
                     .and_then(|path| locate(self.root, path, &mut self.budget.steps));
                 let (target, _) = target.map_err(|lost| refusal(lost, reference))?;
                 let settled = relative(&self.place, &target);
-                let cost = settled.path.iter().map(|part| Step::from(part).cost()).sum();
+                let cost = settled.path.iter().map(|part| BorrowedSegment::from(part).cost()).sum();
                 let kept = self.budget.kept.checked_sub(cost);
                 self.budget.kept = kept.ok_or_else(|| refusal(Lost::Costly, reference))?;
                 self.settled.push(settled);
@@ -114,14 +114,14 @@ impl<'v> Search<'v, '_> {
             Value::Array(array) => {
                 for (index, slot) in (0..).zip(array.iter()) {
                     if let Some(element) = slot {
-                        self.descend(Step::Index(index), element)?;
+                        self.descend(BorrowedSegment::Index(index), element)?;
                     }
                 }
                 Ok(())
             }
             Value::Object(object) => {
                 for (key, member) in object.iter() {
-                    self.descend(Step::Key(key), member)?;
+                    self.descend(BorrowedSegment::Key(key), member)?;
                 }
                 Ok(())
             }
@@ -129,7 +129,7 @@ impl<'v> Search<'v, '_> {
         }
     }
 
-    fn descend(&mut self, step: Step<'v>, value: &'v Value) -> Result<(), DecodeError> {
+    fn descend(&mut self, step: BorrowedSegment<'v>, value: &'v Value) -> Result<(), DecodeError> {
         self.place.push(step);
         self.look_up(value)?;
         self.place.pop();

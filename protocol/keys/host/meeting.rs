@@ -8,7 +8,7 @@ use std::{
 
 use super::{
     Host, Output,
-    records::{Inquiry, Meeting, Peer},
+    records::{KeyInquiry, Meeting, PeerHost},
 };
 use crate::{
     identity::Nid,
@@ -49,7 +49,7 @@ impl Host {
         for (nid, standing) in self.view.0.clone() {
             let is_needed = standing != Standing::Member || !self.is_settled;
             if is_needed && nid != self.me && !self.peers.contains_key(&nid) {
-                let peer = Peer {
+                let peer = PeerHost {
                     hosting: standing.hosting(),
                     sighting: self.next_number(),
                     their_sighting: None,
@@ -112,7 +112,7 @@ impl Host {
         let held_twice = Vec::from_iter(keys.iter().filter(|key| self.keys.contains_key(*key)).cloned());
         peer.is_met = true;
         peer.refresh_at = if keys.is_empty() { Duration::MAX } else { now + REFRESH_INTERVAL };
-        peer.inquiries.retain(|_, inquiry| *inquiry == Inquiry::Asked);
+        peer.inquiries.retain(|_, inquiry| *inquiry == KeyInquiry::Asked);
         peer.listed = keys;
         for key in held_twice {
             self.check_rivals(&key);
@@ -159,14 +159,14 @@ impl Host {
             let may_hold = peer.listed.contains(key) || drains && outranks(nid, &self.me, hash);
             match peer.inquiries.get(key) {
                 _ if !may_hold => {}
-                Some(Inquiry::Cleared) => {}
-                Some(Inquiry::Confirmed) => {
+                Some(KeyInquiry::Cleared) => {}
+                Some(KeyInquiry::Confirmed) => {
                     peer.inquiries.remove(key);
                     answer = Some(Answer::Ask(*nid));
                 }
-                Some(Inquiry::Asked) => answer = answer.or(Some(Answer::Later)),
+                Some(KeyInquiry::Asked) => answer = answer.or(Some(Answer::Later)),
                 None => {
-                    peer.inquiries.insert(key.clone(), Inquiry::Asked);
+                    peer.inquiries.insert(key.clone(), KeyInquiry::Asked);
                     unasked.push(*nid);
                     answer = answer.or(Some(Answer::Later));
                 }
@@ -183,7 +183,7 @@ impl Host {
             self.note_term(&key, term);
         }
         if let Some(inquiry) = self.peers.get_mut(&member).and_then(|peer| peer.inquiries.get_mut(&key)) {
-            *inquiry = Inquiry::Confirmed;
+            *inquiry = KeyInquiry::Confirmed;
         }
         self.outputs.push_back(Output::Changed(key));
     }
@@ -192,7 +192,7 @@ impl Host {
         let Some(peer) = self.peers.get_mut(&member) else { return };
         let was_listed = peer.listed.remove(&key);
         if peer.inquiries.remove(&key).is_some() && !was_listed {
-            peer.inquiries.insert(key.clone(), Inquiry::Cleared);
+            peer.inquiries.insert(key.clone(), KeyInquiry::Cleared);
         }
         self.outputs.push_back(Output::Changed(key));
     }

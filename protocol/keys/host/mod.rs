@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use self::records::{Peer, Returning};
+use self::records::{PeerHost, Returning};
 use super::{
     names::hash_of,
     view::{Standing, View},
@@ -109,15 +109,15 @@ pub enum Output {
 
 /// A key that the host holds.
 #[derive(Debug)]
-struct Held {
+struct HeldKey {
     hash: u64,
     term: Term,
     birth: Term,
-    phase: Phase,
+    phase: InstancePhase,
 }
 
 #[derive(Debug)]
-enum Phase {
+enum InstancePhase {
     /// Its constructor runs. `giver` has brought its state, and holds the key until it hears the outcome.
     /// `closing` is set if it has to close as soon as it has started.
     Starting {
@@ -147,8 +147,8 @@ pub struct Host {
     has_quorum: bool,
     /// Whether it has met all members once. From then on, it meets only hosts.
     is_settled: bool,
-    peers: BTreeMap<Nid, Peer>,
-    keys: BTreeMap<Text, Held>,
+    peers: BTreeMap<Nid, PeerHost>,
+    keys: BTreeMap<Text, HeldKey>,
     /// The stopped keys that are on offer to nobody.
     unoffered: BTreeSet<Text>,
     /// The keys whose constructors have failed, each with the end of its pause.
@@ -321,11 +321,11 @@ impl Host {
     pub fn note_start(&mut self, key: &Text, address: Text) {
         let Some(held) = self.keys.get_mut(key) else { return };
         let (giver, closing) = match held.phase {
-            Phase::Starting { giver, closing } => (giver, closing),
-            Phase::Open { .. } => (None, None),
-            Phase::Closed | Phase::Stopped { .. } => return,
+            InstancePhase::Starting { giver, closing } => (giver, closing),
+            InstancePhase::Open { .. } => (None, None),
+            InstancePhase::Closed | InstancePhase::Stopped { .. } => return,
         };
-        held.phase = Phase::Open { address };
+        held.phase = InstancePhase::Open { address };
         self.conclude_take(giver, key, Answer::Taken);
         self.check_rivals(key);
         self.outputs.push_back(Output::Changed(key.clone()));
@@ -336,8 +336,8 @@ impl Host {
 
     /// Notes that the constructor of an instance has failed.
     pub fn note_failure(&mut self, time: Time, key: &Text, why: String) {
-        let Some(Held { phase, .. }) = self.keys.remove(key) else { return };
-        if let Phase::Starting { giver, .. } = phase {
+        let Some(HeldKey { phase, .. }) = self.keys.remove(key) else { return };
+        if let InstancePhase::Starting { giver, .. } = phase {
             self.conclude_take(giver, key, Answer::Failed(why));
         }
         self.pauses.insert(key.clone(), time.now + FAILURE_PAUSE);
@@ -348,13 +348,15 @@ impl Host {
     pub fn close(&mut self, key: &Text, closing: Closing) {
         let Some(held) = self.keys.get_mut(key) else { return };
         match &mut held.phase {
-            Phase::Open { .. } => {
-                held.phase = Phase::Closed;
+            InstancePhase::Open { .. } => {
+                held.phase = InstancePhase::Closed;
                 self.outputs.push_back(Output::Close(key.clone(), closing));
             }
             // an actor can stop before the host has heard of its start
-            Phase::Starting { closing: later, .. } if matches!(closing, Closing::Stopped) => *later = Some(closing),
-            Phase::Starting { .. } | Phase::Closed | Phase::Stopped { .. } => {}
+            InstancePhase::Starting { closing: later, .. } if matches!(closing, Closing::Stopped) => {
+                *later = Some(closing)
+            }
+            InstancePhase::Starting { .. } | InstancePhase::Closed | InstancePhase::Stopped { .. } => {}
         }
     }
 
@@ -366,7 +368,7 @@ impl Host {
             // the key has been held all the time, so its rank does not matter
             Remains::Backlog => self.start(time, key, None, None, Origin::Backlog),
             Remains::State(state) => {
-                held.phase = Phase::Stopped { state, failures: 0 };
+                held.phase = InstancePhase::Stopped { state, failures: 0 };
                 self.offer_state(time, key);
             }
         }
@@ -381,7 +383,7 @@ impl Host {
     }
 
     fn open_term(&self, key: &str) -> Option<Term> {
-        self.keys.get(key).filter(|held| matches!(held.phase, Phase::Open { .. })).map(|held| held.term)
+        self.keys.get(key).filter(|held| matches!(held.phase, InstancePhase::Open { .. })).map(|held| held.term)
     }
 
     /// Returns whether the host may start the keys that it owns.
@@ -390,9 +392,11 @@ impl Host {
     }
 
     fn locate(&mut self, time: Time, key: &Text, may_start: bool) -> Answer {
-        if let Some(Held { phase, birth, .. }) = self.keys.get(key) {
+        if let Some(HeldKey { phase, birth, .. }) = self.keys.get(key) {
             return match phase {
-                Phase::Open { address } if self.has_quorum => Answer::Here { address: address.clone(), birth: *birth },
+                InstancePhase::Open { address } if self.has_quorum => {
+                    Answer::Here { address: address.clone(), birth: *birth }
+                }
                 _ => Answer::Later,
             };
         }
@@ -423,11 +427,11 @@ impl Host {
         let of_day = u64::try_from(time.of_day.as_micros()).unwrap_or(u64::MAX);
         self.highest = self.highest.max(of_day).saturating_add(1);
         let term = Term { number: self.highest, by: self.me };
-        let held = Held {
+        let held = HeldKey {
             hash: hash_of(key),
             term,
             birth: birth.unwrap_or(term),
-            phase: Phase::Starting { giver, closing: None },
+            phase: InstancePhase::Starting { giver, closing: None },
         };
         self.keys.insert(key.clone(), held);
         self.outputs.push_back(Output::Start(key.clone(), term, origin));

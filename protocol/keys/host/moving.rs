@@ -3,7 +3,7 @@
 use std::{ops::Bound, time::Duration};
 
 use super::{
-    Closing, Held, Host, Origin, Output, Phase, Time,
+    Closing, HeldKey, Host, InstancePhase, Origin, Output, Time,
     records::{Offer, Returning},
 };
 use crate::{
@@ -70,7 +70,10 @@ impl Host {
 
     /// Offers the state of a stopped key to its owner.
     pub(super) fn offer_state(&mut self, time: Time, key: &Text) {
-        let Some(Held { hash, term, birth, phase: Phase::Stopped { state, .. } }) = self.keys.get(key) else { return };
+        let Some(HeldKey { hash, term, birth, phase: InstancePhase::Stopped { state, .. } }) = self.keys.get(key)
+        else {
+            return;
+        };
         let bytes = state.bytes().len();
         match self.view.owner(*hash).filter(|owner| *owner != self.me) {
             None => self.keep_or_lose(time, key, "no other host is left to take it".to_owned()),
@@ -89,7 +92,9 @@ impl Host {
 
     /// Starts a key again whose state finds no other host, unless this one drains.
     fn keep_or_lose(&mut self, time: Time, key: &Text, why: String) {
-        let Some(Held { birth, phase: Phase::Stopped { state, .. }, .. }) = self.keys.get(key) else { return };
+        let Some(HeldKey { birth, phase: InstancePhase::Stopped { state, .. }, .. }) = self.keys.get(key) else {
+            return;
+        };
         if self.is_draining {
             self.outputs.push_back(Output::Lost(key.clone(), why));
             self.release(key);
@@ -100,7 +105,9 @@ impl Host {
 
     /// Takes the answer to an offer.
     pub(super) fn note_fate(&mut self, time: Time, key: Text, answer: Answer) {
-        let Some(Held { phase: Phase::Stopped { failures, .. }, .. }) = self.keys.get_mut(&key) else { return };
+        let Some(HeldKey { phase: InstancePhase::Stopped { failures, .. }, .. }) = self.keys.get_mut(&key) else {
+            return;
+        };
         let why = match answer {
             Answer::Taken => return self.release(&key),
             Answer::Failed(why) => {
@@ -134,7 +141,7 @@ impl Host {
         let is_owner = self.is_ready() && self.view.owner(hash_of(key)) == Some(self.me);
         let answer = match self.keys.get(key) {
             // after a verdict, the instance that runs wins
-            Some(Held { phase: Phase::Open { .. }, .. }) => Answer::Taken,
+            Some(HeldKey { phase: InstancePhase::Open { .. }, .. }) => Answer::Taken,
             None if is_owner && self.keys.len() >= self.config.max_keys => {
                 Answer::Failed(format!("the next host has its {} instances already", self.config.max_keys))
             }

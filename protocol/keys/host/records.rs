@@ -12,7 +12,7 @@ const OFFER_MEMORY: Duration = Duration::from_secs(120);
 
 /// Another node, for as long as it is listed with one hosting.
 #[derive(Debug)]
-pub(super) struct Peer {
+pub(super) struct PeerHost {
     pub hosting: Option<u64>,
     /// The number of this listing, and that of the peer's listing of this host.
     pub sighting: u64,
@@ -22,7 +22,7 @@ pub(super) struct Peer {
     pub refresh_at: Duration,
     /// The keys that it may hold, although this host ranks higher. It gets no further such keys.
     pub listed: BTreeSet<Text>,
-    pub inquiries: BTreeMap<Text, Inquiry>,
+    pub inquiries: BTreeMap<Text, KeyInquiry>,
     /// Its last offer of each key.
     pub offers: BTreeMap<Text, Offer>,
 }
@@ -36,7 +36,7 @@ pub(super) struct Meeting {
 
 /// How far the question has got whether a peer holds a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Inquiry {
+pub(super) enum KeyInquiry {
     Asked,
     /// It has said yes. That sends one sender to it, because it can let go of the key at any time.
     Confirmed,

@@ -45,7 +45,7 @@ enum Errand {
     },
 }
 
-struct Node {
+struct HostNode {
     /// `None` once it has left.
     standing: Option<Standing>,
     view: View,
@@ -55,10 +55,10 @@ struct Node {
 }
 
 /// Nodes that hear of each other late, and whose requests are lost, repeated and passed. The first one never leaves.
-struct World {
+struct HostWorld {
     chance: ChaCha8Rng,
     now: Duration,
-    nodes: Vec<Node>,
+    nodes: Vec<HostNode>,
     errands: Vec<Errand>,
     /// The state of each key that has one.
     states: BTreeMap<Text, u32>,
@@ -67,11 +67,11 @@ struct World {
     has_verdicts: bool,
 }
 
-impl World {
-    fn new(seed: u64, has_verdicts: bool) -> World {
+impl HostWorld {
+    fn new(seed: u64, has_verdicts: bool) -> HostWorld {
         let view = View([(nid(0), Standing::Member)].into());
-        let founder = Node { standing: Some(Standing::Member), view, host: None, running: BTreeMap::new() };
-        let mut world = World {
+        let founder = HostNode { standing: Some(Standing::Member), view, host: None, running: BTreeMap::new() };
+        let mut world = HostWorld {
             chance: ChaCha8Rng::seed_from_u64(seed),
             now: Duration::ZERO,
             nodes: vec![founder],
@@ -222,7 +222,7 @@ impl World {
             "tick" => self.tick(node),
             "join" if self.nodes.len() < 6 && standing.is_some() => {
                 let view = self.nodes[node].view.clone();
-                self.nodes.push(Node { standing: None, view, host: None, running: BTreeMap::new() });
+                self.nodes.push(HostNode { standing: None, view, host: None, running: BTreeMap::new() });
                 let newcomer = self.nodes.len() - 1;
                 self.set_standing(newcomer, Standing::Member);
                 self.tell(newcomer, 0);
@@ -300,7 +300,7 @@ impl World {
 fn check_worlds(has_verdicts: bool) {
     let mut moves = 0;
     for seed in 0..300 {
-        let mut world = World::new(seed, has_verdicts);
+        let mut world = HostWorld::new(seed, has_verdicts);
         world.run();
         assert!(world.nodes.iter().all(|node| !matches!(node.standing, Some(Standing::Draining(_)))), "seed {seed}");
         for key in KEYS {
@@ -325,13 +325,18 @@ fn one_instance_of_a_key_remains_after_wrong_verdicts() {
 }
 
 /// Returns a world in which the second of two hosts has joined after the first one has started these keys.
-fn joined_after(keys: &[String]) -> World {
-    let mut world = World::new(0, false);
+fn joined_after(keys: &[String]) -> HostWorld {
+    let mut world = HostWorld::new(0, false);
     for key in keys {
         world.locate(0, key);
     }
     world.settle();
-    world.nodes.push(Node { standing: None, view: world.nodes[0].view.clone(), host: None, running: BTreeMap::new() });
+    world.nodes.push(HostNode {
+        standing: None,
+        view: world.nodes[0].view.clone(),
+        host: None,
+        running: BTreeMap::new(),
+    });
     world.begin_hosting(1);
     world.settle();
     world

@@ -43,11 +43,11 @@ impl<T, const N: usize> List<T, N> {
 
 /// The host, the port and the prefix of a node.
 #[derive(PartialEq, Serialize, Deserialize)]
-pub(super) struct Address<'a>(&'a str, u16, &'a str);
+pub(super) struct CompactAddress<'a>(&'a str, u16, &'a str);
 
-impl<'a> Address<'a> {
-    pub(super) fn of(node: &'a NodeAddr) -> Address<'a> {
-        Address(node.ip(), node.port(), node.prefix())
+impl<'a> CompactAddress<'a> {
+    pub(super) fn of(node: &'a NodeAddr) -> CompactAddress<'a> {
+        CompactAddress(node.ip(), node.port(), node.prefix())
     }
 
     pub(super) fn read(self) -> Result<NodeAddr, CallError> {
@@ -58,7 +58,7 @@ impl<'a> Address<'a> {
 
     /// Reads the sender of a request, which is usually the `last` one.
     pub(super) fn read_sender(self, last: &mut Option<Member>) -> Result<Option<Member>, CallError> {
-        if last.as_ref().is_none_or(|last| Address::of(&last.node) != self) {
+        if last.as_ref().is_none_or(|last| CompactAddress::of(&last.node) != self) {
             *last = Some(self.read()?.into());
         }
         Ok(last.clone())
@@ -67,17 +67,17 @@ impl<'a> Address<'a> {
 
 /// The life, turn, cluster, former clusters and clock of a node, and the name of its cluster.
 #[derive(Serialize, Deserialize)]
-pub(super) struct StatedForm<'a>(u64, u32, u64, [u64; FORMER_IDS], Option<u64>, &'a str);
+pub(super) struct CompactStatement<'a>(u64, u32, u64, [u64; FORMER_IDS], Option<u64>, &'a str);
 
-impl<'a> StatedForm<'a> {
-    pub(super) fn of(stated: &'a Stated) -> StatedForm<'a> {
+impl<'a> CompactStatement<'a> {
+    pub(super) fn of(stated: &'a Stated) -> CompactStatement<'a> {
         let Statement { incarnation: Incarnation { life, turn }, cluster, formerly, clock, .. } = stated.statement;
         let number = |cluster: Option<ClusterId>| cluster.map_or(0, ClusterId::number);
-        StatedForm(life, turn, number(cluster), formerly.map(number), clock, stated.name.as_str())
+        CompactStatement(life, turn, number(cluster), formerly.map(number), clock, stated.name.as_str())
     }
 
     pub(super) fn read(self) -> Result<Stated, CallError> {
-        let StatedForm(life, turn, cluster, formerly, clock, name) = self;
+        let CompactStatement(life, turn, cluster, formerly, clock, name) = self;
         exact([life, clock.unwrap_or(0)])?;
         let cluster = ClusterId::new(cluster);
         let formerly = formerly.map(ClusterId::new);

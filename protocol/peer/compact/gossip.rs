@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::fields::{Address, List, StatedForm, bad, exact, pack};
+use super::fields::{CompactAddress, CompactStatement, List, bad, exact, pack};
 use crate::{
     call::{CallError, Remote, Rights},
     group::Member,
@@ -27,17 +27,17 @@ const MAX_MEMORY: usize = 16 * MAX_ARGUMENTS;
 const MAX_LISTED: usize = 512;
 
 #[derive(Serialize, Deserialize)]
-struct Form<'a> {
-    from: Address<'a>,
-    stated: StatedForm<'a>,
+struct CompactGossip<'a> {
+    from: CompactAddress<'a>,
+    stated: CompactStatement<'a>,
     gid: &'a str,
     quiet: bool,
-    request: RequestForm<'a>,
+    request: CompactGossipRequest<'a>,
 }
 
 #[derive(Serialize, Deserialize)]
-enum RequestForm<'a> {
-    Push(#[serde(borrow)] RumorForm<'a>),
+enum CompactGossipRequest<'a> {
+    Push(#[serde(borrow)] CompactRumor<'a>),
     Offer(Vec<IdForm<'a>>),
     Pull(Vec<IdForm<'a>>),
     Compare(u64, Option<IdForm<'a>>),
@@ -50,7 +50,7 @@ enum IdForm<'a> {
 }
 
 #[derive(Serialize, Deserialize)]
-struct RumorForm<'a> {
+struct CompactRumor<'a> {
     id: IdForm<'a>,
     hop: u32,
     /// In microseconds.
@@ -61,11 +61,11 @@ struct RumorForm<'a> {
     rights: u8,
     place: Option<[u64; 3]>,
     #[serde(borrow)]
-    content: Content<'a>,
+    content: CompactContent<'a>,
 }
 
 #[derive(Serialize, Deserialize)]
-enum Content<'a> {
+enum CompactContent<'a> {
     /// The actor, the first method, the count, and the letters.
     Bundle(&'a str, &'a str, u32, &'a str),
     /// The group, the service and the method, and the arguments in the typed form.
@@ -102,18 +102,18 @@ impl<'a> IdForm<'a> {
     }
 }
 
-impl<'a> RumorForm<'a> {
+impl<'a> CompactRumor<'a> {
     /// Returns `None` for a rumor that needs the form of reference nodes. `text` holds its arguments.
-    fn of(rumor: &'a Rumor<Nid, Shared>, version: u32, text: &'a mut Text) -> Option<RumorForm<'a>> {
+    fn of(rumor: &'a Rumor<Nid, Shared>, version: u32, text: &'a mut Text) -> Option<CompactRumor<'a>> {
         let Rumor { id, hop, age, urgency, replay, former, size, message } = rumor;
         let Remote { node: None, gid, service, method } = &message.remote else { return None };
         let content = match message.short_bundle() {
             _ if id.origin().is_none() => return None,
             Some((actor, method, count)) => match message.letters.as_deref() {
-                Some(letters) if version > 2 => Content::Letters(actor, method, count, letters),
+                Some(letters) if version > 2 => CompactContent::Letters(actor, method, count, letters),
                 _ => {
                     *text = message.letters_as_text()?;
-                    Content::Bundle(actor, method, count, text)
+                    CompactContent::Bundle(actor, method, count, text)
                 }
             },
             None if message.letters.is_some() => return None,
@@ -121,10 +121,10 @@ impl<'a> RumorForm<'a> {
             None => {
                 *text = wire::encode_within(&message.arguments, MAX_ARGUMENTS).ok()?.into();
                 // references can make many values of a short text
-                (size.memory <= MAX_MEMORY).then_some(Content::Call([gid.as_str(), service, method], text))?
+                (size.memory <= MAX_MEMORY).then_some(CompactContent::Call([gid.as_str(), service, method], text))?
             }
         };
-        Some(RumorForm {
+        Some(CompactRumor {
             id: IdForm::of(id),
             hop: *hop,
             age: u64::try_from(age.as_micros()).ok()?,
@@ -138,14 +138,14 @@ impl<'a> RumorForm<'a> {
     }
 
     fn read(self, pause: u32, replayed: Option<u64>) -> Result<Rumor<Nid, Shared>, CallError> {
-        let RumorForm { id, hop, age, is_calm, replay, former, rights, place, content } = self;
+        let CompactRumor { id, hop, age, is_calm, replay, former, rights, place, content } = self;
         let message = match content {
-            Content::Bundle(actor, method, count, letters) => Message::of_bundle(actor, method, count, letters),
+            CompactContent::Bundle(actor, method, count, letters) => Message::of_bundle(actor, method, count, letters),
             // a slice would keep the whole batch in memory for as long as the rumor is retained
-            Content::Letters(actor, method, count, letters) => {
+            CompactContent::Letters(actor, method, count, letters) => {
                 Message::of_letters(actor, method, count, Bytes::copy_from_slice(letters))
             }
-            Content::Call([gid, service, method], arguments) => {
+            CompactContent::Call([gid, service, method], arguments) => {
                 let limits = Limits { bytes: MAX_ARGUMENTS, values: 16 * MAX_ARGUMENTS, ..Limits::default() };
                 let arguments = wire::decode(arguments.as_bytes(), &limits).map_err(bad)?;
                 let arguments = Some(arguments).filter(|all: &Value| all.as_array().is_some());
@@ -182,15 +182,15 @@ pub(super) fn write_request(whole: &Request, version: u32, arc: Option<&Handover
     let request = match request {
         // the answer would be that of the rumor's call
         rumor::Request::Push(rumor) if !quiet && !rumor.message.is_bundle() => return None,
-        rumor::Request::Push(rumor) => RequestForm::Push(RumorForm::of(rumor, version, &mut text)?),
-        rumor::Request::Offer(ids) => RequestForm::Offer(ids.iter().map(IdForm::of).collect()),
-        rumor::Request::Pull(ids) => RequestForm::Pull(ids.iter().map(IdForm::of).collect()),
-        rumor::Request::Compare { hash, after } => RequestForm::Compare(*hash, after.as_ref().map(IdForm::of)),
+        rumor::Request::Push(rumor) => CompactGossipRequest::Push(CompactRumor::of(rumor, version, &mut text)?),
+        rumor::Request::Offer(ids) => CompactGossipRequest::Offer(ids.iter().map(IdForm::of).collect()),
+        rumor::Request::Pull(ids) => CompactGossipRequest::Pull(ids.iter().map(IdForm::of).collect()),
+        rumor::Request::Compare { hash, after } => CompactGossipRequest::Compare(*hash, after.as_ref().map(IdForm::of)),
         rumor::Request::Enter { .. } => return None,
     };
-    let from = Address::of(&whole.from.as_ref()?.node);
-    let stated = StatedForm::of(&whole.stated);
-    let form = Form { from, stated, gid: gid.as_str(), quiet: *quiet, request };
+    let from = CompactAddress::of(&whole.from.as_ref()?.node);
+    let stated = CompactStatement::of(&whole.stated);
+    let form = CompactGossip { from, stated, gid: gid.as_str(), quiet: *quiet, request };
     Some(match replayed {
         Some(replayed) => pack(&(form, arc, pause, replayed)),
         None => pack(&(form, arc, pause)),
@@ -198,17 +198,17 @@ pub(super) fn write_request(whole: &Request, version: u32, arc: Option<&Handover
 }
 
 pub(super) fn read_request(bytes: &[u8], last: &mut Option<Member>) -> Result<(Request, Option<Handover>), CallError> {
-    let (Form { from, stated, gid, quiet, request }, rest) = postcard::take_from_bytes(bytes).map_err(bad)?;
+    let (CompactGossip { from, stated, gid, quiet, request }, rest) = postcard::take_from_bytes(bytes).map_err(bad)?;
     let (arc, rest) = postcard::take_from_bytes::<Option<Handover>>(rest).unwrap_or_default();
     let arc = arc.filter(Handover::is_bounded);
     let (pause, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
     let replayed = postcard::from_bytes(rest).ok();
     let ids = |ids: Vec<IdForm<'_>>| ids.into_iter().map(IdForm::read).collect::<Result<Arc<[_]>, _>>();
     let request = match request {
-        RequestForm::Push(rumor) => rumor::Request::Push(rumor.read(pause, replayed)?),
-        RequestForm::Offer(offered) => rumor::Request::Offer(ids(offered)?),
-        RequestForm::Pull(wanted) => rumor::Request::Pull(ids(wanted)?),
-        RequestForm::Compare(hash, after) => {
+        CompactGossipRequest::Push(rumor) => rumor::Request::Push(rumor.read(pause, replayed)?),
+        CompactGossipRequest::Offer(offered) => rumor::Request::Offer(ids(offered)?),
+        CompactGossipRequest::Pull(wanted) => rumor::Request::Pull(ids(wanted)?),
+        CompactGossipRequest::Compare(hash, after) => {
             rumor::Request::Compare { hash, after: after.map(IdForm::read).transpose()? }
         }
     };
@@ -218,7 +218,7 @@ pub(super) fn read_request(bytes: &[u8], last: &mut Option<Member>) -> Result<(R
 }
 
 /// Rumors with their pauses, and whether there are more.
-type RumorsForm<'a> = (List<(RumorForm<'a>, u32), MAX_LISTED>, bool);
+type RumorsForm<'a> = (List<(CompactRumor<'a>, u32), MAX_LISTED>, bool);
 
 /// The ids at which a page begins and ends, the first id and the last sequence of each stretch, and the hashes.
 type PageForm<'a> = ([Option<IdForm<'a>>; 2], List<(IdForm<'a>, u64), MAX_LISTED>, List<u64, { 3 * MAX_LISTED }>);
@@ -228,7 +228,7 @@ pub(super) fn write_answer(answer: &Answer<Nid, Shared>) -> Option<Packed> {
         Answer::Rumors { rumors, more } if rumors.len() <= MAX_LISTED => {
             let mut texts = vec![Text::default(); rumors.len()];
             let forms = rumors.iter().zip(&mut texts);
-            let forms = forms.map(|(rumor, text)| Some((RumorForm::of(rumor, VERSION, text)?, rumor.message.pause)));
+            let forms = forms.map(|(rumor, text)| Some((CompactRumor::of(rumor, VERSION, text)?, rumor.message.pause)));
             let form: RumorsForm<'_> = (List(forms.collect::<Option<_>>()?), *more);
             let replayed = Vec::from_iter(rumors.iter().map(|rumor| rumor.message.stated_replayed(rumor.replay)));
             Some(if replayed.iter().any(Option::is_some) { pack(&(form, replayed)) } else { pack(&form) })

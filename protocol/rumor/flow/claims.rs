@@ -14,12 +14,12 @@ use super::{
     interface::{Context, Host, Output, Question, Reply},
     machine::Flow,
     ordering::{has_expired, is_believed},
-    positions::{ALL_POSITIONS, Record, digest_of},
+    positions::{ALL_POSITIONS, PositionRecord, digest_of},
     survey,
 };
 use crate::{
     peer_id::PeerId,
-    rumor::{Content, history::stay::Claim, micros},
+    rumor::{Content, history::stay::StayClaim, micros},
 };
 
 /// The least time between two surveys that have no other cause than the retention age. A guess.
@@ -74,7 +74,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
     pub(super) fn current_positions<M: Content>(
         &self,
         context: &Context<'_, P, M, impl Host<P, T, W>>,
-    ) -> impl Iterator<Item = &Record<P>> {
+    ) -> impl Iterator<Item = &PositionRecord<P>> {
         let oldest =
             micros(context.now).saturating_sub(micros(context.host.forget_after().max(context.gossip.memory_lasts())));
         // a member that has heard nothing of a life learns of it only from a survey
@@ -97,7 +97,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         self.survey().note_end(reply != Reply::Silent);
         let Reply::Positions { positions, .. } = reply else { return };
         for position in positions {
-            let claim = Record { is_hearsay: true, ..Record::stated(position, asked) };
+            let claim = PositionRecord { is_hearsay: true, ..PositionRecord::stated(position, asked) };
             if self.is_unknown(context, &claim) {
                 let wait = if has_expired(context, claim.born) { Duration::ZERO } else { survey::PAUSE };
                 self.survey().add_claim(claim, context.now + wait);
@@ -116,7 +116,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         let record = match reply {
             Reply::Silent => return self.survey().add_claim(claim, context.now + survey::PAUSE),
             Reply::Positions { life, positions } if life <= claim.place.life => {
-                let mut stated = positions.into_iter().map(|position| Record::stated(position, asked));
+                let mut stated = positions.into_iter().map(|position| PositionRecord::stated(position, asked));
                 stated.find(|stated| stated.key() == claim.key())
             }
             _ => Some(claim),
@@ -127,7 +127,11 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
     }
 
     /// Returns whether a position names a rumor that this node has not heard of. One that names a known rumor is remembered.
-    fn is_unknown<M: Content>(&mut self, context: &Context<'_, P, M, impl Host<P, T, W>>, record: &Record<P>) -> bool {
+    fn is_unknown<M: Content>(
+        &mut self,
+        context: &Context<'_, P, M, impl Host<P, T, W>>,
+        record: &PositionRecord<P>,
+    ) -> bool {
         let id = record.last_rumor();
         if context.gossip.is_own(&id) || !self.positions.is_behind(record) || !context.gossip.looks_for_rumors() {
             return false;
@@ -141,8 +145,8 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
     }
 
     /// Takes a position whose last rumor this node lacks.
-    fn adopt<M: Content, H>(&mut self, context: &mut Context<'_, P, M, H>, record: Record<P>) {
-        if context.gossip.claim(&record.last_rumor(), record.born) == Claim::Earlier {
+    fn adopt<M: Content, H>(&mut self, context: &mut Context<'_, P, M, H>, record: PositionRecord<P>) {
+        if context.gossip.claim(&record.last_rumor(), record.born) == StayClaim::Earlier {
             // the next process would not know that it predates this member
             context.gossip.pass(record.key(), record.place.previous);
         } else if self.expect(context, &record) {
@@ -157,11 +161,11 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
 /// Returns whether a member rejects the last rumor of a position because it has dropped that life, although it may be owed the rumor.
 ///
 /// The lives of expired rumors are dropped as a matter of course, long before members forget their positions, so these do not count.
-fn may_have_missed<P: PeerId, M: Content, H>(context: &Context<'_, P, M, H>, record: &Record<P>) -> bool {
+fn may_have_missed<P: PeerId, M: Content, H>(context: &Context<'_, P, M, H>, record: &PositionRecord<P>) -> bool {
     let id = record.last_rumor();
     let gossip = &*context.gossip;
     gossip.superseding(&id).is_some()
         && !has_expired(context, record.born)
         && gossip.store.get(&id).is_none()
-        && gossip.claim(&id, record.born) != Claim::Earlier
+        && gossip.claim(&id, record.born) != StayClaim::Earlier
 }

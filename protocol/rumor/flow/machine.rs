@@ -5,8 +5,8 @@ use std::{collections::BTreeSet, ops::Bound, time::Duration};
 use super::{
     interface::{Context, Host, Input, Output, Question, Reply},
     milestones::{MAX_MILESTONES, Milestone},
-    positions::{ALL_POSITIONS, MAX_POSITIONS, Position, Positions, Record, digest_of},
-    sending::Sending,
+    positions::{ALL_POSITIONS, MAX_POSITIONS, Position, PositionRecord, Positions, digest_of},
+    sending::OriginState,
     survey::{self, Survey},
 };
 use crate::{
@@ -34,7 +34,7 @@ pub struct Flow<P, T, W> {
     pub(super) last_sought: Duration,
     pub(super) positions: Positions<P>,
     /// Both are `None` until they are needed, so that an idle node is small.
-    sending: Option<Box<Sending<P, W>>>,
+    sending: Option<Box<OriginState<P, W>>>,
     pub(super) survey: Option<Box<Survey<P>>>,
     pub(super) last_survey: Duration,
     /// The time of the survey before the last one. Members have had their chance to copy the positions from before it.
@@ -113,13 +113,13 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
                 }
                 let most = self.max_milestones;
                 self.sending().milestones.note(now, next, most);
-                self.positions.advance(Record::new(origin, next, micros(now)));
+                self.positions.advance(PositionRecord::new(origin, next, micros(now)));
             }
             Input::Taken { sequence } => {
                 let last = self.last_milestone()?;
                 self.sending().is_taken |= sequence >= last.place.previous;
             }
-            Input::Recalled(position) => self.positions.advance(Record::stated(position, now)),
+            Input::Recalled(position) => self.positions.advance(PositionRecord::stated(position, now)),
             Input::Denied { id, is_refusal } => return self.denied(context, &id, is_refusal),
             Input::Answered { from, question: Question::Progress { mark, .. }, reply, .. } => {
                 let progress = match reply {
@@ -241,7 +241,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         if !gossip.config.replay {
             let most = self.max_milestones;
             self.sending().milestones.note(last.started, last.place, most);
-            self.positions.advance(Record::new(gossip.me, last.place, micros(last.started)));
+            self.positions.advance(PositionRecord::new(gossip.me, last.place, micros(last.started)));
         }
     }
 
@@ -301,7 +301,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         self.order.into_rumors()
     }
 
-    fn sending(&mut self) -> &mut Sending<P, W> {
+    fn sending(&mut self) -> &mut OriginState<P, W> {
         self.sending.get_or_insert_default()
     }
 

@@ -61,7 +61,7 @@ pub enum Step<T> {
 #[derive(Debug)]
 pub struct Order<P, T> {
     /// By life and sequence. No origin is without one.
-    held: BTreeMap<P, Held<T>>,
+    held: BTreeMap<P, HeldBack<T>>,
     /// By origin and life. Lives have no order among them, because rumors of an earlier one can come at any time.
     done: BTreeMap<(P, u64), Done>,
     count: usize,
@@ -69,8 +69,8 @@ pub struct Order<P, T> {
 }
 
 #[derive(Debug)]
-struct Held<T> {
-    rumors: BTreeMap<(u64, u64), Waiting<T>>,
+struct HeldBack<T> {
+    rumors: BTreeMap<(u64, u64), EarlyRumor<T>>,
     /// Since when the first of them has been the first, and how often its predecessor was denied since.
     since: Duration,
     denials: u8,
@@ -89,9 +89,9 @@ enum Dating {
     Over,
 }
 
-impl<T> Held<T> {
-    fn since(now: Duration) -> Held<T> {
-        Held {
+impl<T> HeldBack<T> {
+    fn since(now: Duration) -> HeldBack<T> {
+        HeldBack {
             rumors: BTreeMap::new(),
             since: now,
             denials: 0,
@@ -114,7 +114,7 @@ impl<T> Held<T> {
 }
 
 #[derive(Debug)]
-struct Waiting<T> {
+struct EarlyRumor<T> {
     /// Its `previous` becomes the rumor that it really waits for, or 0. One with messages and without a rumor is doubtful.
     arrival: Arrival<T>,
     /// The sequence of the last rumor with replay before it, or 0.
@@ -148,19 +148,26 @@ impl Done {
     }
 
     /// Notes that a rumor is performed, or reported as doubtful.
-    fn advance<P: Copy>(&mut self, origin: P, sequence: u64, place: Place, messages: u64, past: &mut impl Past<P>) {
+    fn advance<P: Copy>(
+        &mut self,
+        origin: P,
+        sequence: u64,
+        place: Place,
+        messages: u64,
+        past: &mut impl PastRumors<P>,
+    ) {
         if place.previous + 1 < sequence {
             past.pass((origin, place.life), sequence - 1);
         }
         let next = Id::Numbered { origin, incarnation: place.life, sequence: sequence + 1 };
-        self.number = (past.part(&next) == Part::Present).then_some(place.number + messages);
+        self.number = (past.part(&next) == StreamPart::Present).then_some(place.number + messages);
         self.sequence = self.sequence.max(sequence);
     }
 }
 
 /// The part of its stream to which a rumor belongs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Part {
+enum StreamPart {
     /// It is from before the stay.
     Earlier,
     /// The former process has dealt with it, but not with the one that has this sequence, unless that is 0.
@@ -170,11 +177,11 @@ enum Part {
 }
 
 /// What a member knows of the rumors that do not wait in its [`Order`].
-trait Past<P> {
+trait PastRumors<P> {
     fn has_seen(&self, id: &Id<P>) -> bool;
 
-    fn part(&self, _id: &Id<P>) -> Part {
-        Part::Present
+    fn part(&self, _id: &Id<P>) -> StreamPart {
+        StreamPart::Present
     }
 
     /// Returns how far the former process had come in a life.
@@ -186,25 +193,25 @@ trait Past<P> {
     fn pass(&mut self, _life: (P, u64), _sequence: u64) {}
 }
 
-struct Known<F>(F);
+struct SeenPredicate<F>(F);
 
-impl<P, F: Fn(&Id<P>) -> bool> Past<P> for Known<F> {
+impl<P, F: Fn(&Id<P>) -> bool> PastRumors<P> for SeenPredicate<F> {
     fn has_seen(&self, id: &Id<P>) -> bool {
         self.0(id)
     }
 }
 
-impl<P: PeerId, M: Content> Past<P> for Gossip<P, M> {
+impl<P: PeerId, M: Content> PastRumors<P> for Gossip<P, M> {
     fn has_seen(&self, id: &Id<P>) -> bool {
         Gossip::has_seen(self, id)
     }
 
-    fn part(&self, id: &Id<P>) -> Part {
-        let Id::Numbered { origin, incarnation, sequence } = *id else { return Part::Present };
+    fn part(&self, id: &Id<P>) -> StreamPart {
+        let Id::Numbered { origin, incarnation, sequence } = *id else { return StreamPart::Present };
         match self.performed_formerly().filter(|former| former.seen.is_marked(id)) {
-            Some(former) => Part::Former(former.seen.unmarked_below((origin, incarnation), sequence)),
-            None if self.stay.has_skipped(id) => Part::Earlier,
-            None => Part::Present,
+            Some(former) => StreamPart::Former(former.seen.unmarked_below((origin, incarnation), sequence)),
+            None if self.stay.has_skipped(id) => StreamPart::Earlier,
+            None => StreamPart::Present,
         }
     }
 
@@ -218,67 +225,67 @@ impl<P: PeerId, M: Content> Past<P> for Gossip<P, M> {
 }
 
 /// The first waiting rumor of an origin, beside how far its stream has come.
-struct Head<'a, P, T> {
+struct FirstWaiting<'a, P, T> {
     origin: P,
     sequence: u64,
-    waiting: &'a mut Waiting<T>,
+    waiting: &'a mut EarlyRumor<T>,
     done: &'a mut Done,
 }
 
 /// What keeps the first rumor of an origin from its turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Missing {
+enum Obstacle {
     /// A rumor that the member is owed.
     Owed,
     /// A rumor with replay from before the stay. It is no loss if nobody retains it.
     Replayed,
 }
 
-impl<P: Copy, T> Head<'_, P, T> {
+impl<P: Copy, T> FirstWaiting<'_, P, T> {
     fn id(&self, sequence: u64) -> Id<P> {
         Id::Numbered { origin: self.origin, incarnation: self.waiting.arrival.place.life, sequence }
     }
 
     /// Finds the rumor that this one really follows here. Returns what that is, if it has yet to come.
-    fn missing(&mut self, past: &impl Past<P>) -> Option<Missing> {
+    fn missing(&mut self, past: &impl PastRumors<P>) -> Option<Obstacle> {
         let stated = self.waiting.arrival.place.previous;
-        let part = if stated > 0 { past.part(&self.id(stated)) } else { Part::Present };
+        let part = if stated > 0 { past.part(&self.id(stated)) } else { StreamPart::Present };
         let (previous, missing) = match part {
-            Part::Present => (stated, Missing::Owed),
-            Part::Former(previous) => (previous, Missing::Owed),
-            Part::Earlier => (self.waiting.replayed, Missing::Replayed),
+            StreamPart::Present => (stated, Obstacle::Owed),
+            StreamPart::Former(previous) => (previous, Obstacle::Owed),
+            StreamPart::Earlier => (self.waiting.replayed, Obstacle::Replayed),
         };
         // The numbers also count the messages of the other parts. They begin again if an origin has forgotten a deleted group.
         let has_fallen =
             self.done.number > Some(self.waiting.arrival.place.number) && self.sequence > self.done.sequence;
-        if part != Part::Present || has_fallen {
+        if part != StreamPart::Present || has_fallen {
             self.done.number = None;
         }
         self.waiting.arrival.place.previous = previous;
-        let passed = if missing == Missing::Owed { self.done.lost } else { self.done.lost.max(self.done.sequence) };
+        let passed = if missing == Obstacle::Owed { self.done.lost } else { self.done.lost.max(self.done.sequence) };
         (passed < previous && previous < self.sequence && !past.has_seen(&self.id(previous))).then_some(missing)
     }
 
     /// Stops waiting for earlier rumors. Returns how many messages before this one are lost, without the writes among them.
-    fn give_up(&mut self, missing: Option<Missing>, writes: &Writes, past: &mut impl Past<P>) -> u64 {
+    fn give_up(&mut self, missing: Option<Obstacle>, writes: &Writes, past: &mut impl PastRumors<P>) -> u64 {
         let place @ Place { life, previous, number } = self.waiting.arrival.place;
         let (lost, written) = match (self.done.number, missing) {
             _ if self.sequence <= self.done.lost => (0, 0),
             (Some(next), _) => (number.saturating_sub(next), writes.count(next, place)),
-            (None, Some(Missing::Owed)) => self.count_missing(writes, past),
-            (None, Some(Missing::Replayed) | None) => (0, 0),
+            (None, Some(Obstacle::Owed)) => self.count_missing(writes, past),
+            (None, Some(Obstacle::Replayed) | None) => (0, 0),
         };
-        self.done.has_overtaken |= missing == Some(Missing::Replayed);
+        self.done.has_overtaken |= missing == Some(Obstacle::Replayed);
         self.done.has_counted_earlier |= lost > 0 && lost == number;
         if missing.is_some() || lost > 0 {
             self.waiting.arrival.place.previous = 0;
             self.waiting.replayed = 0;
             self.done.number = Some(number);
         }
-        if missing == Some(Missing::Owed) {
+        if missing == Some(Obstacle::Owed) {
             self.done.lost = previous;
         }
-        if missing == Some(Missing::Owed) || lost > 0 {
+        if missing == Some(Obstacle::Owed) || lost > 0 {
             past.pass((self.origin, life), self.done.lost);
         }
         lost.saturating_sub(written)
@@ -288,14 +295,14 @@ impl<P: Copy, T> Head<'_, P, T> {
     /// where the former process has ended, each missing rumor counts as one. Returns them, and how many are known to be writes.
     ///
     /// The former process can have performed rumors between the missing ones, while these waited for their actor.
-    fn count_missing(&self, writes: &Writes, past: &impl Past<P>) -> (u64, u64) {
+    fn count_missing(&self, writes: &Writes, past: &impl PastRumors<P>) -> (u64, u64) {
         let place @ Place { life, previous, number } = self.waiting.arrival.place;
         let earlier = (self.done.lost + 1..=previous).rev().take(MAX_COUNTED_RUMORS);
         let left_to_this_process =
-            earlier.filter(|sequence| !matches!(past.part(&self.id(*sequence)), Part::Former(_)));
+            earlier.filter(|sequence| !matches!(past.part(&self.id(*sequence)), StreamPart::Former(_)));
         let (missing, first) = left_to_this_process
             .take_while(|sequence| {
-                !past.has_seen(&self.id(*sequence)) && past.part(&self.id(*sequence)) != Part::Earlier
+                !past.has_seen(&self.id(*sequence)) && past.part(&self.id(*sequence)) != StreamPart::Earlier
             })
             .fold((0, previous), |(count, _), sequence| (count + 1, sequence));
         let (lost, first_number) = match past.former_count((self.origin, life)) {
@@ -315,12 +322,12 @@ impl<P: Copy, T> Head<'_, P, T> {
     }
 
     /// Returns whether this rumor must not run, and no gap has counted it: it is doubtful, or a later one has overtaken its replay.
-    fn is_uncounted_loss(&self, past: &impl Past<P>) -> bool {
-        let Waiting { arrival, is_counted, .. } = &*self.waiting;
+    fn is_uncounted_loss(&self, past: &impl PastRumors<P>) -> bool {
+        let EarlyRumor { arrival, is_counted, .. } = &*self.waiting;
         let is_loss = match arrival.rumor {
             None => self.sequence > self.done.lost,
             Some(_) if self.done.has_counted_earlier && self.sequence <= self.done.lost => false,
-            Some(_) => self.sequence < self.done.sequence && past.part(&self.id(self.sequence)) == Part::Earlier,
+            Some(_) => self.sequence < self.done.sequence && past.part(&self.id(self.sequence)) == StreamPart::Earlier,
         };
         is_loss && arrival.messages > 0 && !is_counted
     }
@@ -341,7 +348,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
 
     /// Adds a rumor that follows the one with replay that has the sequence `replayed`.
     pub(crate) fn add_after(&mut self, now: Duration, origin: P, sequence: u64, arrival: Arrival<T>, replayed: u64) {
-        let held = self.held.entry(origin).or_insert_with(|| Held::since(now));
+        let held = self.held.entry(origin).or_insert_with(|| HeldBack::since(now));
         let key = (arrival.place.life, sequence);
         if arrival.rumor.is_none() && arrival.messages == 0 && held.rumors.contains_key(&key) {
             return;
@@ -351,7 +358,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
         }
         self.count += 1;
         self.bytes += arrival.bytes;
-        if let Some(replaced) = held.rumors.insert(key, Waiting { arrival, replayed, is_counted: false }) {
+        if let Some(replaced) = held.rumors.insert(key, EarlyRumor { arrival, replayed, is_counted: false }) {
             self.count -= 1;
             self.bytes -= replaced.arrival.bytes;
         }
@@ -485,7 +492,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
         config: &GossipConfig,
         is_known: impl Fn(&Id<P>) -> bool,
     ) -> Option<Step<T>> {
-        self.step(now, origin, config, &mut Known(is_known))
+        self.step(now, origin, config, &mut SeenPredicate(is_known))
     }
 
     /// Returns the next step for the rumors of an origin, judged by what the member's gossip machine knows. The order
@@ -504,13 +511,19 @@ impl<P: Copy + Ord, T> Order<P, T> {
     }
 
     /// Moves the first stream of an origin on. Every rumor that is not simply the next one passes here, and every loss.
-    fn step(&mut self, now: Duration, origin: P, config: &GossipConfig, past: &mut impl Past<P>) -> Option<Step<T>> {
+    fn step(
+        &mut self,
+        now: Duration,
+        origin: P,
+        config: &GossipConfig,
+        past: &mut impl PastRumors<P>,
+    ) -> Option<Step<T>> {
         loop {
             let held = self.held.get_mut(&origin)?;
             let is_patient = held.may_still_come(now, config) || matches!(held.dating, Dating::Asked { .. });
             let (&(life, sequence), waiting) = held.rumors.iter_mut().next()?;
             let mut done = self.done.get(&(origin, life)).copied().unwrap_or_default();
-            let mut head = Head { origin, sequence, waiting, done: &mut done };
+            let mut head = FirstWaiting { origin, sequence, waiting, done: &mut done };
             let missing = head.missing(past);
             if missing.is_some() && is_patient {
                 self.save(origin, life, done, config);
@@ -532,8 +545,14 @@ impl<P: Copy + Ord, T> Order<P, T> {
     }
 
     /// Removes the first rumor of an origin, whose turn has come.
-    fn take_first(&mut self, now: Duration, origin: P, done: &mut Done, past: &mut impl Past<P>) -> Option<Step<T>> {
-        let (sequence, Waiting { arrival, is_counted, .. }) = self.pop(now, origin)?;
+    fn take_first(
+        &mut self,
+        now: Duration,
+        origin: P,
+        done: &mut Done,
+        past: &mut impl PastRumors<P>,
+    ) -> Option<Step<T>> {
+        let (sequence, EarlyRumor { arrival, is_counted, .. }) = self.pop(now, origin)?;
         let is_lost = sequence <= done.lost || sequence < done.sequence && is_counted;
         if !is_lost && (arrival.rumor.is_some() || is_counted) {
             done.advance(origin, sequence, arrival.place, arrival.messages, past);
@@ -541,7 +560,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
         arrival.rumor.map(if is_lost { Step::Skip } else { Step::Perform })
     }
 
-    fn pop(&mut self, now: Duration, origin: P) -> Option<(u64, Waiting<T>)> {
+    fn pop(&mut self, now: Duration, origin: P) -> Option<(u64, EarlyRumor<T>)> {
         let held = self.held.get_mut(&origin)?;
         let ((_, sequence), waiting) = held.rumors.pop_first()?;
         self.count -= 1;
@@ -565,7 +584,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
             if overtaking > 0 {
                 return Some((origin, Step::Gap(overtaking)));
             }
-            let (sequence, Waiting { arrival, is_counted, .. }) = self.pop(now, origin)?;
+            let (sequence, EarlyRumor { arrival, is_counted, .. }) = self.pop(now, origin)?;
             let Some(rumor) = arrival.rumor else { continue };
             let mut done = self.done.get(&(origin, arrival.place.life)).copied().unwrap_or_default();
             if is_counted || sequence <= done.lost {
@@ -585,7 +604,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
     }
 
     /// Counts the waiting messages of the first life of an origin as lost, if they follow a rumor with replay that may still come.
-    fn count_overtaking(&mut self, origin: P, past: &impl Past<P>) -> u64 {
+    fn count_overtaking(&mut self, origin: P, past: &impl PastRumors<P>) -> u64 {
         let Some(held) = self.held.get_mut(&origin) else { return 0 };
         let Some((&(life, _), first)) = held.rumors.first_key_value() else { return 0 };
         let done = self.done.get(&(origin, life)).copied().unwrap_or_default();
@@ -731,13 +750,13 @@ mod tests {
 
     /// A member, and one origin whose rumors have even sequences and three messages each.
     #[derive(Default)]
-    struct Member {
+    struct OrderedMember {
         order: Order<u32, u64>,
         seen: BTreeSet<u64>,
         now: Duration,
     }
 
-    impl Member {
+    impl OrderedMember {
         fn receive(&mut self, index: u64) -> Vec<Step<u64>> {
             let place = Place { life: 1, previous: 2 * index, number: 3 * index };
             self.seen.insert(2 * index + 2);
@@ -756,7 +775,7 @@ mod tests {
 
         #[test]
         fn rumors_are_performed_in_order_however_they_arrive(arriving in Just(Vec::from_iter(0..30_u64)).prop_shuffle()) {
-            let mut member = Member::default();
+            let mut member = OrderedMember::default();
             let steps: Vec<_> = arriving.into_iter().flat_map(|index| member.receive(index)).collect();
             prop_assert_eq!(steps, Vec::from_iter((0..30).map(Step::Perform)));
             prop_assert_eq!((member.order.count, member.order.bytes), (0, 0));
@@ -765,7 +784,7 @@ mod tests {
 
     #[test]
     fn messages_that_the_origin_denies_are_counted_and_not_performed_later() {
-        let mut member = Member::default();
+        let mut member = OrderedMember::default();
         assert_eq!(member.receive(0), [Step::Perform(0)]);
         assert_eq!(member.receive(3), []);
         let (missing, _) = member.order.missing(0).unwrap();
@@ -781,7 +800,7 @@ mod tests {
 
     #[test]
     fn the_rumors_of_a_silent_origin_wait_for_as_long_as_the_missing_one_can_come() {
-        let mut member = Member::default();
+        let mut member = OrderedMember::default();
         assert_eq!(member.receive(2), []);
         member.now = GossipConfig::default().retained_age - Duration::from_secs(1);
         assert_eq!(member.steps(), []);
@@ -791,7 +810,7 @@ mod tests {
 
     #[test]
     fn the_rumors_of_an_ended_life_wait_in_a_partition_until_they_hold_up_a_later_life() {
-        let mut member = Member::default();
+        let mut member = OrderedMember::default();
         assert_eq!(member.receive(1), []);
         let (missing, _) = member.order.missing(0).unwrap();
         for _ in 0..DENIALS {
@@ -808,7 +827,7 @@ mod tests {
 
     #[test]
     fn a_full_member_still_takes_the_rumor_that_the_others_wait_for() {
-        let mut member = Member::default();
+        let mut member = OrderedMember::default();
         let config = GossipConfig { queue_count: 2, ..GossipConfig::default() };
         for index in 1..5 {
             drop(member.receive(index));

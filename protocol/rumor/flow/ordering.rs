@@ -5,13 +5,13 @@ use std::{ops::Bound, time::Duration};
 use super::{
     interface::{Context, Host, Output, Question, Reply},
     machine::Flow,
-    positions::{Position, Record},
+    positions::{Position, PositionRecord},
 };
 use crate::{
     peer_id::PeerId,
     rumor::{
         Arrival, Content, Extent, Id, Place, Step,
-        history::{seen::Birth, stay::Claim},
+        history::{seen::Birth, stay::StayClaim},
         micros,
     },
 };
@@ -41,7 +41,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         let held = context.gossip.store.get(id);
         let pause = held.and_then(|held| held.message.predecessor()).map(|(_, pause)| pause);
         let born = held.map_or(micros(context.now), |held| held.born);
-        let mut record = Record::new(origin, place.after(sequence, arrival.messages), born);
+        let mut record = PositionRecord::new(origin, place.after(sequence, arrival.messages), born);
         let is_next = !context.host.is_stopping()
             && context.host.has_room_for(origin)
             && self.order.pass_if_next(origin, sequence, &arrival, context.gossip);
@@ -52,8 +52,8 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
             let previous = record.rumor(place.previous);
             if place.previous > 0 && !context.gossip.knows(&previous) {
                 match expired.map(|born| context.gossip.claim(&previous, born)) {
-                    Some(Claim::Earlier) => context.gossip.move_cursor(&previous, Claim::Earlier),
-                    Some(Claim::Owed | Claim::Doubtful) => record.expired = place.previous,
+                    Some(StayClaim::Earlier) => context.gossip.move_cursor(&previous, StayClaim::Earlier),
+                    Some(StayClaim::Owed | StayClaim::Doubtful) => record.expired = place.previous,
                     None => {}
                 }
                 self.count_from_position(context, record.key());
@@ -96,7 +96,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
     }
 
     /// Undoes what a witness has claimed, if the origin has started an earlier rumor since. A lie can thus silence no origin.
-    fn revoke_if_disproved<M, H>(&mut self, context: &mut Context<'_, P, M, H>, actual: &Record<P>) {
+    fn revoke_if_disproved<M, H>(&mut self, context: &mut Context<'_, P, M, H>, actual: &PositionRecord<P>) {
         let is_disproved = self.positions.get(actual.key()).is_some_and(|claimed| {
             let is_younger = actual.born > claimed.born.saturating_add(micros(context.gossip.config.transit));
             claimed.is_hearsay && actual.place.previous <= claimed.place.previous && is_younger
@@ -118,7 +118,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
     }
 
     /// Makes the order wait for the last rumor of a position, and report a gap if that does not come. Returns whether it has room.
-    pub(super) fn expect<M: Content, H>(&mut self, context: &Context<'_, P, M, H>, record: &Record<P>) -> bool {
+    pub(super) fn expect<M: Content, H>(&mut self, context: &Context<'_, P, M, H>, record: &PositionRecord<P>) -> bool {
         if self.order.refuses(&record.last_rumor(), &context.gossip.config) {
             return false;
         }
@@ -134,7 +134,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         context: &mut Context<'_, P, M, impl Host<P, T, W>>,
         position: Position<P>,
     ) -> Reply<P> {
-        let record = Record::stated(position, context.now);
+        let record = PositionRecord::stated(position, context.now);
         let id = record.last_rumor();
         let mut lacks = false;
         if !context.gossip.knows(&id) {
@@ -215,7 +215,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
                 continue;
             };
             let position = self.positions.get((origin, incarnation));
-            let is_expired = |known: &Record<P>| {
+            let is_expired = |known: &PositionRecord<P>| {
                 sequence <= known.expired || sequence <= known.place.previous && has_expired(context, known.born)
             };
             // no member may send it any more, so it needs no answer of its origin
@@ -288,8 +288,9 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         positions: Vec<Position<P>>,
     ) {
         // a delayed answer makes rumors look younger, so that none that is owed is left out
-        let mut records = positions.into_iter().map(|position| Record::stated(position, context.now));
-        let is_earlier = |record: &Record<P>| context.gossip.claim(&record.last_rumor(), record.born) == Claim::Earlier;
+        let mut records = positions.into_iter().map(|position| PositionRecord::stated(position, context.now));
+        let is_earlier =
+            |record: &PositionRecord<P>| context.gossip.claim(&record.last_rumor(), record.born) == StayClaim::Earlier;
         if let Some(record) = records.find(|record| record.origin == origin && is_earlier(record)) {
             let knows_next = context.gossip.knows(&record.rumor(record.place.previous + 1));
             self.order.count_at_least_from(origin, record.place, knows_next, &context.gossip.config);

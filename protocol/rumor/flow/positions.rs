@@ -28,7 +28,7 @@ pub struct Position<P> {
 
 /// A position as a member remembers it.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Record<P> {
+pub(super) struct PositionRecord<P> {
     pub origin: P,
     pub place: Place,
     pub born: Birth,
@@ -38,14 +38,14 @@ pub(super) struct Record<P> {
     pub is_hearsay: bool,
 }
 
-impl<P: Copy> Record<P> {
-    pub(super) fn new(origin: P, place: Place, born: Birth) -> Record<P> {
-        Record { origin, place, born, expired: 0, is_hearsay: false }
+impl<P: Copy> PositionRecord<P> {
+    pub(super) fn new(origin: P, place: Place, born: Birth) -> PositionRecord<P> {
+        PositionRecord { origin, place, born, expired: 0, is_hearsay: false }
     }
 
     /// Takes a position that was stated at this time or later.
-    pub(super) fn stated(position: Position<P>, at: Duration) -> Record<P> {
-        Record::new(position.origin, position.place, micros(at).saturating_sub(micros(position.age)))
+    pub(super) fn stated(position: Position<P>, at: Duration) -> PositionRecord<P> {
+        PositionRecord::new(position.origin, position.place, micros(at).saturating_sub(micros(position.age)))
     }
 
     pub(super) fn key(&self) -> (P, u64) {
@@ -69,7 +69,7 @@ impl<P: Copy> Record<P> {
 /// Sorted by origin and life. Most groups have few origins, for which a map would take many times the memory.
 #[derive(Debug)]
 pub(super) struct Positions<P> {
-    records: Vec<Record<P>>,
+    records: Vec<PositionRecord<P>>,
     capacity: usize,
     /// How many were forgotten for lack of room since they were last counted.
     overflows: u64,
@@ -86,24 +86,24 @@ impl<P> Positions<P> {
 }
 
 impl<P: PeerId> Positions<P> {
-    pub(super) fn records(&self) -> &[Record<P>] {
+    pub(super) fn records(&self) -> &[PositionRecord<P>] {
         &self.records
     }
 
     fn search(&self, key: (P, u64)) -> Result<usize, usize> {
-        self.records.binary_search_by_key(&key, Record::key)
+        self.records.binary_search_by_key(&key, PositionRecord::key)
     }
 
-    pub(super) fn get(&self, key: (P, u64)) -> Option<&Record<P>> {
+    pub(super) fn get(&self, key: (P, u64)) -> Option<&PositionRecord<P>> {
         self.records.get(self.search(key).ok()?)
     }
 
-    pub(super) fn is_behind(&self, record: &Record<P>) -> bool {
+    pub(super) fn is_behind(&self, record: &PositionRecord<P>) -> bool {
         self.get(record.key()).is_none_or(|known| known.place.previous < record.place.previous)
     }
 
     /// Remembers a position, unless a later one of its life is known.
-    pub(super) fn advance(&mut self, record: Record<P>) {
+    pub(super) fn advance(&mut self, record: PositionRecord<P>) {
         match self.search(record.key()) {
             Ok(at) => {
                 let known = &mut self.records[at];
@@ -135,7 +135,7 @@ impl<P: PeerId> Positions<P> {
 pub(super) const ALL_POSITIONS: u64 = u64::MAX;
 
 /// Returns a number that is equal on members with the same positions.
-pub(super) fn digest_of<'a, P: PeerId + 'a>(records: impl Iterator<Item = &'a Record<P>>) -> u64 {
+pub(super) fn digest_of<'a, P: PeerId + 'a>(records: impl Iterator<Item = &'a PositionRecord<P>>) -> u64 {
     let numbers = records.flat_map(|record| [record.origin.bits(), record.place.life, record.place.previous]);
     numbers.fold(0, |digest, number| mix(digest ^ number))
 }
@@ -144,8 +144,8 @@ pub(super) fn digest_of<'a, P: PeerId + 'a>(records: impl Iterator<Item = &'a Re
 mod tests {
     use super::*;
 
-    fn record(origin: u32, previous: u64) -> Record<u32> {
-        Record::new(origin, Place { life: 1, previous, number: previous }, origin.into())
+    fn record(origin: u32, previous: u64) -> PositionRecord<u32> {
+        PositionRecord::new(origin, Place { life: 1, previous, number: previous }, origin.into())
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! [`Sending`]: the own rumors that wait for the [`Window`].
+//! [`OriginState`]: the own rumors that wait for the [`Window`].
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -16,7 +16,7 @@ use crate::{
 const MAX_WAITING: usize = 8_192;
 
 #[derive(Debug)]
-pub(super) struct Sending<P, W> {
+pub(super) struct OriginState<P, W> {
     pub window: Window<P>,
     pub milestones: Milestones,
     pub writes: Writes,
@@ -25,19 +25,19 @@ pub(super) struct Sending<P, W> {
     pub is_taken: bool,
     /// Whether anything has happened that may let a rumor start, or make a question due.
     pub has_changed: bool,
-    waiting: VecDeque<Waiting<W>>,
+    waiting: VecDeque<UnstartedRumor<W>>,
     questions: VecDeque<(P, Place)>,
 }
 
 #[derive(Debug)]
-struct Waiting<W> {
+struct UnstartedRumor<W> {
     rumor: W,
     due: Option<Duration>,
 }
 
-impl<P, W> Default for Sending<P, W> {
+impl<P, W> Default for OriginState<P, W> {
     fn default() -> Self {
-        Sending {
+        OriginState {
             window: Window::default(),
             milestones: Milestones::default(),
             writes: Writes::default(),
@@ -50,13 +50,13 @@ impl<P, W> Default for Sending<P, W> {
     }
 }
 
-impl<P: PeerId, W> Sending<P, W> {
+impl<P: PeerId, W> OriginState<P, W> {
     /// Queues a rumor, or gives it back if too many wait.
     pub(super) fn submit(&mut self, rumor: W, due: Option<Duration>) -> Result<(), W> {
         if self.waiting.len() >= MAX_WAITING {
             return Err(rumor);
         }
-        self.waiting.push_back(Waiting { rumor, due });
+        self.waiting.push_back(UnstartedRumor { rumor, due });
         self.has_changed = true;
         Ok(())
     }

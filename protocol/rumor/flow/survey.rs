@@ -11,7 +11,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use super::positions::{MAX_POSITIONS, Record};
+use super::positions::{MAX_POSITIONS, PositionRecord};
 use crate::{
     peer_id::{PeerId, mix},
     rumor::View,
@@ -47,15 +47,15 @@ pub(super) struct Survey<P> {
     is_alone: bool,
     /// The peers to ask, and whether each may ask back.
     waiting: BTreeMap<P, bool>,
-    claims: BTreeMap<(P, u64), Claim<P>>,
+    claims: BTreeMap<(P, u64), ClaimedPosition<P>>,
     /// No claim is due before this time.
     claims_due: Duration,
     open: usize,
 }
 
 #[derive(Debug)]
-struct Claim<P> {
-    record: Record<P>,
+struct ClaimedPosition<P> {
+    record: PositionRecord<P>,
     /// When it is judged, or `None` while its origin is being asked.
     due: Option<Duration>,
 }
@@ -139,9 +139,9 @@ impl<P: PeerId> Survey<P> {
     }
 
     /// Notes what a witness claims, unless another one has claimed more.
-    pub(super) fn add_claim(&mut self, record: Record<P>, due: Duration) {
+    pub(super) fn add_claim(&mut self, record: PositionRecord<P>, due: Duration) {
         if self.claims.len() < MAX_POSITIONS {
-            let claim = self.claims.entry(record.key()).or_insert(Claim { record, due: Some(due) });
+            let claim = self.claims.entry(record.key()).or_insert(ClaimedPosition { record, due: Some(due) });
             if claim.record.place.previous < record.place.previous {
                 claim.record = record;
             }
@@ -150,7 +150,7 @@ impl<P: PeerId> Survey<P> {
     }
 
     /// Takes a claim that has to be judged now.
-    pub(super) fn next_claim(&mut self, now: Duration) -> Option<Record<P>> {
+    pub(super) fn next_claim(&mut self, now: Duration) -> Option<PositionRecord<P>> {
         if now < self.claims_due || self.open >= MAX_OPEN {
             return None;
         }
@@ -164,13 +164,13 @@ impl<P: PeerId> Survey<P> {
     }
 
     /// Keeps a claim while its origin is asked.
-    pub(super) fn await_origin(&mut self, record: Record<P>) {
+    pub(super) fn await_origin(&mut self, record: PositionRecord<P>) {
         self.open += 1;
-        self.claims.insert(record.key(), Claim { record, due: None });
+        self.claims.insert(record.key(), ClaimedPosition { record, due: None });
     }
 
     /// Notes that a question to an origin has ended, and takes the claim that has waited for it.
-    pub(super) fn take_awaited(&mut self, origin: P) -> Option<Record<P>> {
+    pub(super) fn take_awaited(&mut self, origin: P) -> Option<PositionRecord<P>> {
         self.open = self.open.saturating_sub(1);
         let (&key, _) = self.claims.range((origin, 0)..=(origin, u64::MAX)).find(|(_, claim)| claim.due.is_none())?;
         self.claims.remove(&key).map(|claim| claim.record)

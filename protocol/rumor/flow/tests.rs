@@ -10,11 +10,11 @@ const ORIGIN: u32 = 2;
 const MEMBERS: [u32; 3] = [ME, ORIGIN, 3];
 const HOUR: Duration = Duration::from_secs(3_600);
 
-struct Node {
+struct FlowNode {
     has_origin_failed: bool,
 }
 
-impl View<u32> for Node {
+impl View<u32> for FlowNode {
     fn len(&self) -> usize {
         MEMBERS.len()
     }
@@ -28,7 +28,7 @@ impl View<u32> for Node {
     }
 }
 
-impl Host<u32, u64, ()> for Node {
+impl Host<u32, u64, ()> for FlowNode {
     fn is_member(&self, _: u32) -> bool {
         true
     }
@@ -72,7 +72,7 @@ fn has_sent(count: u64) -> Reply<u32> {
 
 /// Witnesses claim a thousand rumors, and the origin answers so. Later, its rumor with the sequence `next` arrives. Returns what the
 /// member does.
-fn after_a_claim(host: &Node, of_origin: &Reply<u32>, next: u64) -> Vec<String> {
+fn after_a_claim(host: &FlowNode, of_origin: &Reply<u32>, next: u64) -> Vec<String> {
     let mut gossip = Gossip::<u32, &str>::new(ME, 1, Arc::default());
     let mut flow = Flow::default();
     let mut done = Vec::new();
@@ -103,7 +103,7 @@ fn after_a_claim(host: &Node, of_origin: &Reply<u32>, next: u64) -> Vec<String> 
 
 #[test]
 fn only_a_living_origin_says_how_far_it_has_come() {
-    let host = Node { has_origin_failed: false };
+    let host = FlowNode { has_origin_failed: false };
     assert_eq!(after_a_claim(&host, &has_sent(3), 4), ["pull", "gap of 3", "perform 4"]);
     assert_eq!(after_a_claim(&host, &has_sent(0), 1), ["perform 1"]);
     assert_eq!(after_a_claim(&host, &Reply::Silent, 1), ["perform 1"]);
@@ -111,6 +111,6 @@ fn only_a_living_origin_says_how_far_it_has_come() {
 
 #[test]
 fn a_lie_does_not_silence_an_origin_that_was_taken_for_dead() {
-    let host = Node { has_origin_failed: true };
+    let host = FlowNode { has_origin_failed: true };
     assert_eq!(after_a_claim(&host, &Reply::Silent, 1), ["pull", "gap of 1000", "perform 1"]);
 }

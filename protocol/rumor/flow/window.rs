@@ -57,7 +57,7 @@ pub struct Window<P> {
     total: Amount,
     /// `total` before the oldest own rumor that is not confirmed.
     since: Option<Amount>,
-    round: Option<Round<P>>,
+    round: Option<PollRound<P>>,
     /// The last answers of the members that are left behind.
     left_behind: BTreeMap<P, Option<u64>>,
     /// When they were last asked outside of a round.
@@ -67,16 +67,16 @@ pub struct Window<P> {
 }
 
 #[derive(Debug)]
-struct Round<P> {
+struct PollRound<P> {
     /// The place after the last rumor that the members are asked about.
     mark: Place,
     total: Amount,
     began: Duration,
-    open: BTreeMap<P, Asked>,
+    open: BTreeMap<P, PolledMember>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Asked {
+struct PolledMember {
     progress: Option<u64>,
     progressed: Duration,
     /// When to ask again, or `None` while a question is under way.
@@ -85,7 +85,7 @@ struct Asked {
     ended: Option<Duration>,
 }
 
-impl Asked {
+impl PolledMember {
     /// Notes the end of a question. A member can make no progress while the origin stands still, so its time begins again after that.
     /// This happens once without progress, so that questions that always take long cannot hold the origin for good.
     fn note(&mut self, now: Duration, progress: Option<u64>, stall_time: Duration) {
@@ -174,10 +174,10 @@ impl<P: Copy + Ord> Window<P> {
     ) -> bool {
         self.expire(now, config);
         if self.round.is_none() && self.has_used(4, config) {
-            let asked = Asked { progress: None, progressed: now, due: Some(now), ended: Some(now) };
-            let open: BTreeMap<P, Asked> = members().map(|member| (member, asked)).collect();
+            let asked = PolledMember { progress: None, progressed: now, due: Some(now), ended: Some(now) };
+            let open: BTreeMap<P, PolledMember> = members().map(|member| (member, asked)).collect();
             self.left_behind.retain(|member, _| open.contains_key(member));
-            self.round = Some(Round { mark: self.next, total: self.total, began: now, open });
+            self.round = Some(PollRound { mark: self.next, total: self.total, began: now, open });
             self.end_round();
         }
         !self.has_used(2, config)
@@ -206,7 +206,7 @@ impl<P: Copy + Ord> Window<P> {
 
     /// Returns the members to ask now, each with the place after the last rumor that it should have.
     pub fn questions(&mut self, now: Duration, is_member: impl Fn(&P) -> bool) -> Vec<(P, Place)> {
-        let Some(Round { mark, open, .. }) = &mut self.round else { return self.recheck(now, is_member) };
+        let Some(PollRound { mark, open, .. }) = &mut self.round else { return self.recheck(now, is_member) };
         open.retain(|member, _| is_member(member));
         let room = MAX_OPEN_QUESTIONS.saturating_sub(open.values().filter(|asked| asked.due.is_none()).count());
         let due = open

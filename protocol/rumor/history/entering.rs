@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use super::{
     cursors::Cursors,
-    sponsors::{Candidate, Inquiry, Open},
-    stay::Claim,
+    sponsors::{Candidate, HistoryInquiry, OpenRequest},
+    stay::StayClaim,
 };
 use crate::{
     pause::PAUSED,
@@ -100,7 +100,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if candidates.is_empty() || self.config.replay {
             return self.finish_entry(turn);
         }
-        self.inquiry = Some(Box::new(Inquiry {
+        self.inquiry = Some(Box::new(HistoryInquiry {
             begun: micros(turn.now),
             alive: through.is_some(),
             candidates,
@@ -144,7 +144,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let Some(inquiry) = &mut self.inquiry else { return };
         let Some(candidate) = inquiry.candidates.get(at) else { return };
         self.number += 1;
-        inquiry.open.push(Open { number: self.number, to: at, page: candidate.pages });
+        inquiry.open.push(OpenRequest { number: self.number, to: at, page: candidate.pages });
         let to = candidate.peer;
         let after = candidate.after.clone();
         out.push(Output::Send { token: Token { number: self.number }, to, request: Request::Enter { after } });
@@ -160,7 +160,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     ) -> bool {
         let Some(inquiry) = &mut self.inquiry else { return false };
         let Some(place) = inquiry.open.iter().position(|open| open.number == token.number) else { return false };
-        let Open { to: at, page, .. } = inquiry.open.swap_remove(place);
+        let OpenRequest { to: at, page, .. } = inquiry.open.swap_remove(place);
         // the next round repeats a request that failed
         let Some(Answer::Seen(history)) = answer else { return true };
         let History { entered, incarnation, ids, more } = std::mem::take(history);
@@ -254,7 +254,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let now = micros(turn.now);
         if !self.has_entered() {
             for id in history.skipped_ids() {
-                self.move_cursor(&id, Claim::Earlier);
+                self.move_cursor(&id, StayClaim::Earlier);
             }
             self.seen.note_earlier(now, history.opaque());
             self.stay.enter(now);

@@ -1,24 +1,24 @@
-//! [`Former`]: what a node knows of its former process.
+//! [`FormerProcess`]: what a node knows of its former process.
 
 use std::collections::BTreeMap;
 
 use super::{
-    seen::{Birth, Seen},
+    seen::{Birth, SeenSet},
     stored::MessageCount,
 };
 
 /// The former process of this node.
 #[derive(Clone, Debug)]
-pub(crate) struct Former<P> {
+pub(crate) struct FormerProcess<P> {
     /// Its last life. All rumors that this node started up to then count as performed, however late they come back.
     pub(crate) life: u64,
-    pub(crate) performed: Option<Performed<P>>,
+    pub(crate) performed: Option<FormerRumors<P>>,
     /// How far it had come in each stream. A gap that begins there is counted from this.
     pub(crate) counts: BTreeMap<(P, u64), MessageCount>,
 }
 
-impl<P> Former<P> {
-    pub(crate) fn performed_mut(&mut self) -> Option<&mut Performed<P>> {
+impl<P> FormerProcess<P> {
+    pub(crate) fn performed_mut(&mut self) -> Option<&mut FormerRumors<P>> {
         self.performed.as_mut()
     }
 }
@@ -26,16 +26,16 @@ impl<P> Former<P> {
 /// The rumors that the former process of this node has performed. It is dropped after the retention time, when no peer
 /// can send any of them.
 #[derive(Clone, Debug)]
-pub(crate) struct Performed<P> {
+pub(crate) struct FormerRumors<P> {
     pub(crate) until: Birth,
-    pub(crate) seen: Seen<P>,
+    pub(crate) seen: SeenSet<P>,
     /// The rumors that this process has obtained again.
-    pub(crate) regained: Seen<P>,
+    pub(crate) regained: SeenSet<P>,
     /// Whether this process has asked several members for what it has missed.
     pub(crate) has_asked: bool,
 }
 
-impl<P: Copy + Ord> Performed<P> {
+impl<P: Copy + Ord> FormerRumors<P> {
     pub(crate) fn is_over(&self, now: Birth) -> bool {
         now > self.until
     }

@@ -15,10 +15,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{
-    former::{Former, Performed},
-    seen::{Mark, Seen},
-    stay::{Claim, Stay},
-    store::{Held, Source},
+    former::{FormerProcess, FormerRumors},
+    seen::{MarkOutcome, SeenSet},
+    stay::{Stay, StayClaim},
+    store::{HeldRumor, RumorSource},
     stored::{MessageCount, Prehistory, Remembered, SeenChange, SeenChanges, StoredStay},
 };
 use crate::{
@@ -80,8 +80,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         gossip.seen.finish_restoring(is_of_earlier_release, &gossip.config);
         let until = micros(gossip.config.retained_age) + 2 * micros(gossip.config.transit);
         let seen = gossip.seen.clone();
-        let performed = Some(Performed { until, seen, regained: Seen::default(), has_asked: false });
-        gossip.former = Some(Box::new(Former { life: remembered.life, performed, counts: BTreeMap::new() }));
+        let performed = Some(FormerRumors { until, seen, regained: SeenSet::default(), has_asked: false });
+        gossip.former = Some(Box::new(FormerProcess { life: remembered.life, performed, counts: BTreeMap::new() }));
         match stay {
             Some(stay) => gossip.continue_stay(stay),
             None if remembered.entered => gossip.stay = Stay::of_founder(),
@@ -115,10 +115,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     fn continue_stay(&mut self, StoredStay { began, prehistories }: StoredStay<P>) {
         self.stay = Stay::of_newcomer(began);
         for Prehistory { stream: (origin, incarnation), skipped, .. } in prehistories {
-            self.stay.note(&Id::Numbered { origin, incarnation, sequence: skipped }, Claim::Earlier, &self.config);
+            self.stay.note(&Id::Numbered { origin, incarnation, sequence: skipped }, StayClaim::Earlier, &self.config);
         }
         for id in self.seen.first_unseen_of_lives_since(began) {
-            self.stay.note(&id, Claim::Owed, &self.config);
+            self.stay.note(&id, StayClaim::Owed, &self.config);
         }
     }
 
@@ -182,7 +182,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let last = Id::Numbered { origin: self.me, incarnation: self.incarnation, sequence };
         let own = self.store.between(None, None).filter(move |id| !self.is_own(id) || **id > last);
         own.filter_map(move |id| {
-            let held = self.store.get(id).filter(|held| held.source == Source::Own)?;
+            let held = self.store.get(id).filter(|held| held.source == RumorSource::Own)?;
             Some(rumor(id, held, micros(now)))
         })
     }
@@ -192,11 +192,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let id = rumor.id.clone();
         let born = micros(now) - micros(rumor.age);
         let is_useful = rumor.age <= self.config.age_limit(rumor.urgency) && self.started_formerly(&id);
-        if let Some(former) = self.former.as_deref_mut().and_then(Former::performed_mut)
+        if let Some(former) = self.former.as_deref_mut().and_then(FormerProcess::performed_mut)
             && is_useful
         {
             former.regained.mark(&id, born, micros(now), &self.config);
-            self.hold(&id, Held::new(Rumor { hop: 0, ..rumor }, born, Source::Own));
+            self.hold(&id, HeldRumor::new(Rumor { hop: 0, ..rumor }, born, RumorSource::Own));
         }
     }
 
@@ -207,7 +207,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let Some(former) = self
             .former
             .as_deref_mut()
-            .and_then(Former::performed_mut)
+            .and_then(FormerProcess::performed_mut)
             .filter(|former| has_entered && !former.has_asked)
         else {
             return;
@@ -232,7 +232,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Returns what the former process has performed, until no peer can send any of it.
-    pub(crate) fn performed_formerly(&self) -> Option<&Performed<P>> {
+    pub(crate) fn performed_formerly(&self) -> Option<&FormerRumors<P>> {
         self.former.as_ref()?.performed.as_ref()
     }
 
@@ -246,7 +246,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Returns whether the former process has performed this rumor, and this one has not obtained it yet.
     pub(crate) fn lacks_again(&self, id: &Id<P>) -> bool {
-        let lacks = |former: &Performed<P>| {
+        let lacks = |former: &FormerRumors<P>| {
             (self.started_formerly(id) || former.seen.is_marked(id)) && !former.regained.contains(id, &self.config)
         };
         self.performed_formerly().is_some_and(lacks)
@@ -260,9 +260,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let now = micros(turn.now);
         let born = now - micros(age);
         let is_useful = age <= self.config.age_limit(urgency) && self.config.hop_limit.is_none_or(|limit| hop < limit);
-        let Some(before) = self.former.as_deref_mut().and_then(Former::performed_mut) else { return };
-        if is_useful && before.regained.mark(&id, born, now, &self.config) == Mark::New {
-            self.hold(&id, Held::new(rumor.clone(), born, Source::Regained));
+        let Some(before) = self.former.as_deref_mut().and_then(FormerProcess::performed_mut) else { return };
+        if is_useful && before.regained.mark(&id, born, now, &self.config) == MarkOutcome::New {
+            self.hold(&id, HeldRumor::new(rumor.clone(), born, RumorSource::Regained));
         }
     }
 }

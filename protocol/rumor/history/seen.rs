@@ -31,7 +31,7 @@ const USUAL_LIVES: usize = 4;
 
 /// The result of marking an id as seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mark {
+pub(crate) enum MarkOutcome {
     /// It was not seen before, so the rumor has to be performed.
     New,
     /// It was seen, or is too old to tell.
@@ -41,21 +41,21 @@ pub(crate) enum Mark {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Seen<P> {
+pub(crate) struct SeenSet<P> {
     /// The values are boxed, because a map of one entry has room for eleven.
     lives: BTreeMap<(P, u64), Box<Life>>,
     horizon: Birth,
     opaque: OpaqueIds<Birth>,
     opaque_horizon: Birth,
     /// What has changed since it was last stored, on a node that stores what it has seen.
-    changed: Option<Box<Changed<P>>>,
+    changed: Option<Box<ChangedParts<P>>>,
     /// How often something was forgotten for lack of room since that was last counted.
     overflows: u64,
 }
 
 /// The parts of the set that have changed.
 #[derive(Clone, Debug)]
-struct Changed<P> {
+struct ChangedParts<P> {
     lives: BTreeSet<(P, u64)>,
     /// The births of opaque ids, or `None` for those that were forgotten.
     opaque: BTreeMap<Arc<str>, Option<Birth>>,
@@ -66,9 +66,9 @@ struct Changed<P> {
     passed: BTreeMap<(P, u64), u64>,
 }
 
-impl<P> Default for Changed<P> {
+impl<P> Default for ChangedParts<P> {
     fn default() -> Self {
-        Changed {
+        ChangedParts {
             lives: BTreeSet::new(),
             opaque: BTreeMap::new(),
             horizons: false,
@@ -83,7 +83,7 @@ struct Life {
     /// The watermark: all sequences up to and including it are seen, or lost for good.
     watermark: u64,
     /// The stretches above the watermark, ascending, with at least one unseen sequence before each.
-    stretches: Vec<Stretch>,
+    stretches: Vec<MarkedStretch>,
     /// The birth of the youngest rumor of this life, or of one that it superseded.
     youngest: Birth,
     /// The horizon when this life became known. The life may have been known before and forgotten, so rumors that are
@@ -94,7 +94,7 @@ struct Life {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Stretch {
+struct MarkedStretch {
     first: u64,
     last: u64,
     /// When the rumor `first` arrived. Rumors that are missing below it are older. Its birth would be a closer bound, but a peer
@@ -102,9 +102,9 @@ struct Stretch {
     arrived: Birth,
 }
 
-impl<P> Default for Seen<P> {
+impl<P> Default for SeenSet<P> {
     fn default() -> Self {
-        Seen {
+        SeenSet {
             lives: BTreeMap::new(),
             horizon: Birth::MIN,
             opaque: OpaqueIds::default(),
@@ -115,7 +115,7 @@ impl<P> Default for Seen<P> {
     }
 }
 
-impl<P: Copy + Ord> Seen<P> {
+impl<P: Copy + Ord> SeenSet<P> {
     /// Returns whether this id is known to be seen. An unknown id counts as not seen.
     pub(crate) fn contains(&self, id: &Id<P>, config: &GossipConfig) -> bool {
         match id {
@@ -128,12 +128,12 @@ impl<P: Copy + Ord> Seen<P> {
     }
 
     /// Marks a rumor that was born at `born` as seen. One that [may be forgotten](Self::may_have_forgotten) counts as seen already.
-    pub(crate) fn mark(&mut self, id: &Id<P>, born: Birth, now: Birth, config: &GossipConfig) -> Mark {
-        if self.may_have_forgotten(id, born, config) { Mark::Seen } else { self.insert(id, born, now, config) }
+    pub(crate) fn mark(&mut self, id: &Id<P>, born: Birth, now: Birth, config: &GossipConfig) -> MarkOutcome {
+        if self.may_have_forgotten(id, born, config) { MarkOutcome::Seen } else { self.insert(id, born, now, config) }
     }
 
     /// Marks a rumor as seen, whatever its age.
-    pub(crate) fn insert(&mut self, id: &Id<P>, born: Birth, now: Birth, config: &GossipConfig) -> Mark {
+    pub(crate) fn insert(&mut self, id: &Id<P>, born: Birth, now: Birth, config: &GossipConfig) -> MarkOutcome {
         let was_marked = cfg!(debug_assertions) && self.is_marked(id);
         let mark = match id {
             Id::Numbered { origin, incarnation, sequence } => {
@@ -141,7 +141,7 @@ impl<P: Copy + Ord> Seen<P> {
             }
             Id::Opaque(text) => self.mark_opaque(text, born, now, config),
         };
-        debug_assert!(!(was_marked && matches!(mark, Mark::New)), "a rumor is new only once");
+        debug_assert!(!(was_marked && matches!(mark, MarkOutcome::New)), "a rumor is new only once");
         mark
     }
 
@@ -284,7 +284,7 @@ impl<P: Copy + Ord> Seen<P> {
     pub(crate) fn bytes(&self) -> usize {
         let (lives, stretches, _) = self.size();
         let texts: usize = self.opaque.after(Bound::Unbounded).map(|text| text.len() + OPAQUE_BYTES).sum();
-        lives * LIFE_BYTES + stretches * size_of::<Stretch>() + texts
+        lives * LIFE_BYTES + stretches * size_of::<MarkedStretch>() + texts
     }
 
     /// Counts every rumor as seen that was born before `limit` and is not remembered.
@@ -304,16 +304,23 @@ impl<P: Copy + Ord> Seen<P> {
         incarnation < oldest && (life.supersedes_earlier || self.lives_of(origin).count() >= config.lives)
     }
 
-    fn mark_numbered(&mut self, key: (P, u64), sequence: u64, born: Birth, now: Birth, config: &GossipConfig) -> Mark {
+    fn mark_numbered(
+        &mut self,
+        key: (P, u64),
+        sequence: u64,
+        born: Birth,
+        now: Birth,
+        config: &GossipConfig,
+    ) -> MarkOutcome {
         if let Some(life) = self.lives.get_mut(&key) {
             let mark = life.mark(sequence, born, now, config);
-            if mark == Mark::New {
+            if mark == MarkOutcome::New {
                 self.note_life(key);
             }
             return mark;
         }
         if sequence == 0 || self.superseded(key.0, key.1, config) {
-            return Mark::Seen;
+            return MarkOutcome::Seen;
         }
         // The age of a restored life rests on a clock that may have been set ahead, so this process waits out the retention itself.
         let expired = expiry_limit(now, config);
@@ -322,7 +329,7 @@ impl<P: Copy + Ord> Seen<P> {
         }
         if self.lives.len() >= config.origins.max(1) && !self.make_room(now, config) {
             self.overflows += 1;
-            return Mark::Full;
+            return MarkOutcome::Full;
         }
         let horizon = self.horizon;
         let life =
@@ -388,9 +395,9 @@ impl<P: Copy + Ord> Seen<P> {
         self.lives.len() < before
     }
 
-    fn mark_opaque(&mut self, text: &Arc<str>, born: Birth, now: Birth, config: &GossipConfig) -> Mark {
+    fn mark_opaque(&mut self, text: &Arc<str>, born: Birth, now: Birth, config: &GossipConfig) -> MarkOutcome {
         if self.opaque.contains(text) {
-            return Mark::Seen;
+            return MarkOutcome::Seen;
         }
         if self.opaque.len() >= config.opaque_ids.max(1) {
             let limit = now - 2 * micros(config.transit);
@@ -401,14 +408,14 @@ impl<P: Copy + Ord> Seen<P> {
                     self.note_horizons();
                     self.forget_oldest_opaque();
                 }
-                _ => return Mark::Full,
+                _ => return MarkOutcome::Full,
             }
         }
         self.opaque.insert(text.clone(), born);
         if let Some(changed) = &mut self.changed {
             changed.opaque.insert(text.clone(), Some(born));
         }
-        Mark::New
+        MarkOutcome::New
     }
 
     fn forget_oldest_opaque(&mut self) {
@@ -421,7 +428,7 @@ impl<P: Copy + Ord> Seen<P> {
 }
 
 impl Life {
-    /// Returns whether `youngest` is the birth of a rumor. A life that was only [passed](Seen::pass) has an unknown age.
+    /// Returns whether `youngest` is the birth of a rumor. A life that was only [passed](SeenSet::pass) has an unknown age.
     fn has_rumors(&self) -> bool {
         self.youngest > self.horizon
     }
@@ -436,7 +443,7 @@ impl Life {
 
     /// Whether the stretches ascend above the watermark, with a gap before each.
     fn is_ordered(&self) -> bool {
-        let follows = |below: u64, stretch: &Stretch| {
+        let follows = |below: u64, stretch: &MarkedStretch| {
             (below.saturating_add(1) < stretch.first && stretch.first <= stretch.last).then_some(stretch.last)
         };
         self.stretches.iter().try_fold(self.watermark, follows).is_some()
@@ -451,11 +458,11 @@ impl Life {
         sequence <= self.watermark || self.stretches.get(at).is_some_and(|stretch| stretch.first <= sequence)
     }
 
-    fn mark(&mut self, sequence: u64, born: Birth, now: Birth, config: &GossipConfig) -> Mark {
+    fn mark(&mut self, sequence: u64, born: Birth, now: Birth, config: &GossipConfig) -> MarkOutcome {
         self.close_gaps_before(now - micros(config.retained_age) - micros(config.transit));
         loop {
             if self.contains(sequence) {
-                return Mark::Seen;
+                return MarkOutcome::Seen;
             }
             let at = self.stretches.partition_point(|stretch| stretch.last < sequence);
             let below = if at == 0 { self.watermark } else { self.stretches[at - 1].last };
@@ -464,14 +471,14 @@ impl Life {
             if !joins_below && !joins_above && self.stretches.len() >= config.gaps.max(1) {
                 // Make room by giving up the lowest gap, unless it is recent.
                 if self.stretches[0].arrived >= now - micros(config.transit) {
-                    return Mark::Full;
+                    return MarkOutcome::Full;
                 }
                 self.close_lowest_gap();
                 continue;
             }
             match (joins_below, joins_above) {
                 (false, false) => {
-                    self.stretches.insert(at, Stretch { first: sequence, last: sequence, arrived: now });
+                    self.stretches.insert(at, MarkedStretch { first: sequence, last: sequence, arrived: now });
                 }
                 (false, true) => {
                     self.stretches[at].first = sequence;
@@ -488,7 +495,7 @@ impl Life {
             }
             self.youngest = self.youngest.max(born);
             debug_assert!(self.contains(sequence) && self.is_ordered(), "{self:?}");
-            return Mark::New;
+            return MarkOutcome::New;
         }
     }
 

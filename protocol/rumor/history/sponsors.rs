@@ -1,10 +1,10 @@
-//! [`Inquiry`]: how far a newcomer has come with asking members for the history of its group.
+//! [`HistoryInquiry`]: how far a newcomer has come with asking members for the history of its group.
 
 use super::{cursors::Cursors, seen::Birth};
 use crate::rumor::message::Id;
 
 #[derive(Clone, Debug)]
-pub(crate) struct Inquiry<P> {
+pub(crate) struct HistoryInquiry<P> {
     pub(crate) begun: Birth,
     /// Whether a peer with a history is known to be alive, so that it is worth waiting for it.
     pub(crate) alive: bool,
@@ -13,14 +13,14 @@ pub(crate) struct Inquiry<P> {
     /// The number of candidates that have been asked.
     pub(crate) asked: usize,
     /// The requests without an answer.
-    pub(crate) open: Vec<Open>,
+    pub(crate) open: Vec<OpenRequest>,
     /// What the answers so far have named.
     pub(crate) history: Cursors<P>,
 }
 
 /// A request without an answer.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Open {
+pub(crate) struct OpenRequest {
     pub(crate) number: u64,
     /// The index of the candidate that was asked.
     pub(crate) to: usize,

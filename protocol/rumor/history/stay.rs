@@ -38,7 +38,7 @@ const MAX_CLOCK_STEP: u64 = 10_000;
 
 /// What a rumor is to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Claim {
+pub(crate) enum StayClaim {
     /// The node performs it, or reports a gap.
     Owed,
     /// It is from before the stay. The node skips it in silence, unless it asks for replay.
@@ -48,7 +48,7 @@ pub(crate) enum Claim {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
+enum StayState {
     /// The node is outside, and no request brings it in.
     Removed,
     /// The node is outside until a peer treats it as a member.
@@ -61,7 +61,7 @@ enum Standing {
 
 #[derive(Clone, Debug)]
 pub(crate) struct Stay<P> {
-    standing: Standing,
+    standing: StayState,
     /// Whether the node's view follows the members', and does not list it.
     is_guest: bool,
     /// Whether the driver states the node's [`Tenure`].
@@ -110,20 +110,25 @@ impl<P> Beginning<P> {
 impl<P: Copy + Ord> Stay<P> {
     /// Returns the stay of a node that has been in the group since before every rumor.
     pub(crate) const fn of_founder() -> Stay<P> {
-        Stay { standing: Standing::Inside, is_guest: false, has_tenure: false, beginning: None }
+        Stay { standing: StayState::Inside, is_guest: false, has_tenure: false, beginning: None }
     }
 
     /// Returns a stay that begins at this time.
     pub(crate) fn of_newcomer(at: Birth) -> Stay<P> {
-        Stay { standing: Standing::Entering, is_guest: false, has_tenure: false, beginning: Some(Beginning::at(at, 0)) }
+        Stay {
+            standing: StayState::Entering,
+            is_guest: false,
+            has_tenure: false,
+            beginning: Some(Beginning::at(at, 0)),
+        }
     }
 
     pub(crate) fn has_begun(&self) -> bool {
-        matches!(self.standing, Standing::Entering | Standing::Inside)
+        matches!(self.standing, StayState::Entering | StayState::Inside)
     }
 
     pub(crate) fn has_entered(&self) -> bool {
-        self.standing == Standing::Inside
+        self.standing == StayState::Inside
     }
 
     /// Returns whether the driver states the node's tenure.
@@ -135,19 +140,19 @@ impl<P: Copy + Ord> Stay<P> {
     pub(crate) fn follow(&mut self, tenure: Tenure) -> bool {
         let before = (self.has_begun(), self.since(), self.has_tenure);
         match tenure {
-            Tenure::Removed => *self = Stay { standing: Standing::Removed, ..Stay::of_founder() },
+            Tenure::Removed => *self = Stay { standing: StayState::Removed, ..Stay::of_founder() },
             Tenure::Unlisted { since, .. } => {
                 self.belong_to(micros(since));
                 if !self.has_tenure && !self.was_begun_by_peer() {
-                    self.standing = Standing::Unlisted;
+                    self.standing = StayState::Unlisted;
                 }
             }
             Tenure::Listed { since, listed } => {
                 self.belong_to(micros(since));
                 // the machine of a node outside is only made when it is needed
                 let was_outside = !self.has_tenure && listed > since && !self.was_begun_by_peer();
-                if self.standing == Standing::Unlisted || was_outside {
-                    self.standing = Standing::Entering;
+                if self.standing == StayState::Unlisted || was_outside {
+                    self.standing = StayState::Entering;
                     self.beginning = Some(Beginning::at(micros(listed), micros(since)));
                 }
             }
@@ -160,13 +165,13 @@ impl<P: Copy + Ord> Stay<P> {
     /// Returns the `since` of the tenure that the stay belongs to. One from before this process belongs to that with which it has started.
     fn since(&self) -> Option<Birth> {
         let since = self.beginning.as_ref().map_or(0, |beginning| beginning.since);
-        (self.standing != Standing::Removed).then_some(since)
+        (self.standing != StayState::Removed).then_some(since)
     }
 
     /// Ends the stay, unless it belongs to the tenure since this time.
     fn belong_to(&mut self, since: Birth) {
         if self.since() != Some(since) {
-            self.standing = Standing::Unlisted;
+            self.standing = StayState::Unlisted;
             self.beginning = Some(Beginning::at(since, since));
         }
     }
@@ -184,20 +189,20 @@ impl<P: Copy + Ord> Stay<P> {
     /// Notes that a peer treats this node as a member, and sends it a rumor of this birth. A stay that begins thus needs no sponsor, which
     /// would hide that very rumor.
     pub(crate) fn note_addressed(&mut self, now: Birth, born: Birth) {
-        if self.standing != Standing::Unlisted {
+        if self.standing != StayState::Unlisted {
             return;
         }
         if let Some(beginning) = self.beginning.as_mut().filter(|_| self.is_guest) {
             *beginning = Beginning::at(born.max(beginning.at), beginning.since);
         }
-        self.standing = Standing::Entering;
+        self.standing = StayState::Entering;
         self.enter(now);
     }
 
     /// Ends the time in which a sponsor can move the cursors.
     pub(crate) fn enter(&mut self, now: Birth) {
-        if self.standing == Standing::Entering {
-            self.standing = Standing::Inside;
+        if self.standing == StayState::Entering {
+            self.standing = StayState::Inside;
             if let Some(beginning) = &mut self.beginning {
                 beginning.entered = now;
             }
@@ -239,39 +244,39 @@ impl<P: Copy + Ord> Stay<P> {
     }
 
     /// Judges a rumor that was born at this time or earlier. `slack` is how much too young a rumor from before the entry can look.
-    pub(crate) fn claim(&self, id: &Id<P>, born: Birth, slack: impl FnOnce() -> Duration) -> Claim {
-        let Some(beginning) = &self.beginning else { return Claim::Owed };
+    pub(crate) fn claim(&self, id: &Id<P>, born: Birth, slack: impl FnOnce() -> Duration) -> StayClaim {
+        let Some(beginning) = &self.beginning else { return StayClaim::Owed };
         // the bound on its birth keeps a sponsor from silencing an origin by a lie
         let is_skipped = beginning.cursors.is_skipped(id) && born <= beginning.entered.saturating_add(micros(slack()));
         if beginning.cursors.is_owed(id) {
-            Claim::Owed
+            StayClaim::Owed
         } else if is_skipped {
-            Claim::Earlier
+            StayClaim::Earlier
         } else {
             self.claim_by_age(born)
         }
     }
 
-    pub(crate) fn claim_by_age(&self, born: Birth) -> Claim {
-        let Some(beginning) = &self.beginning else { return Claim::Owed };
+    pub(crate) fn claim_by_age(&self, born: Birth) -> StayClaim {
+        let Some(beginning) = &self.beginning else { return StayClaim::Owed };
         let born = born.saturating_add(AGE_RESOLUTION);
         if born >= beginning.at {
-            Claim::Owed
+            StayClaim::Owed
         } else if born >= beginning.earliest() {
-            Claim::Doubtful
+            StayClaim::Doubtful
         } else {
-            Claim::Earlier
+            StayClaim::Earlier
         }
     }
 
     /// Moves the cursor of a stream for one of its rumors.
-    pub(crate) fn note(&mut self, id: &Id<P>, claim: Claim, config: &GossipConfig) {
+    pub(crate) fn note(&mut self, id: &Id<P>, claim: StayClaim, config: &GossipConfig) {
         let Some(beginning) = &mut self.beginning else { return };
         match claim {
             // once the stay is older than rumors get, their ages alone show that they are owed
-            Claim::Owed if beginning.thinned == beginning.at => beginning.cursors.owe(id, config),
-            Claim::Earlier => beginning.cursors.skip(id, config),
-            Claim::Owed | Claim::Doubtful => {}
+            StayClaim::Owed if beginning.thinned == beginning.at => beginning.cursors.owe(id, config),
+            StayClaim::Earlier => beginning.cursors.skip(id, config),
+            StayClaim::Owed | StayClaim::Doubtful => {}
         }
     }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{
     seen::Birth,
-    stay::{Claim, Stay},
+    stay::{Stay, StayClaim},
 };
 use crate::{
     peer_id::PeerId,
@@ -89,9 +89,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Judges a rumor that was born at this time or earlier.
-    pub(crate) fn claim(&self, id: &Id<P>, born: Birth) -> Claim {
+    pub(crate) fn claim(&self, id: &Id<P>, born: Birth) -> StayClaim {
         if self.is_of_forgotten_process(id) {
-            return Claim::Earlier;
+            return StayClaim::Earlier;
         }
         self.stay.claim(id, born, || {
             let began = self.stay.beginning().and_then(|began| u64::try_from(began).ok()).unwrap_or(0);
@@ -106,16 +106,16 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Judges a rumor that has come. One that its origin has started again is as old as it was under its former id.
-    pub(crate) fn claim_of(&self, rumor: &Rumor<P, M>, born: Birth) -> Claim {
+    pub(crate) fn claim_of(&self, rumor: &Rumor<P, M>, born: Birth) -> StayClaim {
         let former = rumor.id.formerly(rumor.former);
-        let is_skipped = |id: &Id<P>| self.stay.has_skipped(id) && self.claim(id, born) == Claim::Earlier;
-        if former.as_ref().is_some_and(is_skipped) { Claim::Earlier } else { self.claim(&rumor.id, born) }
+        let is_skipped = |id: &Id<P>| self.stay.has_skipped(id) && self.claim(id, born) == StayClaim::Earlier;
+        if former.as_ref().is_some_and(is_skipped) { StayClaim::Earlier } else { self.claim(&rumor.id, born) }
     }
 
     /// Moves the cursor of a stream, which the next process has to know if it passes earlier rumors.
-    pub(crate) fn move_cursor(&mut self, id: &Id<P>, claim: Claim) {
+    pub(crate) fn move_cursor(&mut self, id: &Id<P>, claim: StayClaim) {
         self.stay.note(id, claim, &self.config);
-        if let (Claim::Earlier, &Id::Numbered { origin, incarnation, .. }) = (claim, id) {
+        if let (StayClaim::Earlier, &Id::Numbered { origin, incarnation, .. }) = (claim, id) {
             self.seen.note_life((origin, incarnation));
         }
     }
@@ -124,8 +124,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub fn note_age(&mut self, now: Duration, id: &Id<P>, age: Duration) {
         // the rates of clocks differ by less than a thousandth
         let born = micros(now) - micros(age - age / 1_000);
-        if self.claim(id, born) == Claim::Earlier && !self.config.replay && !self.knows(id) {
-            self.move_cursor(id, Claim::Earlier);
+        if self.claim(id, born) == StayClaim::Earlier && !self.config.replay && !self.knows(id) {
+            self.move_cursor(id, StayClaim::Earlier);
         }
     }
 

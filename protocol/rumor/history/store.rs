@@ -18,14 +18,14 @@ use crate::{
 const MAX_UNHASHED: u32 = 32;
 
 #[derive(Clone, Debug)]
-pub(crate) struct Held<P, M> {
+pub(crate) struct HeldRumor<P, M> {
     pub(crate) message: M,
     pub(crate) hop: u32,
     pub(crate) born: Birth,
     pub(crate) urgency: Urgency,
     pub(crate) replay: bool,
     pub(crate) former: Option<(u64, u64)>,
-    pub(crate) source: Source,
+    pub(crate) source: RumorSource,
     /// The hash of the id and the message, once it has been needed.
     pub(crate) hash: OnceLock<u64>,
     pub(crate) size: Size,
@@ -60,7 +60,7 @@ pub(crate) struct BirthLimits {
 
 /// Where a held rumor comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Source {
+pub(crate) enum RumorSource {
     /// This node started it since its own start.
     Own,
     /// A peer sent it, and its id was marked as seen for it.
@@ -74,7 +74,7 @@ pub(crate) enum Source {
 #[derive(Clone, Debug)]
 pub(crate) struct Store<P, M> {
     /// The values are boxed, because a map of one rumor has room for eleven.
-    held: BTreeMap<Id<P>, Box<Held<P, M>>>,
+    held: BTreeMap<Id<P>, Box<HeldRumor<P, M>>>,
     by_birth: BTreeSet<(Birth, Id<P>)>,
     /// The memory that the messages take.
     bytes: usize,
@@ -93,11 +93,11 @@ impl<P, M> Default for Store<P, M> {
 }
 
 impl<P: PeerId, M: Content> Store<P, M> {
-    pub(crate) fn get(&self, id: &Id<P>) -> Option<&Held<P, M>> {
+    pub(crate) fn get(&self, id: &Id<P>) -> Option<&HeldRumor<P, M>> {
         self.held.get(id).map(|held| &**held)
     }
 
-    pub(crate) fn get_mut(&mut self, id: &Id<P>) -> Option<&mut Held<P, M>> {
+    pub(crate) fn get_mut(&mut self, id: &Id<P>) -> Option<&mut HeldRumor<P, M>> {
         self.held.get_mut(id).map(|held| &mut **held)
     }
 
@@ -125,7 +125,7 @@ impl<P: PeerId, M: Content> Store<P, M> {
         self.unhashed = 0;
     }
 
-    pub(crate) fn insert(&mut self, id: Id<P>, held: Held<P, M>) {
+    pub(crate) fn insert(&mut self, id: Id<P>, held: HeldRumor<P, M>) {
         self.remove(&id);
         self.bytes += held.size.memory;
         self.calm += u32::from(held.urgency.is_calm());
@@ -139,7 +139,7 @@ impl<P: PeerId, M: Content> Store<P, M> {
         self.held.insert(id, Box::new(held));
     }
 
-    pub(crate) fn remove(&mut self, id: &Id<P>) -> Option<Held<P, M>> {
+    pub(crate) fn remove(&mut self, id: &Id<P>) -> Option<HeldRumor<P, M>> {
         let held = self.held.remove(id)?;
         self.bytes -= held.size.memory;
         self.calm -= u32::from(held.urgency.is_calm());
@@ -197,8 +197,8 @@ impl<P: PeerId, M: Content> Store<P, M> {
     }
 
     /// Iterates over the rumors that this node has started.
-    pub(crate) fn own(&self) -> impl Iterator<Item = &Held<P, M>> {
-        self.held.values().map(|held| &**held).filter(|held| held.source == Source::Own)
+    pub(crate) fn own(&self) -> impl Iterator<Item = &HeldRumor<P, M>> {
+        self.held.values().map(|held| &**held).filter(|held| held.source == RumorSource::Own)
     }
 
     /// Iterates over the ids, the youngest first.
@@ -282,16 +282,16 @@ impl<P: PeerId, M: Content> Store<P, M> {
     }
 }
 
-impl<P: PeerId, M: Content> Held<P, M> {
+impl<P: PeerId, M: Content> HeldRumor<P, M> {
     pub(crate) fn hash(&self, id: &Id<P>) -> u64 {
         *self.hash.get_or_init(|| stable_hash(id, &self.message))
     }
 
     /// Holds a rumor that does not have to be spread.
-    pub(crate) fn new(rumor: Rumor<P, M>, born: Birth, source: Source) -> Self {
+    pub(crate) fn new(rumor: Rumor<P, M>, born: Birth, source: RumorSource) -> Self {
         let Rumor { id: _, hop, age: _, urgency, replay, former, size, message } = rumor;
         let hash = OnceLock::new();
-        Held {
+        HeldRumor {
             message,
             hop,
             born,
@@ -308,7 +308,7 @@ impl<P: PeerId, M: Content> Held<P, M> {
     }
 }
 
-impl<P, M> Held<P, M> {
+impl<P, M> HeldRumor<P, M> {
     pub(crate) fn age(&self, now: Birth) -> Duration {
         Duration::from_micros(now.saturating_sub(self.born).max(0).unsigned_abs())
     }

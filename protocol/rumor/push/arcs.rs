@@ -63,7 +63,7 @@ pub struct Handover {
 }
 
 /// A part of an arc, and the member that gets it.
-pub(crate) type Part<P> = (P, Handover);
+pub(crate) type ArcPart<P> = (P, Handover);
 
 /// The form among values: the numbers in hexadecimal, divided by slashes.
 impl fmt::Display for Handover {
@@ -151,7 +151,7 @@ impl Handover {
         unlinked: UnlinkedParts,
         unfit: &[P],
         chance: &mut Chance,
-    ) -> Vec<Part<P>> {
+    ) -> Vec<ArcPart<P>> {
         let ring = view.members;
         let linked = view.linked.map(|linked| linked.ordered_like(ring));
         let view = &RingView { linked: linked.as_deref(), ..*view };
@@ -203,7 +203,7 @@ impl Handover {
         unlinked: UnlinkedParts,
         unfit: &[P],
         chance: &mut Chance,
-    ) -> Vec<Part<P>> {
+    ) -> Vec<ArcPart<P>> {
         let ring = view.members;
         let places = view.members.places(self.first, self.last);
         let passed_over = self.skipped.iter().copied().chain(unfit.iter().map(|peer| ring.position_of(*peer)));
@@ -221,7 +221,7 @@ impl Handover {
         let count = places.len() - holes.len();
         let wanted = fanout.min(count);
         let joins = unlinked == UnlinkedParts::Joined && count > fanout;
-        let mut parts: Vec<(Part<P>, bool)> = Vec::with_capacity(wanted);
+        let mut parts: Vec<(ArcPart<P>, bool)> = Vec::with_capacity(wanted);
         for number in 0..wanted {
             let start = number * count / wanted;
             let end = (number + 1) * count / wanted;

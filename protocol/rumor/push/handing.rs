@@ -16,9 +16,9 @@
 //! It also gets the whole part of a zone that is cut off.
 
 use super::{
-    arcs::{Handover, Part, RingView, UnlinkedParts},
+    arcs::{ArcPart, Handover, RingView, UnlinkedParts},
     choice::choose,
-    traffic::{LATE_SHARE, Queue, QueuedRumor, Sending, Sent, Traffic},
+    traffic::{LATE_SHARE, QueueKind, QueuedRumor, RequestKind, SentRequest, Traffic},
 };
 use crate::{
     peer_id::PeerId,
@@ -26,7 +26,7 @@ use crate::{
     rumor::{
         Context, Output, Token, View,
         gossip::Gossip,
-        history::store::Held,
+        history::store::HeldRumor,
         message::{Answer, Content, Id, Request, Size},
         repair::arriving::LONG_PUSH,
         turn::Turn,
@@ -114,7 +114,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Takes an arc for a rumor that is held or has been requested. Returns whether it has.
     pub(crate) fn take_arc(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, mut arc: Handover) -> bool {
         let Some(ring) = self.ring_of(turn, &arc) else { return false };
-        let Some(&Held { size, served, .. }) = self.store.get(id) else {
+        let Some(&HeldRumor { size, served, .. }) = self.store.get(id) else {
             return self.traffic.as_deref_mut().is_some_and(|traffic| traffic.wants.add_arc(id, arc));
         };
         if arc.view != ring.members.digest() {
@@ -151,7 +151,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if let Some(held) = self.store.get_mut(id) {
             held.waiting = true;
         }
-        self.enqueue(Queue::Main, QueuedRumor { id: id.clone(), size, from: failed, arc: Some(arc) });
+        self.enqueue(QueueKind::Main, QueuedRumor { id: id.clone(), size, from: failed, arc: Some(arc) });
     }
 
     /// Brings a rumor to the members in an arc. The request to `failed` has just ended in a way that another one would, too.
@@ -191,7 +191,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         arc: &Handover,
         unfit: &[P],
         unlinked: UnlinkedParts,
-    ) -> Vec<Part<P>> {
+    ) -> Vec<ArcPart<P>> {
         let may_detour = arc.repeats < DETOUR_REPEATS && ring.members.has_three_zones();
         let is_cut_off = |gossip: &Self, peer| {
             may_detour && ring.members.separates(gossip.me, peer) && gossip.paths().is_zone_cut_off(peer)
@@ -301,9 +301,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         turn: &mut Turn<'_, P, M>,
         ring: &RingView<'_, P>,
         id: &Id<P>,
-        (to, arc): Part<P>,
+        (to, arc): ArcPart<P>,
         possession: Possession,
-    ) -> Option<&mut Sent<P>> {
+    ) -> Option<&mut SentRequest<P>> {
         let sent = if possession == Possession::Possible && self.store.get(id)?.size.wire > self.config.eager_bytes {
             self.offer_one(turn, to, id)
         } else {
@@ -314,13 +314,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.traffic_mut().sent.last_mut().map(|(_, sent)| sent)
     }
 
-    fn offer_one(&mut self, turn: &mut Turn<'_, P, M>, to: P, id: &Id<P>) -> Option<&mut Sent<P>> {
+    fn offer_one(&mut self, turn: &mut Turn<'_, P, M>, to: P, id: &Id<P>) -> Option<&mut SentRequest<P>> {
         self.store.get(id)?;
-        self.send(turn, to, Sending::Offer { ids: [id.clone()].into(), replacements: 0 })
+        self.send(turn, to, RequestKind::Offer { ids: [id.clone()].into(), replacements: 0 })
     }
 
     /// Goes on with the arc of a request that has brought no receipt.
-    pub(crate) fn follow_up(&mut self, turn: &mut Turn<'_, P, M>, sent: Sent<P>, why: Missing) {
+    pub(crate) fn follow_up(&mut self, turn: &mut Turn<'_, P, M>, sent: SentRequest<P>, why: NoReceipt) {
         match (self.ring(turn), sent.what.id(), &sent.arc) {
             (Some(ring), Some(id), Some(arc)) if !sent.awaits_receipt() => {
                 if let Some(offer) = self.offer_one(turn, sent.to, id) {
@@ -333,17 +333,22 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Serves an arc again whose peer has given no receipt.
-    pub(crate) fn serve_again(&mut self, turn: &Turn<'_, P, M>, Sent { to, what, arc, .. }: Sent<P>, why: Missing) {
+    pub(crate) fn serve_again(
+        &mut self,
+        turn: &Turn<'_, P, M>,
+        SentRequest { to, what, arc, .. }: SentRequest<P>,
+        why: NoReceipt,
+    ) {
         let (Some(id), Some(mut arc)) = (what.id(), arc) else { return };
         let Some(ring) = self.ring_of(turn, &arc) else { return };
         let Some(size) = self.store.get(id).map(|held| held.size) else { return };
         arc.repeats = arc.repeats.saturating_add(1);
-        if why == Missing::Declined {
+        if why == NoReceipt::Declined {
             arc.skip(ring.members.position_of(to));
         }
         // comparisons make up for what finds no room
         if arc.repeats < TRIES && self.has_room(size) {
-            let tries_again = why == Missing::Lost && ring.linked.is_none();
+            let tries_again = why == NoReceipt::Lost && ring.linked.is_none();
             self.enqueue_arc(id, size, arc, if tries_again { None } else { Some(to) });
         }
     }
@@ -351,7 +356,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
 /// Why there is no receipt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Missing {
+pub(crate) enum NoReceipt {
     /// The peer has answered. It is full, lacks the group, or knows no arcs.
     Declined,
     /// The connection was refused or has broken.

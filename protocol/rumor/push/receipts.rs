@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use super::{
     arcs::RingView,
-    handing::{Missing, TRIES},
-    traffic::{Sending, Sent},
+    handing::{NoReceipt, TRIES},
+    traffic::{RequestKind, SentRequest},
 };
 use crate::{
     link::RECEIPT_TIME,
@@ -34,7 +34,7 @@ fn time_for(bytes: usize) -> Duration {
 impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Returns whether a request under way is answered by a [receipt](Self::receipt), and not by the result of its rumor's call.
     pub fn awaits_receipt(&self, token: Token) -> bool {
-        self.traffic.as_deref().and_then(|traffic| traffic.find(token)).is_some_and(Sent::awaits_receipt)
+        self.traffic.as_deref().and_then(|traffic| traffic.find(token)).is_some_and(SentRequest::awaits_receipt)
     }
 
     /// Reports that a peer has taken the arc of a request. This ends the request, as an answer would.
@@ -66,7 +66,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         let backoff = match (&sent.what, &sent.arc, ring.linked) {
             // a member of the own zone is often asked on a guess, and may have to wait for the rumor itself
-            (Sending::Pull(_), ..) if ring.members.has_zones() => patience.stall(),
+            (RequestKind::Pull(_), ..) if ring.members.has_zones() => patience.stall(),
             (_, Some(arc), None) => patience.hedge() * (arc.repeats.min(TRIES) / 12).into(),
             _ => Duration::ZERO,
         };
@@ -80,9 +80,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Tells the path how long an answer has taken. On links, it also shows that the earlier requests to other peers are slow.
-    pub(crate) fn note_answer(&mut self, turn: &Turn<'_, P, M>, answered: &Sent<P>) {
+    pub(crate) fn note_answer(&mut self, turn: &Turn<'_, P, M>, answered: &SentRequest<P>) {
         // a late result says more of its handler than of the way
-        if answered.is_notice || matches!(answered.what, Sending::Push { first: true, .. }) && !answered.is_watched() {
+        if answered.is_notice
+            || matches!(answered.what, RequestKind::Push { first: true, .. }) && !answered.is_watched()
+        {
             return;
         }
         let took = turn.now.saturating_sub(answered.at);
@@ -124,7 +126,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let paths = self.paths().into_owned();
         let Some(traffic) = self.traffic.as_deref_mut() else { return };
         let mut late_peers = traffic.late_peers();
-        let is_question = |sent: &&Sent<P>| sent.arc.is_some() && matches!(sent.what, Sending::Offer { .. });
+        let is_question = |sent: &&SentRequest<P>| sent.arc.is_some() && matches!(sent.what, RequestKind::Offer { .. });
         let mut asked =
             Vec::from_iter(traffic.sent.iter().map(|(_, sent)| sent).filter(is_question).map(|sent| sent.to));
         // a link reports no progress while what was sent with a request passes the line of this node
@@ -142,7 +144,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 None => LinkProgress::NetworkWithoutLinks,
             };
             // the other peers have answered while the node waited for the push before an offer
-            let is_offer = matches!(sent.what, Sending::Offer { .. });
+            let is_offer = matches!(sent.what, RequestKind::Offer { .. });
             let began = sent.at.saturating_sub(patience.hedge() * is_offer.into());
             // a second hedge past one peer is free, because no new request goes to it
             let may_hedge = || late_peers.contains(&sent.to) || paths.take_hedge(began);
@@ -180,13 +182,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         for (token, sent, over) in late_requests {
             match sent.what {
-                Sending::Pull(_) => self.failed(turn, token, sent),
+                RequestKind::Pull(_) => self.failed(turn, token, sent),
                 // an offer would overtake the push, and leave the arc to a peer that does not have the rumor yet
-                _ if over == Wait::Slow && sent.bytes >= LONG_PUSH => self.serve_again(turn, sent, Missing::Lost),
+                _ if over == Wait::Slow && sent.bytes >= LONG_PUSH => self.serve_again(turn, sent, NoReceipt::Lost),
                 _ if ring.linked.is_some() && late_peers.contains(&sent.to) => {
-                    self.serve_again(turn, sent, Missing::Lost)
+                    self.serve_again(turn, sent, NoReceipt::Lost)
                 }
-                _ => self.follow_up(turn, sent, Missing::Lost),
+                _ => self.follow_up(turn, sent, NoReceipt::Lost),
             }
         }
     }
@@ -213,7 +215,7 @@ enum LinkProgress {
 
 /// Decides on a request whose time counts `from` then.
 fn wait_for<P>(
-    sent: &Sent<P>,
+    sent: &SentRequest<P>,
     from: Duration,
     now: Duration,
     patience: Patience,
@@ -229,8 +231,8 @@ fn wait_for<P>(
         (_, LinkProgress::StalledFor(_)) if sent.bytes >= LONG_PUSH => {
             (from + patience.stall()).max(moved + patience.long_timeout() / 2)
         }
-        (Sending::Push { first: true, .. }, _) | (_, LinkProgress::NetworkWithoutLinks) => from + patience.hedge(),
-        (Sending::Pull(_), _) => from.max(moved) + patience.hedge(),
+        (RequestKind::Push { first: true, .. }, _) | (_, LinkProgress::NetworkWithoutLinks) => from + patience.hedge(),
+        (RequestKind::Pull(_), _) => from.max(moved) + patience.hedge(),
         _ => from.max(moved) + patience.stall(),
     };
     let mut due = stalls.min(sent.slow_at.max(from + 2 * patience.stall()));

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use super::{
     choice::{choose, choose_around},
-    traffic::{QueuedRumor, Sending, Sent, Traffic},
+    traffic::{QueuedRumor, RequestKind, SentRequest, Traffic},
 };
 use crate::{
     pause,
@@ -14,7 +14,7 @@ use crate::{
         gossip::Gossip,
         history::{
             seen::Birth,
-            store::{Held, Source},
+            store::{HeldRumor, RumorSource},
         },
         message::{Content, Id, Request, Rumor, Size},
         micros,
@@ -58,7 +58,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                     _ => None,
                 };
                 let has_arc = ids.iter().any(|id| traffic.wants.has_arc(id));
-                self.send(turn, to, Sending::Pull(ids.into()));
+                self.send(turn, to, RequestKind::Pull(ids.into()));
                 // a member of the own zone is often asked on a guess, and must not hold up the one that has the rumor
                 let is_near = |ring: &RingView<'_, P>| ring.members.has_zones() && !ring.members.separates(self.me, to);
                 // without links, requests get lost
@@ -68,7 +68,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 if self.ring(turn).is_some_and(|ring| ring.linked.is_none())
                     && let Some((to, id)) = second
                 {
-                    _ = self.send(turn, to, Sending::Pull([id].into()));
+                    _ = self.send(turn, to, RequestKind::Pull([id].into()));
                 }
                 continue;
             }
@@ -198,7 +198,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             return;
         };
         held.waiting = false;
-        let own = held.source == Source::Own;
+        let own = held.source == RumorSource::Own;
         let calm = held.urgency.is_calm();
         if let Some(arc) = arc {
             return self.serve(turn, &id, arc, from);
@@ -218,7 +218,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             _ => {
                 let count = if calm { self.calm_count(turn.fanout) } else { turn.fanout.max(1) };
                 let drawn = choose(turn.view, self.me, count, None, turn.chance);
-                let peers = self.pass_over_silent(turn, id, drawn, Source::Own);
+                let peers = self.pass_over_silent(turn, id, drawn, RumorSource::Own);
                 peers.into_iter().filter(|peer| self.push_first(turn, *peer, id).is_some()).count()
             }
         };
@@ -244,7 +244,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             choose_around(turn.view, self.me, neighbours_among(count), count, from, turn.chance)
         };
         if is_small {
-            for peer in self.pass_over_silent(turn, &ids[0], peers, Source::Relay) {
+            for peer in self.pass_over_silent(turn, &ids[0], peers, RumorSource::Relay) {
                 self.push(turn, peer, &ids[0]);
             }
         } else if calm {
@@ -260,12 +260,18 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Offers a rumor to the silent ones among its peers, and returns those to push it to. An origin draws others in their place, and keeps
     /// the silent ones if it finds nobody else.
-    fn pass_over_silent(&mut self, turn: &mut Turn<'_, P, M>, id: &Id<P>, drawn: Vec<P>, source: Source) -> Vec<P> {
+    fn pass_over_silent(
+        &mut self,
+        turn: &mut Turn<'_, P, M>,
+        id: &Id<P>,
+        drawn: Vec<P>,
+        source: RumorSource,
+    ) -> Vec<P> {
         let (silent, mut peers): (Vec<P>, Vec<P>) = drawn.iter().partition(|peer| turn.view.is_silent(**peer));
         if silent.is_empty() {
             return drawn;
         }
-        if source == Source::Own {
+        if source == RumorSource::Own {
             let further = choose(turn.view, self.me, 4 * drawn.len(), None, turn.chance).into_iter();
             let further = further.filter(|peer| !drawn.contains(peer) && !turn.view.is_silent(*peer));
             peers.extend(further.take(silent.len()));
@@ -289,7 +295,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             && let Some(next) = traffic.queue.front()
             && next.arc.is_none()
             && let Some(held) = store.get_mut(&next.id)
-            && held.source != Source::Own
+            && held.source != RumorSource::Own
             && !held.urgency.is_calm()
             && let Some(next) = traffic.next_waiting()
         {
@@ -301,18 +307,18 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Pushes a rumor, unless it is not held or a reference node has had it. Returns the request.
-    pub(crate) fn push(&mut self, turn: &mut Turn<'_, P, M>, to: P, id: &Id<P>) -> Option<&mut Sent<P>> {
+    pub(crate) fn push(&mut self, turn: &mut Turn<'_, P, M>, to: P, id: &Id<P>) -> Option<&mut SentRequest<P>> {
         let first = false;
         self.send_push(turn, to, id, first)
     }
 
     /// Like [`push`](Self::push), for an own rumor and one of its first peers.
-    pub(crate) fn push_first(&mut self, turn: &mut Turn<'_, P, M>, to: P, id: &Id<P>) -> Option<&mut Sent<P>> {
+    pub(crate) fn push_first(&mut self, turn: &mut Turn<'_, P, M>, to: P, id: &Id<P>) -> Option<&mut SentRequest<P>> {
         let first = true;
         self.send_push(turn, to, id, first)
     }
 
-    fn send_push(&mut self, turn: &mut Turn<'_, P, M>, to: P, id: &Id<P>, first: bool) -> Option<&mut Sent<P>> {
+    fn send_push(&mut self, turn: &mut Turn<'_, P, M>, to: P, id: &Id<P>, first: bool) -> Option<&mut SentRequest<P>> {
         let held = self.store.get_mut(id)?;
         if turn.view.is_reference(to) {
             if held.pushed_to.contains(&to) {
@@ -321,7 +327,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             held.pushed_to.push(to);
         }
         let request = Request::Push(rumor(id, held, micros(turn.now)));
-        self.request(turn, to, request, Sending::Push { id: Box::new(id.clone()), first })
+        self.request(turn, to, request, RequestKind::Push { id: Box::new(id.clone()), first })
     }
 
     /// Offers rumors, or pushes them to a reference node.
@@ -331,23 +337,28 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 self.push(turn, to, id);
             }
         } else if !turn.view.is_silent(to) || !self.traffic_mut().is_offering_to(to) {
-            self.send(turn, to, Sending::Offer { ids: ids.clone(), replacements });
+            self.send(turn, to, RequestKind::Offer { ids: ids.clone(), replacements });
         }
     }
 
     /// Sends a peer an empty offer, unless an offer is under way to it.
     pub(crate) fn probe(&mut self, turn: &mut Turn<'_, P, M>, to: P) {
         if !self.traffic_mut().is_offering_to(to) {
-            self.send(turn, to, Sending::Offer { ids: [].into(), replacements: 0 });
+            self.send(turn, to, RequestKind::Offer { ids: [].into(), replacements: 0 });
         }
     }
 
     /// Sends an offer or a pull, and returns it.
-    pub(crate) fn send(&mut self, turn: &mut Turn<'_, P, M>, to: P, what: Sending<P>) -> Option<&mut Sent<P>> {
+    pub(crate) fn send(
+        &mut self,
+        turn: &mut Turn<'_, P, M>,
+        to: P,
+        what: RequestKind<P>,
+    ) -> Option<&mut SentRequest<P>> {
         let request = match &what {
-            Sending::Offer { ids, .. } => Request::Offer(ids.clone()),
-            Sending::Pull(ids) | Sending::Verify(ids) => Request::Pull(ids.clone()),
-            Sending::Push { .. } => return None,
+            RequestKind::Offer { ids, .. } => Request::Offer(ids.clone()),
+            RequestKind::Pull(ids) | RequestKind::Verify(ids) => Request::Pull(ids.clone()),
+            RequestKind::Push { .. } => return None,
         };
         self.request(turn, to, request, what)
     }
@@ -357,8 +368,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         turn: &mut Turn<'_, P, M>,
         to: P,
         request: Request<P, M>,
-        what: Sending<P>,
-    ) -> Option<&mut Sent<P>> {
+        what: RequestKind<P>,
+    ) -> Option<&mut SentRequest<P>> {
         self.number += 1;
         let number = self.number;
         let at = turn.now;
@@ -367,7 +378,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let lacks_link = turn.view.ring().and_then(|ring| ring.linked).is_some_and(|linked| !linked.contains(to));
         let excused = if lacks_link { self.paths().patience(Some(to)).opening() } else { Duration::ZERO };
         let sent = &mut self.traffic_mut().sent;
-        sent.push((number, Sent { excused: Some(excused), ..Sent::new(to, what, at, bytes) }));
+        sent.push((number, SentRequest { excused: Some(excused), ..SentRequest::new(to, what, at, bytes) }));
         sent.last_mut().map(|(_, sent)| sent)
     }
 }
@@ -378,7 +389,7 @@ fn neighbours_among(count: usize) -> usize {
 }
 
 /// Returns a rumor that is held, as it is passed on.
-pub(crate) fn rumor<P: Clone, M: Clone>(id: &Id<P>, held: &Held<P, M>, now: Birth) -> Rumor<P, M> {
+pub(crate) fn rumor<P: Clone, M: Clone>(id: &Id<P>, held: &HeldRumor<P, M>, now: Birth) -> Rumor<P, M> {
     Rumor {
         id: id.clone(),
         hop: held.hop.saturating_add(1),

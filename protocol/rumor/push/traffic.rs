@@ -55,7 +55,7 @@ pub(crate) struct Traffic<P> {
     pub(crate) calm_turn: Option<(RangeInclusive<u64>, Duration)>,
     /// The requests under way. There are at most a few times [`GossipConfig::requests`](crate::rumor::GossipConfig::requests), so
     /// that a search through them is short.
-    pub(crate) sent: Vec<(u64, Sent<P>)>,
+    pub(crate) sent: Vec<(u64, SentRequest<P>)>,
     /// The number of pushes without an answer for each own rumor that has not settled, by life and sequence. It is 0
     /// while the rumor waits in the queue.
     pub(crate) own: BTreeMap<(u64, u64), usize>,
@@ -63,7 +63,7 @@ pub(crate) struct Traffic<P> {
 
 /// Which of the two queues a rumor waits in.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Queue {
+pub(crate) enum QueueKind {
     /// The queue of the rumors that are spread one by one, this node's own calm ones among them.
     Main,
     /// The queue of other nodes' calm rumors, which are spread together.
@@ -82,9 +82,9 @@ pub(crate) struct QueuedRumor<P> {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Sent<P> {
+pub(crate) struct SentRequest<P> {
     pub(crate) to: P,
-    pub(crate) what: Sending<P>,
+    pub(crate) what: RequestKind<P>,
     pub(crate) at: Duration,
     pub(crate) is_notice: bool,
     pub(crate) arc: Option<Handover>,
@@ -102,9 +102,9 @@ pub(crate) struct Sent<P> {
     pub(crate) has_dependents: bool,
 }
 
-impl<P> Sent<P> {
-    pub(crate) const fn new(to: P, what: Sending<P>, at: Duration, bytes: usize) -> Sent<P> {
-        Sent {
+impl<P> SentRequest<P> {
+    pub(crate) const fn new(to: P, what: RequestKind<P>, at: Duration, bytes: usize) -> SentRequest<P> {
+        SentRequest {
             to,
             what,
             at,
@@ -126,12 +126,12 @@ impl<P> Sent<P> {
 
     /// The first pushes of an origin carry arcs, too, but their answers are results.
     pub(crate) const fn awaits_receipt(&self) -> bool {
-        self.arc.is_some() && !matches!(self.what, Sending::Push { first: true, .. })
+        self.arc.is_some() && !matches!(self.what, RequestKind::Push { first: true, .. })
     }
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum Sending<P> {
+pub(crate) enum RequestKind<P> {
     /// A push. `first` means that it sends an own rumor to one of its first peers, on which its settling depends. The
     /// id is boxed, because offers are far more frequent.
     Push {
@@ -147,13 +147,13 @@ pub(crate) enum Sending<P> {
     Verify(Arc<[Id<P>]>),
 }
 
-impl<P> Sending<P> {
+impl<P> RequestKind<P> {
     /// Returns the rumor that is pushed, or the first one that is offered.
     pub(crate) fn id(&self) -> Option<&Id<P>> {
         match self {
-            Sending::Push { id, .. } => Some(id),
-            Sending::Offer { ids, .. } => ids.first(),
-            Sending::Pull(_) | Sending::Verify(_) => None,
+            RequestKind::Push { id, .. } => Some(id),
+            RequestKind::Offer { ids, .. } => ids.first(),
+            RequestKind::Pull(_) | RequestKind::Verify(_) => None,
         }
     }
 }
@@ -202,7 +202,7 @@ impl<P: Copy + Ord> Traffic<P> {
     }
 
     pub(crate) fn pulls(&self) -> usize {
-        self.sent.iter().filter(|(_, sent)| matches!(sent.what, Sending::Pull(_))).count()
+        self.sent.iter().filter(|(_, sent)| matches!(sent.what, RequestKind::Pull(_))).count()
     }
 
     /// Takes a time out of all waits. This node was busy until now, and answers may wait to be read.
@@ -231,17 +231,17 @@ impl<P: Copy + Ord> Traffic<P> {
     }
 
     /// Returns a request under way.
-    pub(crate) fn find(&self, token: Token) -> Option<&Sent<P>> {
+    pub(crate) fn find(&self, token: Token) -> Option<&SentRequest<P>> {
         self.sent.iter().rev().find(|(number, _)| *number == token.number).map(|(_, sent)| sent)
     }
 
-    pub(crate) fn sent_to(&self, peer: P) -> impl Iterator<Item = &Sent<P>> {
+    pub(crate) fn sent_to(&self, peer: P) -> impl Iterator<Item = &SentRequest<P>> {
         self.sent.iter().map(|(_, sent)| sent).filter(move |sent| sent.to == peer)
     }
 
     /// Returns whether an offer to this peer is under way.
     pub(crate) fn is_offering_to(&self, peer: P) -> bool {
-        self.sent_to(peer).any(|sent| matches!(sent.what, Sending::Offer { .. }))
+        self.sent_to(peer).any(|sent| matches!(sent.what, RequestKind::Offer { .. }))
     }
 
     /// Sets the timer for awaited rumors and receipts, with times since the node started. The timer is never early.

@@ -9,7 +9,7 @@ use crate::{
         history::{seen::Birth, store::Served},
         message::{Content, Id, Size},
         micros,
-        push::{arcs::Handover, traffic::Sent},
+        push::{arcs::Handover, traffic::SentRequest},
         turn::Turn,
     },
 };
@@ -77,7 +77,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Notes that a long push is still under way. Its peer can tell how long it has taken only from a request that has
     /// [overtaken](crate::rumor::Transits) it, so a probe does that unless another request has.
-    pub(crate) fn note_long_push(&mut self, turn: &mut Turn<'_, P, M>, push: &Sent<P>) {
+    pub(crate) fn note_long_push(&mut self, turn: &mut Turn<'_, P, M>, push: &SentRequest<P>) {
         if let Some(id) = push.what.id() {
             self.note_hop(turn.now, id, turn.now.saturating_sub(push.at));
         }
@@ -88,7 +88,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Returns whether a long push is under way that brings a rumor to this peer, or to the relay of its arc.
     pub(crate) fn is_on_its_way(&self, turn: &Turn<'_, P, M>, id: &Id<P>, size: Size, peer: P) -> bool {
-        let brings = |sent: &Sent<P>| {
+        let brings = |sent: &SentRequest<P>| {
             let serves =
                 |arc: &Handover| self.ring_of(turn, arc).is_some_and(|ring| arc.serves(ring.members.position_of(peer)));
             let is_relayed = !sent.is_late && sent.arc.as_ref().is_some_and(serves);

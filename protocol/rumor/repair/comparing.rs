@@ -14,7 +14,7 @@ use crate::{
         history::seen::Birth,
         message::{Answer, Content, Id, Page, Request, Stretch},
         micros,
-        push::{choice::choose, traffic::Sending},
+        push::{choice::choose, traffic::RequestKind},
         turn::Turn,
     },
 };
@@ -192,7 +192,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if let Some(peer) = peers.into_iter().find(|peer| !turn.view.is_reference(*peer))
             && !ids.is_empty()
         {
-            self.send(turn, peer, Sending::Offer { ids: ids.into(), replacements: 0 });
+            self.send(turn, peer, RequestKind::Offer { ids: ids.into(), replacements: 0 });
         }
     }
 
@@ -275,7 +275,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             None => (0..turn.view.len()).any(|place| turn.view.peer(place) == from),
         };
         if !lacking.is_empty() && is_listed() && self.schedule.is_worth_an_offer() {
-            self.send(turn, from, Sending::Offer { ids: lacking.into(), replacements: 0 });
+            self.send(turn, from, RequestKind::Offer { ids: lacking.into(), replacements: 0 });
         }
         // A page that does not advance would make the comparison endless.
         let next = next.filter(|next| after.is_none_or(|after| *next > after));

@@ -61,7 +61,7 @@ pub(crate) struct Expected {
 
 /// Why a pull did not bring a rumor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Unanswered {
+pub(crate) enum PullFailure {
     /// The answer was full, and the peer holds the rumor.
     LeftOver,
     /// The peer does not hold the rumor.
@@ -158,19 +158,19 @@ impl<P: Copy + Ord> Wants<P> {
     }
 
     /// Notes that a pull has ended and did not bring this rumor.
-    pub(crate) fn unanswered(&mut self, id: &Id<P>, peer: P, number: u64, outcome: Unanswered) {
+    pub(crate) fn unanswered(&mut self, id: &Id<P>, peer: P, number: u64, outcome: PullFailure) {
         let Some(want) = self.wanted.get_mut(id).filter(|want| want.pull == Some(number)) else {
             return;
         };
         want.pull = None;
         match outcome {
-            Unanswered::LeftOver => {
+            PullFailure::LeftOver => {
                 // Nothing failed, so this does not count as an attempt.
                 want.attempts = want.attempts.saturating_sub(1);
                 return self.ready.push_front(id.clone());
             }
-            Unanswered::NotHeld => want.offerers.retain(|offerer| *offerer != peer),
-            Unanswered::Failed => {
+            PullFailure::NotHeld => want.offerers.retain(|offerer| *offerer != peer),
+            PullFailure::Failed => {
                 if let Some(at) = want.offerers.iter().position(|offerer| *offerer == peer) {
                     want.offerers[at..].rotate_left(1);
                 }
@@ -217,7 +217,7 @@ mod tests {
         let (_, asked) = wants.next(1, 64).unwrap();
         wants.forget_offerer(1);
         for id in &asked {
-            wants.unanswered(id, 1, 1, Unanswered::Failed);
+            wants.unanswered(id, 1, 1, PullFailure::Failed);
         }
         assert_eq!((wants.next(2, 64), wants.len()), (Some((2, vec![held])), 1));
     }

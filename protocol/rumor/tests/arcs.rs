@@ -2,7 +2,7 @@
 
 use super::*;
 
-type Handed = (Sent, Handover);
+type Handed = (SendOutput, Handover);
 
 /// A group in which all have links to all.
 fn linked(count: u32) -> Driver {
@@ -12,7 +12,7 @@ fn linked(count: u32) -> Driver {
 }
 
 /// Returns the requests that wait for a receipt.
-fn handed(node: &Node, out: &Outputs) -> Vec<Handed> {
+fn handed(node: &GossipNode, out: &Outputs) -> Vec<Handed> {
     let sent = sends(out).into_iter().filter(|sent| node.awaits_receipt(sent.0));
     sent.map(|sent| (sent.clone(), node.handover(sent.0).unwrap().clone())).collect()
 }
@@ -22,31 +22,31 @@ impl Driver {
         arc.members(&self.members.ring.as_ref().unwrap().0).collect()
     }
 
-    fn hand(&mut self, node: &mut Node, request: Request<u32, &'static str>, arc: &Handover) -> (bool, Outputs) {
+    fn hand(&mut self, node: &mut GossipNode, request: Request<u32, &'static str>, arc: &Handover) -> (bool, Outputs) {
         let mut out = Vec::new();
         let (_, has_taken) = node.take_over(&mut self.context(), Some(0), (request, arc.clone()), &mut out);
         (has_taken, out)
     }
 
-    fn receipt(&mut self, node: &mut Node, ((token, ..), _): &Handed) {
+    fn receipt(&mut self, node: &mut GossipNode, ((token, ..), _): &Handed) {
         node.receipt(&mut self.context(), *token, &mut Vec::new());
     }
 
     /// Lets a node start a rumor. Returns its first peer, with the push for it and the arc.
-    fn first_relay(&mut self, bytes: usize) -> (Node, Request<u32, &'static str>, Handover) {
+    fn first_relay(&mut self, bytes: usize) -> (GossipNode, Request<u32, &'static str>, Handover) {
         let mut origin = node(0);
         let (token, to, push) = sends(&self.broadcast(&mut origin, bytes)).remove(0);
         (node(to), push, origin.handover(token).unwrap().clone())
     }
 
     /// Lets a node start a rumor whose results stay out. Returns the offers that then ask for receipts.
-    fn unanswered(&mut self, origin: &mut Node, bytes: usize) -> Vec<Handed> {
+    fn unanswered(&mut self, origin: &mut GossipNode, bytes: usize) -> Vec<Handed> {
         self.broadcast(origin, bytes);
         self.wait(origin, 250)
     }
 
     /// Lets so much time pass, and the timer expire.
-    fn wait(&mut self, node: &mut Node, milliseconds: u64) -> Vec<Handed> {
+    fn wait(&mut self, node: &mut GossipNode, milliseconds: u64) -> Vec<Handed> {
         self.now += Duration::from_millis(milliseconds);
         // the timer is not late
         node.traffic_mut().timer = None;

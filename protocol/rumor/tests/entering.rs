@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn newcomer(me: u32) -> Node {
+fn newcomer(me: u32) -> GossipNode {
     Gossip::newcomer(me, 1, Arc::new(GossipConfig::default()))
 }
 
@@ -173,7 +173,7 @@ fn silent_peers_are_asked_again_until_the_entry_times_out() {
 }
 
 /// Pushes a rumor of node 9 with this age in milliseconds, and returns how often it is performed.
-fn performs_aged(driver: &mut Driver, node: &mut Node, sequence: u64, age: u64) -> usize {
+fn performs_aged(driver: &mut Driver, node: &mut GossipNode, sequence: u64, age: u64) -> usize {
     let aged = Rumor { age: Duration::from_millis(age), ..rumor(numbered(9, 1, sequence), 1) };
     performs(&driver.ask(node, 0, Request::Push(aged)).1)
 }

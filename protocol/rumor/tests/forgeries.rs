@@ -9,9 +9,9 @@ const VICTIM: u32 = 1;
 const LIAR: u32 = 2;
 
 /// An origin, and a node that is sent forgeries in its name.
-struct Pair {
+struct OriginAndVictim {
     driver: Driver,
-    nodes: [Node; 2],
+    nodes: [GossipNode; 2],
     /// Whether the requests between the two fail.
     is_divided: bool,
     /// What the victim has performed.
@@ -19,11 +19,11 @@ struct Pair {
     pulls: usize,
 }
 
-impl Pair {
+impl OriginAndVictim {
     /// Two nodes that cannot reach each other yet.
-    fn divided() -> Pair {
+    fn divided() -> OriginAndVictim {
         let nodes = [node(ORIGIN), node(VICTIM).noting_changes()];
-        Pair { driver: Driver::of(2), nodes, is_divided: true, performed: Vec::new(), pulls: 0 }
+        OriginAndVictim { driver: Driver::of(2), nodes, is_divided: true, performed: Vec::new(), pulls: 0 }
     }
 
     /// Carries out the outputs of a node, and all that follow from them.
@@ -93,7 +93,7 @@ fn expiring(sequence: u64) -> Rumor<u32, &'static str> {
 
 #[test]
 fn a_push_of_the_real_rumor_corrects_a_forgery_once() {
-    let mut pair = Pair::divided();
+    let mut pair = OriginAndVictim::divided();
     pair.lie(forgery(1));
     pair.is_divided = false;
     pair.start();
@@ -106,7 +106,7 @@ fn a_push_of_the_real_rumor_corrects_a_forgery_once() {
 
 #[test]
 fn a_forgery_that_comes_second_is_not_performed() {
-    let mut pair = Pair::divided();
+    let mut pair = OriginAndVictim::divided();
     pair.heal();
     pair.start();
     pair.lie(forgery(1));
@@ -119,7 +119,7 @@ fn a_forgery_that_comes_second_is_not_performed() {
 fn a_comparison_finds_a_forgery_at_any_place_among_the_real_rumors() {
     let few = (1..=7).flat_map(|count| (1..=count).map(move |forged| (count, forged)));
     for (count, forged) in few.chain([(1_000, 666)]) {
-        let mut pair = Pair::divided();
+        let mut pair = OriginAndVictim::divided();
         pair.lie(forgery(forged));
         (0..count).for_each(|_| pair.start());
         pair.heal();
@@ -132,7 +132,7 @@ fn a_forgery_that_hides_from_comparisons_displaces_nothing() {
     let renamed = Rumor { former: Some((1, 1)), ..forgery(9) };
     for lies in [vec![expiring(1)], vec![renamed.clone()], vec![forgery(1), renamed]] {
         for heals_first in [false, true] {
-            let mut pair = Pair::divided();
+            let mut pair = OriginAndVictim::divided();
             for lie in &lies {
                 pair.lie(lie.clone());
             }
@@ -147,7 +147,7 @@ fn a_forgery_that_hides_from_comparisons_displaces_nothing() {
 
 #[test]
 fn an_old_forgery_with_a_high_number_does_not_silence_an_origin() {
-    let mut pair = Pair::divided();
+    let mut pair = OriginAndVictim::divided();
     pair.lie(expiring(1_000_000));
     pair.wait(10);
     pair.start();
@@ -160,7 +160,7 @@ fn an_old_forgery_with_a_high_number_does_not_silence_an_origin() {
 
 #[test]
 fn an_origin_is_heard_again_after_a_forgery_that_everybody_has_forgotten() {
-    let mut pair = Pair::divided();
+    let mut pair = OriginAndVictim::divided();
     (1..=3).for_each(|step| pair.lie(expiring(step << 32)));
     pair.wait(700);
     assert_eq!(pair.nodes[1].load().doubted, 0);
@@ -175,7 +175,7 @@ fn an_origin_is_heard_again_after_a_forgery_that_everybody_has_forgotten() {
 
 #[test]
 fn a_restarted_node_that_is_sent_a_forgery_does_not_perform_the_real_rumor_again() {
-    let mut pair = Pair::divided();
+    let mut pair = OriginAndVictim::divided();
     pair.heal();
     pair.start();
     let remembered = Remembered { life: 1, entered: true, seen: pair.nodes[1].take_changes(0) };
@@ -189,7 +189,7 @@ fn a_restarted_node_that_is_sent_a_forgery_does_not_perform_the_real_rumor_again
 
 #[test]
 fn a_busy_node_performs_the_real_rumor_later() {
-    let mut pair = Pair::divided();
+    let mut pair = OriginAndVictim::divided();
     pair.lie(forgery(1));
     pair.start();
     pair.nodes[1].set_full(true);
@@ -202,7 +202,7 @@ fn a_busy_node_performs_the_real_rumor_later() {
 
 #[test]
 fn doubts_are_bounded_and_a_silent_origin_does_not_hold_up_others() {
-    let mut pair = Pair::divided();
+    let mut pair = OriginAndVictim::divided();
     pair.nodes[1] = node_with(VICTIM, |config| config.wanted = 8);
     pair.lie(expiring(1));
     (1..=20).for_each(|sequence| pair.lie(Rumor { id: numbered(7, 1, sequence), ..expiring(1) }));
@@ -214,7 +214,7 @@ fn doubts_are_bounded_and_a_silent_origin_does_not_hold_up_others() {
 
 #[test]
 fn a_made_up_former_id_does_not_suppress_the_real_rumor() {
-    let mut pair = Pair::divided();
+    let mut pair = OriginAndVictim::divided();
     pair.heal();
     pair.start();
     pair.is_divided = true;
@@ -228,7 +228,7 @@ fn a_made_up_former_id_does_not_suppress_the_real_rumor() {
 #[test]
 fn a_rumor_that_its_origin_is_made_to_send_again_is_performed_once() {
     for first in [forgery(1), rumor(numbered(ORIGIN, 1, 1), 1)] {
-        let mut pair = Pair::divided();
+        let mut pair = OriginAndVictim::divided();
         pair.lie(first);
         let push = sends(&pair.driver.broadcast(&mut pair.nodes[0], LARGE)).remove(0);
         let out = pair.driver.answer(&mut pair.nodes[0], &push, Answer::Stale { incarnation: 1 });
@@ -241,7 +241,7 @@ fn a_rumor_that_its_origin_is_made_to_send_again_is_performed_once() {
 
 #[test]
 fn an_origin_keeps_a_rumor_that_another_node_claims_to_have_renamed() {
-    let mut pair = Pair::divided();
+    let mut pair = OriginAndVictim::divided();
     pair.start();
     let renamed = Rumor { former: Some((1, 1)), ..rumor(numbered(ORIGIN, 0, 1), 1) };
     pair.driver.ask(&mut pair.nodes[0], LIAR, Request::Push(renamed));
@@ -250,7 +250,7 @@ fn an_origin_keeps_a_rumor_that_another_node_claims_to_have_renamed() {
 
 #[test]
 fn a_restarted_origin_does_not_vouch_for_what_it_was_sent() {
-    let mut pair = Pair::divided();
+    let mut pair = OriginAndVictim::divided();
     pair.heal();
     pair.start();
     pair.nodes[0] = Gossip::new(ORIGIN, 2, Arc::default());

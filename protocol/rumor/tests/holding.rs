@@ -198,7 +198,7 @@ fn a_tick_does_not_send_a_reference_peer_what_it_may_have_forgotten() {
         driver.broadcast(&mut origin, LARGE);
         driver.now += Duration::from_millis(10);
     }
-    driver.members = Members { count: 2, first_reference: 1, ..driver.members };
+    driver.members = NumberedMembers { count: 2, first_reference: 1, ..driver.members };
     let mut sent = sends(&driver.tell(&mut origin, Input::Timer(Timer::Tick)));
     sent.retain(is_push);
     assert_eq!(sent.len(), 5);
@@ -272,12 +272,12 @@ fn a_calm_rumor_reaches_everyone_for_three_requests_a_node() {
     for seed in 0..20 {
         let mut driver = Driver::of(count);
         driver.chance = Chance::new(seed);
-        let mut nodes: Vec<Node> = (0..count).map(node).collect();
+        let mut nodes: Vec<GossipNode> = (0..count).map(node).collect();
         let mut out = Vec::new();
         nodes[0].broadcast_as(CALM, &mut driver.context(), "news", 9, &mut out).unwrap();
-        let mut under_way: Vec<(u32, Sent)> = sends(&out).into_iter().map(|sent| (0, sent)).collect();
+        let mut under_way: Vec<(u32, SendOutput)> = sends(&out).into_iter().map(|sent| (0, sent)).collect();
         let (mut requests, mut ticks) = (0, 0);
-        let has = |node: &Node| node.load().retained == 1;
+        let has = |node: &GossipNode| node.load().retained == 1;
         loop {
             while let Some((from, (token, to, request))) = under_way.pop() {
                 requests += usize::from(!matches!(request, Request::Compare { .. }));

@@ -3,7 +3,7 @@
 use super::*;
 
 /// Creates a node that knows as many later lives of node 0 as it can remember.
-fn knowing(me: u32) -> Node {
+fn knowing(me: u32) -> GossipNode {
     let (mut driver, mut knowing) = (Driver::of(3), node_with(me, |config| config.lives = 4));
     for life in [11, 12, 13, 14] {
         let (answer, _) = driver.ask(&mut knowing, 0, Request::Push(rumor(numbered(0, life, 1), 9)));
@@ -131,11 +131,11 @@ fn a_fresh_rumor_keeps_its_id_if_it_is_offered_with_a_stale_one() {
 }
 
 /// Pushes a rumor of node 0, and returns whether the member performs it.
-fn is_performed(driver: &mut Driver, member: &mut Node, life: u64, sequence: u64) -> bool {
+fn is_performed(driver: &mut Driver, member: &mut GossipNode, life: u64, sequence: u64) -> bool {
     performs(&driver.ask(member, 2, Request::Push(rumor(numbered(0, life, sequence), 9))).1) == 1
 }
 
-fn restarted(mut member: Node) -> Node {
+fn restarted(mut member: GossipNode) -> GossipNode {
     let remembered = Remembered { life: 1, entered: true, seen: member.take_changes(0) };
     Gossip::resume(1, 2, Arc::default(), remembered, 2_000_000)
 }

@@ -5,13 +5,13 @@ use crate::life::LifeLimits;
 
 const LIAR: u32 = 2;
 
-fn push(node: &mut Node, driver: &mut Driver, id: Id<u32>) -> (Answer<u32, &'static str>, usize) {
+fn push(node: &mut GossipNode, driver: &mut Driver, id: Id<u32>) -> (Answer<u32, &'static str>, usize) {
     let (answer, out) = driver.ask(node, LIAR, Request::Push(rumor(id, 1)));
     (answer, performs(&out))
 }
 
 /// Starts a rumor, and returns how often another node performs it.
-fn started(origin: &mut Node, other: &mut Node, driver: &mut Driver) -> usize {
+fn started(origin: &mut GossipNode, other: &mut GossipNode, driver: &mut Driver) -> usize {
     let mut performed = 0;
     for (_, to, request) in sends(&driver.broadcast(origin, LARGE)) {
         if to == other.me {

@@ -14,7 +14,7 @@ fn after(out: &Outputs) -> Option<Duration> {
 /// Lets a node tick, and answers each comparison with `answer`. Returns the intervals in ticks.
 fn intervals(
     driver: &mut Driver,
-    node: &mut Node,
+    node: &mut GossipNode,
     ticks: usize,
     answer: Option<Answer<u32, &'static str>>,
 ) -> Vec<u128> {
@@ -35,7 +35,7 @@ fn intervals(
 }
 
 /// Lets nothing happen for a long time. The last timer has just been started.
-fn rest(driver: &mut Driver, node: &mut Node) {
+fn rest(driver: &mut Driver, node: &mut GossipNode) {
     intervals(driver, node, 12, Some(Answer::Same));
     for sent in sends(&driver.tell(node, Input::Timer(Timer::Tick))) {
         driver.answer(node, &sent, Answer::Same);
@@ -65,7 +65,7 @@ fn the_interval_doubles_with_every_two_comparisons_without_a_difference() {
 
 #[test]
 fn anything_new_resets_the_interval_to_one_tick_during_a_long_timer() {
-    type Act = fn(&mut Driver, &mut Node) -> Outputs;
+    type Act = fn(&mut Driver, &mut GossipNode) -> Outputs;
     let news: [(&str, Act); 3] = [
         ("a rumor sent", |driver, node| driver.broadcast(node, LARGE)),
         ("one received", |driver, node| driver.ask(node, 7, Request::Push(rumor(numbered(7, 1, 1), 1))).1),

@@ -8,19 +8,19 @@ const EPOCH: i64 = 1_000_000_000;
 /// The time for which the node is down.
 const DOWN: i64 = 60_000_000;
 
-fn storing(me: u32) -> Node {
+fn storing(me: u32) -> GossipNode {
     node(me).noting_changes()
 }
 
 /// Ends a node whose life was 1, and starts it again a minute later.
-fn restart(me: u32, mut ended: Node, entered: bool) -> Node {
+fn restart(me: u32, mut ended: GossipNode, entered: bool) -> GossipNode {
     let seen = ended.take_changes(EPOCH);
     let remembered = Remembered { life: 1, entered, seen };
     Gossip::resume(me, 2, Arc::new(GossipConfig::default()), remembered, EPOCH + DOWN)
 }
 
 /// Makes a node compare with peer 0 until it lacks nothing. Returns the rumors that it performs.
-fn compare(driver: &mut Driver, node: &mut Node, peer: &mut Node) -> Vec<Id<u32>> {
+fn compare(driver: &mut Driver, node: &mut GossipNode, peer: &mut GossipNode) -> Vec<Id<u32>> {
     let mut performed = Vec::new();
     let mut open = sends(&driver.tell(node, Input::Timer(Timer::Tick)));
     while let Some(sent) = open.pop() {
@@ -75,7 +75,7 @@ fn changes_of_several_times_add_up_to_what_was_seen() {
     }
     assert_eq!(former.take_changes(EPOCH), []);
     let remembered = Remembered { life: 1, entered: true, seen };
-    let mut node: Node = Gossip::resume(1, 2, Arc::new(GossipConfig::default()), remembered, EPOCH + DOWN);
+    let mut node: GossipNode = Gossip::resume(1, 2, Arc::new(GossipConfig::default()), remembered, EPOCH + DOWN);
     let mut answer =
         |sequence| performs(&driver.ask(&mut node, 0, Request::Push(rumor(numbered(7, 1, sequence), 9))).1);
     assert_eq!([1, 2, 3, 4, 7, 8].map(&mut answer), [0, 0, 0, 1, 0, 1]);
@@ -90,7 +90,7 @@ fn a_clock_that_is_set_ahead_between_two_processes_loses_no_rumor_and_repeats_no
     }
     let remembered = Remembered { life: 1, entered: true, seen: former.take_changes(EPOCH) };
     let hour = 3_600_000_000;
-    let mut node: Node = Gossip::resume(1, 2, Arc::new(GossipConfig::default()), remembered, EPOCH + hour);
+    let mut node: GossipNode = Gossip::resume(1, 2, Arc::new(GossipConfig::default()), remembered, EPOCH + hour);
     driver.tell(&mut node, Input::Timer(Timer::Tick));
     let performed = |id| performs(&driver.ask(&mut node, 0, push(id)).1);
     assert_eq!([numbered(7, 1, 1), numbered(7, 1, 2), Id::Opaque("m".into())].map(performed), [1, 0, 0]);
@@ -103,7 +103,7 @@ fn what_was_sent_before_the_first_entry_is_not_performed_after_a_restart() {
         driver.ask(&mut peer, 7, Request::Push(rumor(numbered(7, 1, sequence), 9)));
     }
     driver.ask(&mut peer, 7, Request::Push(rumor(Id::Opaque("m".into()), 9)));
-    let mut former: Node = Gossip::newcomer(1, 1, Arc::new(GossipConfig::default())).noting_changes();
+    let mut former: GossipNode = Gossip::newcomer(1, 1, Arc::new(GossipConfig::default())).noting_changes();
     let asked = sends(&driver.tell(&mut former, Input::Enter { through: None }));
     let (answer, _) = driver.ask(&mut peer, 1, asked[0].2.clone());
     driver.answer(&mut former, &asked[0], answer);
@@ -117,7 +117,7 @@ fn what_was_sent_before_the_first_entry_is_not_performed_after_a_restart() {
 
 #[test]
 fn a_node_that_had_not_entered_is_a_newcomer_after_the_restart() {
-    let former: Node = Gossip::newcomer(1, 1, Arc::new(GossipConfig::default())).noting_changes();
+    let former: GossipNode = Gossip::newcomer(1, 1, Arc::new(GossipConfig::default())).noting_changes();
     assert!(!restart(1, former, false).has_entered());
 }
 
@@ -149,7 +149,7 @@ fn exactly_the_rumors_that_still_waited_are_performed_after_a_restart() {
         (0..rumors.len()).filter(|index| waits(*index) == 0).for_each(|index| former.reserve(&rumors[index].id));
         seen.extend(former.take_changes(EPOCH));
         let remembered = Remembered { life: 1, entered: true, seen };
-        let mut node: Node = Gossip::resume(1, 2, Arc::default(), remembered, EPOCH + DOWN);
+        let mut node: GossipNode = Gossip::resume(1, 2, Arc::default(), remembered, EPOCH + DOWN);
         for (index, rumor) in rumors.iter().enumerate() {
             assert_eq!(performs(&driver.ask(&mut node, 0, Request::Push(rumor.clone())).1), waits(index), "{subset:b}");
         }
@@ -159,7 +159,7 @@ fn exactly_the_rumors_that_still_waited_are_performed_after_a_restart() {
 /// Gives a node rumor `sequence` of a life of node 7, which follows `sequence - 1`. Returns the steps of its order.
 fn receive(
     driver: &mut Driver,
-    (node, order): (&mut Node, &mut Order<u32, u64>),
+    (node, order): (&mut GossipNode, &mut Order<u32, u64>),
     life: u64,
     sequence: u64,
 ) -> Vec<Step<u64>> {
@@ -170,7 +170,7 @@ fn receive(
     steps(driver, (node, order))
 }
 
-fn steps(driver: &Driver, (node, order): (&mut Node, &mut Order<u32, u64>)) -> Vec<Step<u64>> {
+fn steps(driver: &Driver, (node, order): (&mut GossipNode, &mut Order<u32, u64>)) -> Vec<Step<u64>> {
     std::iter::from_fn(|| order.next_of(driver.now, 7, &GossipConfig::default(), node)).collect()
 }
 

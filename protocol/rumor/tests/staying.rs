@@ -6,7 +6,7 @@ use crate::tenure::Tenure;
 const HOUR: Duration = Duration::from_secs(3_600);
 
 /// Returns a node that has had this tenure for an hour, and its driver.
-fn node_with(tenure: Tenure) -> (Driver, Node) {
+fn node_with(tenure: Tenure) -> (Driver, GossipNode) {
     let (mut driver, mut node) = (Driver::of(2), Gossip::newcomer(1, 1, Arc::new(GossipConfig::default())));
     node.follow(driver.now, tenure, || 0);
     driver.now += HOUR;
@@ -18,7 +18,7 @@ fn unlisted(is_own_view: bool) -> Tenure {
 }
 
 /// Pushes a rumor of this age in seconds, and returns whether it is performed.
-fn runs(driver: &mut Driver, node: &mut Node, id: Id<u32>, age: u64) -> bool {
+fn runs(driver: &mut Driver, node: &mut GossipNode, id: Id<u32>, age: u64) -> bool {
     let aged = Rumor { age: Duration::from_secs(age), ..rumor(id, 1) };
     performs(&driver.ask(node, 0, Request::Push(aged)).1) > 0
 }

@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn a_node_that_stood_still_accuses_nobody() {
-    let mut node = Node::among(1..=9);
+    let mut node = SwimNode::among(1..=9);
     node.run(seconds(20), without(&[3]));
     assert!(node.swim.suspicions[&3].mine);
     for by in [4, 5] {
@@ -30,7 +30,7 @@ fn a_node_that_stood_still_accuses_nobody() {
 
 #[test]
 fn local_health_worsens_when_relays_are_silent_too() {
-    let mut node = Node::among(1..=9);
+    let mut node = SwimNode::among(1..=9);
     node.run(seconds(30), without(&[3]));
     assert_eq!(node.swim.health(), 0, "relays say that they cannot either");
     // not for so long that it removes everybody
@@ -42,7 +42,7 @@ fn local_health_worsens_when_relays_are_silent_too() {
 
 #[test]
 fn each_late_timer_worsens_local_health_once() {
-    let mut node = Node::among(1..=3);
+    let mut node = SwimNode::among(1..=3);
     node.now = node.swim.probing.period_due + Duration::from_millis(100);
     node.tell(Input::Answered(1));
     assert_eq!(node.swim.health(), 0, "a busy machine may be as late as that");
@@ -56,7 +56,7 @@ fn each_late_timer_worsens_local_health_once() {
 
 #[test]
 fn an_answer_after_relays_were_asked_worsens_local_health() {
-    let mut node = Node::among(1..=9);
+    let mut node = SwimNode::among(1..=9);
     let period = node.timers.iter().find(|(_, timer)| matches!(timer, Timer::Period { .. })).copied().unwrap();
     node.now = period.0;
     let probe = node.tell(Input::Timer(period.1)).into_iter().find_map(|output| match output {

@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn every_member_is_probed_within_two_passes() {
-    let mut node = Node::among(1..=20);
+    let mut node = SwimNode::among(1..=20);
     let mut last = [0; 21];
     // One of eight periods probes any member in turn.
     for period in 1..1_000 {
@@ -22,7 +22,7 @@ fn every_member_is_probed_within_two_passes() {
 
 #[test]
 fn an_unanswered_probe_goes_through_relays_and_one_answer_is_enough() {
-    let mut node = Node::among(1..=9);
+    let mut node = SwimNode::among(1..=9);
     let (when, timer) = node.timers[0];
     node.now = when;
     let outputs = node.tell(Input::Timer(timer));
@@ -50,7 +50,7 @@ fn an_unanswered_probe_goes_through_relays_and_one_answer_is_enough() {
 #[test]
 fn a_peer_that_was_never_heard_from_is_unreachable_until_it_answers() {
     for outcome in [Outcome::Lost, Outcome::Refused] {
-        let mut node = Node::among(1..=5);
+        let mut node = SwimNode::among(1..=5);
         node.tell(Input::Add(9));
         assert_eq!(node.status(9), Some(Status::Pending));
         let outputs = node.run(seconds(300), |peer| if peer == 9 { outcome } else { well(peer) });
@@ -72,7 +72,7 @@ fn peers_that_were_put_are_asked_within_the_budget_and_members_share_the_work() 
     // 200 nodes are put everywhere at once, and none hears news. This determines when each begins to ask.
     let mut turns: Vec<Duration> = (0..200)
         .map(|me| {
-            let mut node = Node::new(SwimConfig::default());
+            let mut node = SwimNode::new(SwimConfig::default());
             node.swim = Swim::new(me, LIFE, SwimConfig::default()).unwrap();
             node.tell(Input::Start);
             for peer in 0..200 {
@@ -90,7 +90,7 @@ fn peers_that_were_put_are_asked_within_the_budget_and_members_share_the_work() 
     assert!(turns[1] > Duration::from_millis(1_500) && turns[8] > seconds(3), "few follow the first soon: {turns:?}");
 
     // The first node asks all peers, also one that it knows from a request, and tells the others of them at once.
-    let mut node = Node::among([]);
+    let mut node = SwimNode::among([]);
     for peer in 1..200 {
         node.tell(Input::Add(peer));
     }
@@ -100,7 +100,7 @@ fn peers_that_were_put_are_asked_within_the_budget_and_members_share_the_work() 
     assert_eq!(broadcasts(&outputs[first..first + 199]).len(), 199);
 
     // Their news ends the wait of another node.
-    let mut node = Node::among([]);
+    let mut node = SwimNode::among([]);
     for peer in 1..200 {
         node.tell(Input::Add(peer));
         node.tell(Input::Update(says(1, peer, 0, Claim::Alive)));
@@ -109,7 +109,7 @@ fn peers_that_were_put_are_asked_within_the_budget_and_members_share_the_work() 
     assert!(outputs.iter().filter(|output| matches!(output, Output::Probe { .. })).count() <= 10, "one a period");
 
     // An operator puts more peers than the budget of a period.
-    let mut node = Node::new(SwimConfig { asks: 10, ..SwimConfig::default() });
+    let mut node = SwimNode::new(SwimConfig { asks: 10, ..SwimConfig::default() });
     node.tell(Input::Start);
     for peer in 1..=100 {
         node.tell(Input::Add(peer));
@@ -131,7 +131,7 @@ fn only_accusers_probe_unknown_accusers() {
         };
         outputs.iter().filter_map(probe).collect()
     };
-    let mut node = Node::among([3]);
+    let mut node = SwimNode::among([3]);
     for peer in 20..23 {
         node.tell(Input::Update(says(1, peer, 0, Claim::Alive)));
     }
@@ -146,7 +146,7 @@ fn a_node_that_hears_of_others_first_waits_a_while_for_its_own_introduction() {
     let probes =
         |outputs: Vec<Output<_>>| outputs.iter().filter(|output| matches!(output, Output::Probe { .. })).count();
     for is_introduced in [false, true] {
-        let mut node = Node::among([]);
+        let mut node = SwimNode::among([]);
         node.tell(Input::Update(says(1, 2, 0, Claim::Alive)));
         assert_eq!(probes(node.run(seconds(10), well)), 0);
         if is_introduced {
@@ -159,7 +159,7 @@ fn a_node_that_hears_of_others_first_waits_a_while_for_its_own_introduction() {
 
 #[test]
 fn a_new_node_that_was_asked_leaves_the_asking_to_the_other_for_a_while() {
-    let mut node = Node::among([]);
+    let mut node = SwimNode::among([]);
     for peer in 1..20 {
         node.tell(Input::Add(peer));
     }
@@ -173,7 +173,7 @@ fn a_new_node_that_was_asked_leaves_the_asking_to_the_other_for_a_while() {
 #[test]
 fn a_node_whose_peers_are_slow_waits_longer_for_the_news_of_another() {
     let waits = |answer| {
-        let mut node = Node::among([]);
+        let mut node = SwimNode::among([]);
         (0..20).filter(|peer| *peer != ME).for_each(|peer| drop(node.tell(Input::Add(peer))));
         node.swim.note_round_trip(Duration::from_millis(answer));
         node.swim.step().as_millis()
@@ -183,7 +183,7 @@ fn a_node_whose_peers_are_slow_waits_longer_for_the_news_of_another() {
 
 #[test]
 fn a_node_states_no_view_while_it_holds_a_stream_of_newcomers() {
-    let mut node = Node::among(1..300);
+    let mut node = SwimNode::among(1..300);
     let mut outputs = Vec::new();
     for peer in 300..320 {
         outputs.extend(node.tell(Input::Add(peer)));
@@ -197,7 +197,7 @@ fn a_node_states_no_view_while_it_holds_a_stream_of_newcomers() {
 #[test]
 fn a_node_makes_room_for_twice_as_many_reported_members_as_were_vouched_for() {
     let listed = |vouched| {
-        let mut node = Node::among([1]);
+        let mut node = SwimNode::among([1]);
         node.swim.vouch_for(vouched);
         (2..2_002).for_each(|peer| drop(node.tell(Input::Update(says(1, peer, 0, Claim::Alive)))));
         node.swim.size()
@@ -207,7 +207,7 @@ fn a_node_makes_room_for_twice_as_many_reported_members_as_were_vouched_for() {
 
 #[test]
 fn a_cluster_that_grows_by_news_costs_a_node_a_few_samples() {
-    let mut node = Node::among([1]);
+    let mut node = SwimNode::among([1]);
     let mut probes = 0;
     for first in (2..4_002).step_by(200) {
         for peer in first..first + 200 {
@@ -221,7 +221,7 @@ fn a_cluster_that_grows_by_news_costs_a_node_a_few_samples() {
 
 #[test]
 fn a_node_without_room_for_news_takes_a_sample_and_compares_at_once() {
-    let mut node = Node::among([1]);
+    let mut node = SwimNode::among([1]);
     let mut outputs =
         Vec::from_iter((2..1_002).flat_map(|peer| node.tell(Input::Update(says(1, peer, 0, Claim::Alive)))));
     let (mut probes, mut comparisons) = (0, 0);
@@ -241,7 +241,7 @@ fn of_many_farewells_a_few_are_checked_unless_one_is_denied() {
     for (outcome, asked, status) in
         [(Outcome::Refused, 3..=5, Status::Left), (well(0), 50..=50, Status::Alive)].into_iter()
     {
-        let mut node = Node::among(1..=60);
+        let mut node = SwimNode::among(1..=60);
         let mut outputs: Vec<_> =
             (1..=50).flat_map(|peer| node.tell(Input::Update(says(peer, peer, 0, Claim::Left)))).collect();
         let mut probes = 0;

@@ -61,7 +61,7 @@ proptest! {
         let mut views = Vec::new();
         let again: Vec<_> = repeated.iter().filter(|_| !news.is_empty()).map(|index| *index.get(&news)).collect();
         for order in [news.clone(), [again, shuffled].concat()] {
-            let mut node = Node::new(SwimConfig { confirmations: 64, ..SwimConfig::default() });
+            let mut node = SwimNode::new(SwimConfig { confirmations: 64, ..SwimConfig::default() });
             if pending {
                 node.tell(Input::Add(2));
             }
@@ -77,7 +77,7 @@ proptest! {
 
     #[test]
     fn events_alternate_whatever_is_heard(news in prop::collection::vec(updates(), 0..60)) {
-        let mut node = Node::new(SwimConfig::default());
+        let mut node = SwimNode::new(SwimConfig::default());
         node.tell(Input::Start);
         for update in news {
             node.tell(Input::Told(update));
@@ -116,7 +116,7 @@ proptest! {
         news in prop::collection::vec(updates(), 0..30),
         stated in prop::option::of((0..3_u64, 0..4_u32)),
     ) {
-        let mut node = Node::new(SwimConfig::default());
+        let mut node = SwimNode::new(SwimConfig::default());
         node.tell(Input::Start);
         node.tell(Input::Add(3));
         for update in news {

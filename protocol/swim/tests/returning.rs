@@ -5,7 +5,7 @@ use crate::form::sized;
 
 #[test]
 fn a_late_verdict_does_not_remove_a_node_that_has_returned() {
-    let mut node = Node::among(1..=5);
+    let mut node = SwimNode::among(1..=5);
     node.tell(Input::Update(says(3, 3, 1, Claim::Alive)));
     node.tell(Input::Update(says(4, 3, 0, Claim::Dead)));
     assert_eq!((node.status(3), node.events.len()), (Some(Status::Alive), 0));
@@ -15,7 +15,7 @@ fn a_late_verdict_does_not_remove_a_node_that_has_returned() {
 
 #[test]
 fn a_restart_within_the_restart_time_is_not_a_failure() {
-    let mut node = Node::among(1..=1);
+    let mut node = SwimNode::among(1..=1);
     node.run(seconds(1), |_| Outcome::Refused);
     assert_eq!(node.status(1), Some(Status::Suspect));
     let again = Statement { cluster: node.swim.cluster(), ..Statement::of(Incarnation::of_life(LIFE + 1)) };
@@ -33,7 +33,7 @@ fn welcomes(outputs: &[Output<u32>]) -> usize {
 #[test]
 fn every_member_welcomes_a_restarted_member_until_it_answers() {
     let again = Incarnation::of_life(LIFE + 1);
-    let mut node = Node::among(1..=3);
+    let mut node = SwimNode::among(1..=3);
     // another member reports the restart, so it is not urgent
     let said = Update { peer: 1, incarnation: again, claim: Claim::Alive, by: 2 };
     assert_eq!(welcomes(&node.tell(Input::Update(said))), 0);
@@ -52,14 +52,14 @@ fn every_member_welcomes_a_restarted_member_until_it_answers() {
     let later = Statement::of(Incarnation::of_life(LIFE + 2));
     assert_eq!(welcomes(&node.tell(Input::Heard { peer: 1, stated: later })), 1);
     // a peer that was never heard from has not restarted
-    let mut node = Node::among(1..=3);
+    let mut node = SwimNode::among(1..=3);
     node.tell(Input::Add(9));
     assert_eq!(welcomes(&node.tell(Input::Heard { peer: 9, stated: later })), 0);
 }
 
 #[test]
 fn a_failed_member_that_is_put_again_is_welcomed_in_its_next_life() {
-    let mut node = Node::among(1..=3);
+    let mut node = SwimNode::among(1..=3);
     node.tell(Input::Update(says(2, 1, 0, Claim::Dead)));
     node.tell(Input::Add(1));
     assert_eq!(node.status(1), Some(Status::Pending));
@@ -69,7 +69,7 @@ fn a_failed_member_that_is_put_again_is_welcomed_in_its_next_life() {
 
 #[test]
 fn a_member_that_has_left_is_welcomed_in_its_next_life() {
-    let mut node = Node::among(1..=3);
+    let mut node = SwimNode::among(1..=3);
     let outputs = node.tell(Input::Update(says(1, 1, 0, Claim::Left)));
     let Some(Output::Probe { token, peer: 1, .. }) = outputs.first() else { panic!("not asked: {outputs:?}") };
     node.tell(Input::Outcome { token: *token, outcome: Outcome::Left(Statement::of(at(0))) });
@@ -80,7 +80,7 @@ fn a_member_that_has_left_is_welcomed_in_its_next_life() {
 
 #[test]
 fn a_member_that_denies_a_farewell_is_asked_about_one_of_a_later_life_that_came_meanwhile() {
-    let mut node = Node::among(1..=3);
+    let mut node = SwimNode::among(1..=3);
     let again = Incarnation::of_life(LIFE + 1);
     let asked = |outputs: &[Output<u32>]| {
         outputs.iter().find_map(|output| match output {
@@ -100,8 +100,8 @@ fn a_member_that_denies_a_farewell_is_asked_about_one_of_a_later_life_that_came_
 
 #[test]
 fn a_member_that_was_restarted_with_an_earlier_clock_and_knows_nobody_is_welcomed() {
-    let mut node = Node::among(1..=3);
-    let mut restarted = Node::new(SwimConfig::default());
+    let mut node = SwimNode::among(1..=3);
+    let mut restarted = SwimNode::new(SwimConfig::default());
     restarted.swim = Swim::new(1, LIFE - 50, SwimConfig::default()).unwrap();
     restarted.tell(Input::Start);
     let answer = |stated: Statement| {
@@ -120,7 +120,7 @@ fn a_member_that_was_restarted_with_an_earlier_clock_and_knows_nobody_is_welcome
 
 #[test]
 fn a_member_that_left_is_asked_itself_about_a_life_that_only_it_can_state() {
-    let mut node = Node::among(1..=3);
+    let mut node = SwimNode::among(1..=3);
     let outputs = node.tell(Input::Update(says(1, 1, 0, Claim::Left)));
     let Some(Output::Probe { token, peer: 1, .. }) = outputs.first() else { panic!("not asked: {outputs:?}") };
     node.tell(Input::Outcome { token: *token, outcome: Outcome::Left(Statement::of(at(0))) });
@@ -144,7 +144,7 @@ fn a_member_that_is_known_from_others_is_asked_once_what_it_says_of_itself() {
     let inquiries = |outputs: &[Output<u32>]| {
         outputs.iter().filter(|output| matches!(output, Output::Probe { peer: 9, inquire: true, .. })).count()
     };
-    let mut node = Node::among(1..=2);
+    let mut node = SwimNode::among(1..=2);
     node.tell(Input::Update(says(1, 9, 0, Claim::Alive)));
     assert!(inquiries(&node.run(seconds(10), without(&[9]))) > 1, "what is lost is asked again");
     node.tell(Input::Update(says(9, 9, 5, Claim::Alive)));
@@ -155,7 +155,7 @@ fn a_member_that_is_known_from_others_is_asked_once_what_it_says_of_itself() {
 #[test]
 fn a_restarted_member_that_is_about_to_join_is_welcomed_again_once_it_has_joined() {
     let again = Incarnation::of_life(LIFE + 1);
-    let mut node = Node::among(1..=3);
+    let mut node = SwimNode::among(1..=3);
     let id = node.swim.cluster();
     let stated = |cluster| Statement { cluster, ..Statement::of(again) };
     assert_eq!(node.swim.relate(&Statement { cluster: id, ..Statement::of(at(0)) }, false), Relation::Member);
@@ -174,7 +174,7 @@ fn a_restarted_member_that_is_about_to_join_is_welcomed_again_once_it_has_joined
 
 #[test]
 fn a_life_too_far_ahead_is_rejected() {
-    let mut node = Node::among(1..=3);
+    let mut node = SwimNode::among(1..=3);
     let hour = 3_600_000;
     node.now = seconds(10);
     let claim = |life, claim| Update { peer: 3, incarnation: Incarnation::of_life(life), claim, by: 4 };
@@ -194,7 +194,7 @@ fn a_node_whose_clock_is_years_behind_believes_two_peers_that_agree_and_no_singl
     let years = 100_000_000_000;
     for (right, believes) in [(2..=3, true), (2..=2, false)] {
         // the clock of the first peer is as far behind
-        let mut node = Node::among([1]);
+        let mut node = SwimNode::among([1]);
         (2..=3).for_each(|peer| drop(node.tell(Input::Add(peer))));
         let later = Outcome::Answered(Statement::of(Incarnation::of_life(LIFE + years)));
         node.run(seconds(60), |peer| if right.contains(&peer) { later } else { well(peer) });
@@ -207,7 +207,7 @@ fn a_node_whose_clock_is_years_behind_believes_two_peers_that_agree_and_no_singl
 fn a_node_asks_further_members_if_its_peers_disagree_on_the_time() {
     let right = Incarnation::of_life(LIFE + 100_000_000_000);
     let answer = |peer| if peer == 1 { well(peer) } else { Outcome::Answered(Statement::of(right)) };
-    let mut node = Node::among([1, 2]);
+    let mut node = SwimNode::among([1, 2]);
     node.run(seconds(20), answer);
     assert!(node.swim.life_limits(node.now).claimed < right.life);
     node.tell(Input::Update(Update { peer: 3, incarnation: right, claim: Claim::Alive, by: 2 }));
@@ -217,7 +217,7 @@ fn a_node_asks_further_members_if_its_peers_disagree_on_the_time() {
 
 #[test]
 fn another_life_at_this_address_is_reported_and_contradicted_a_few_times() {
-    let mut node = Node::among(1..=3);
+    let mut node = SwimNode::among(1..=3);
     let other = |life| Update { peer: ME, incarnation: Incarnation::of_life(life), claim: Claim::Alive, by: 2 };
     node.tell(Input::Told(other(LIFE + 50)));
     assert_eq!(node.swim.incarnation(), Incarnation::of_life(LIFE + 51), "an earlier start, perhaps");
@@ -234,7 +234,7 @@ fn another_life_at_this_address_is_reported_and_contradicted_a_few_times() {
 
 #[test]
 fn a_peer_that_an_operator_removed_stays_removed_until_it_is_added() {
-    let mut node = Node::among(1..=5);
+    let mut node = SwimNode::among(1..=5);
     node.tell(Input::Remove(3));
     node.tell(Input::Update(says(3, 3, 7, Claim::Alive)));
     node.tell(Input::Told(says(3, 3, 8, Claim::Alive)));
@@ -252,7 +252,7 @@ fn a_peer_that_an_operator_removed_stays_removed_until_it_is_added() {
 
 #[test]
 fn a_peer_that_a_verdict_removed_is_probed_forever_and_readmitted() {
-    let mut node = Node::among(1..=5);
+    let mut node = SwimNode::among(1..=5);
     node.tell(Input::Update(says(4, 3, 0, Claim::Dead)));
     node.events.clear();
     let outputs = node.run(seconds(sized(10_000, 100_000)), without(&[3]));
@@ -279,7 +279,7 @@ fn a_peer_that_a_verdict_removed_is_probed_forever_and_readmitted() {
 
 #[test]
 fn a_node_refutes_suspicion_and_removal_of_itself_once() {
-    let mut node = Node::among(1..=5);
+    let mut node = SwimNode::among(1..=5);
     let outputs = node.tell(Input::Update(says(3, ME, 0, Claim::Suspect)));
     assert_eq!(broadcasts(&outputs), [says(ME, ME, 1, Claim::Alive)]);
     assert_eq!(node.swim.health(), 1);
@@ -295,7 +295,7 @@ fn a_node_refutes_suspicion_and_removal_of_itself_once() {
 
 #[test]
 fn leaving_is_not_a_failure_and_stops_the_node() {
-    let mut node = Node::among(1..=5);
+    let mut node = SwimNode::among(1..=5);
     let outputs = node.tell(Input::Update(says(3, 3, 0, Claim::Left)));
     let Some(Output::Probe { token, peer: 3, .. }) = outputs.first() else { panic!("not asked: {outputs:?}") };
     node.tell(Input::Outcome { token: *token, outcome: Outcome::Left(Statement::of(at(0))) });
@@ -315,7 +315,7 @@ fn leaving_is_not_a_failure_and_stops_the_node() {
 
 #[test]
 fn a_restart_is_a_new_incarnation_and_ends_the_suspicion() {
-    let mut node = Node::among(1..=5);
+    let mut node = SwimNode::among(1..=5);
     node.tell(Input::Update(says(4, 3, 5, Claim::Suspect)));
     let incarnation = Incarnation::of_life(LIFE + 1);
     node.tell(Input::Update(Update { peer: 3, incarnation, claim: Claim::Alive, by: 3 }));
@@ -329,7 +329,7 @@ fn a_restart_is_a_new_incarnation_and_ends_the_suspicion() {
 
 #[test]
 fn removed_peers_are_bounded_and_those_of_operators_are_kept_longest() {
-    let mut node = Node::new(SwimConfig { remembered: 3, ..SwimConfig::default() });
+    let mut node = SwimNode::new(SwimConfig { remembered: 3, ..SwimConfig::default() });
     node.tell(Input::Remove(1));
     for (peer, claim) in [(2, Claim::Dead), (3, Claim::Left), (4, Claim::Dead), (5, Claim::Dead)] {
         node.now += seconds(1);
@@ -341,7 +341,7 @@ fn removed_peers_are_bounded_and_those_of_operators_are_kept_longest() {
 
 #[test]
 fn a_node_that_nobody_reaches_refutes_its_removal_only_after_a_probe() {
-    let mut node = Node::among(1..=3);
+    let mut node = SwimNode::among(1..=3);
     assert!(node.swim.note_reached(node.now).is_empty());
     node.run(seconds(10), well);
     assert_eq!(broadcasts(&node.tell(Input::Update(says(2, ME, 0, Claim::Dead)))), []);
@@ -355,7 +355,7 @@ fn a_node_that_nobody_reaches_refutes_its_removal_only_after_a_probe() {
 
 #[test]
 fn a_seed_that_has_left_is_joined_again_only_after_it_has_rejoined() {
-    let mut node = Node::among(1..=2);
+    let mut node = SwimNode::among(1..=2);
     let _ = node.swim.force_leave(node.now, 1);
     assert_eq!(node.swim.seed_standing(&1, &Statement::of(at(0))), SeedStanding::Settled);
     assert_eq!(node.swim.seed_standing(&1, &Statement::of(at(1))), SeedStanding::Apart);

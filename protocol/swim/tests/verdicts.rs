@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn an_accusation_is_broadcast_and_sent_to_the_accused_unless_it_is_passive() {
-    let mut node = Node::among(1..=5);
+    let mut node = SwimNode::among(1..=5);
     let outputs = node.run(seconds(12), without(&[3]));
     let accusation = says(ME, 3, 0, Claim::Suspect);
     assert_eq!(broadcasts(&outputs), [accusation]);
@@ -12,7 +12,7 @@ fn an_accusation_is_broadcast_and_sent_to_the_accused_unless_it_is_passive() {
         outputs.iter().any(|output| matches!(output, Output::Tell { peer: 3, update, .. } if *update == accusation))
     );
 
-    let mut node = Node::new(SwimConfig::default());
+    let mut node = SwimNode::new(SwimConfig::default());
     node.tell(Input::Start);
     node.tell(Input::Add(3));
     node.tell(Input::Heard { peer: 3, stated: Statement::default() });
@@ -23,7 +23,7 @@ fn an_accusation_is_broadcast_and_sent_to_the_accused_unless_it_is_passive() {
 
 #[test]
 fn a_verdict_needs_confirmations() {
-    let mut node = Node::among(1..=9);
+    let mut node = SwimNode::among(1..=9);
     node.run(seconds(300), without(&[3]));
     assert_eq!(node.status(3), Some(Status::Suspect), "nobody else says so");
     for by in [4, 5] {
@@ -47,14 +47,14 @@ fn a_verdict_needs_confirmations() {
 
 #[test]
 fn a_node_that_has_reached_the_accused_gives_no_verdict() {
-    let mut node = Node::among(1..=9);
+    let mut node = SwimNode::among(1..=9);
     for by in 4..=9 {
         node.tell(Input::Update(says(by, 3, 0, Claim::Suspect)));
     }
     node.run(seconds(300), well);
     assert_eq!(node.status(3), Some(Status::Suspect));
     // One success ends the accusation.
-    let mut node = Node::among(1..=9);
+    let mut node = SwimNode::among(1..=9);
     node.run(seconds(15), without(&[3]));
     assert_eq!(node.status(3), Some(Status::Suspect));
     node.tell(Input::Heard { peer: 3, stated: Statement::of(at(0)) });
@@ -66,13 +66,13 @@ fn a_node_that_has_reached_the_accused_gives_no_verdict() {
 
 #[test]
 fn a_node_of_a_pair_or_among_passive_peers_decides_alone() {
-    let mut node = Node::among(1..=1);
+    let mut node = SwimNode::among(1..=1);
     node.run(seconds(2), without(&[1]));
     assert_eq!(node.status(1), Some(Status::Suspect), "the suspicion time is not over");
     node.run(seconds(3), without(&[1]));
     assert_eq!(node.status(1), Some(Status::Failed));
 
-    let mut node = Node::among([]);
+    let mut node = SwimNode::among([]);
     for peer in 1..=4 {
         node.tell(Input::Add(peer));
     }
@@ -87,7 +87,7 @@ fn a_node_of_a_pair_or_among_passive_peers_decides_alone() {
 
 #[test]
 fn the_rest_decides_when_many_fail_at_once() {
-    let mut node = Node::among(1..=30);
+    let mut node = SwimNode::among(1..=30);
     node.run(seconds(120), |_| Outcome::Lost);
     node.run(seconds(3_000), |_| Outcome::Lost);
     assert!(node.swim.peers().all(|(_, status, _)| status == Status::Failed));
@@ -95,7 +95,7 @@ fn the_rest_decides_when_many_fail_at_once() {
 
 #[test]
 fn a_verdict_of_others_removes_a_peer_that_this_node_never_heard_from() {
-    let mut node = Node::among(1..=5);
+    let mut node = SwimNode::among(1..=5);
     node.tell(Input::Add(9));
     node.tell(Input::Update(says(4, 9, 0, Claim::Dead)));
     assert_eq!(node.status(9), Some(Status::Failed));
@@ -104,7 +104,7 @@ fn a_verdict_of_others_removes_a_peer_that_this_node_never_heard_from() {
 
 #[test]
 fn a_failed_peer_that_is_put_again_is_removed_when_it_refuses_or_stays_silent() {
-    let mut node = Node::among(1..=5);
+    let mut node = SwimNode::among(1..=5);
     node.tell(Input::Update(says(4, 3, 0, Claim::Dead)));
     node.tell(Input::Add(3));
     assert_eq!(node.status(3), Some(Status::Pending));
@@ -118,7 +118,7 @@ fn a_failed_peer_that_is_put_again_is_removed_when_it_refuses_or_stays_silent() 
 #[test]
 fn one_node_removes_a_member_whose_port_refuses_after_the_restart_time() {
     for peers in [1, 9] {
-        let mut node = Node::among(1..=peers);
+        let mut node = SwimNode::among(1..=peers);
         let refuses = |peer| if peer == 1 { Outcome::Refused } else { well(peer) };
         node.tell(Input::Closed(1));
         let token = node.swim.flights.keys().map(|probe| Token(probe << 8)).next().unwrap();
@@ -140,7 +140,7 @@ fn one_node_removes_a_member_whose_port_refuses_after_the_restart_time() {
 
 #[test]
 fn a_member_that_refuses_only_this_node_stays() {
-    let mut node = Node::among(1..=9);
+    let mut node = SwimNode::among(1..=9);
     // Relays reach the member.
     for _ in 0..20 {
         for output in node.run(Duration::from_millis(1), well) {
@@ -165,7 +165,7 @@ fn a_member_that_refuses_only_this_node_stays() {
 
 #[test]
 fn members_known_from_others_have_no_vote_until_they_answer() {
-    let mut node = Node::among(1..=9);
+    let mut node = SwimNode::among(1..=9);
     for peer in 20..60 {
         node.tell(Input::Update(says(1, peer, 0, Claim::Alive)));
     }
@@ -178,7 +178,7 @@ fn members_known_from_others_have_no_vote_until_they_answer() {
     node.run(seconds(600), |peer| if peer >= 20 { Outcome::Refused } else { well(peer) });
     assert!((20..60).all(|peer| node.status(peer) == Some(Status::Failed)));
 
-    let mut node = Node::among(1..=9);
+    let mut node = SwimNode::among(1..=9);
     for peer in 20..23 {
         node.tell(Input::Update(says(1, peer, 0, Claim::Alive)));
     }
@@ -195,7 +195,7 @@ fn members_known_from_others_have_no_vote_until_they_answer() {
 
 #[test]
 fn a_node_that_reaches_a_passive_peer_refutes_for_it() {
-    let mut node = Node::among(1..=5);
+    let mut node = SwimNode::among(1..=5);
     let passive = |turn, claim, by| Update { peer: 9, incarnation: Incarnation { life: 0, turn }, claim, by };
     node.tell(Input::Add(9));
     node.tell(Input::Heard { peer: 9, stated: Statement::default() });
@@ -243,7 +243,7 @@ fn probes(outputs: &[Output<u32>], of: u32) -> usize {
 
 #[test]
 fn the_first_accuser_asks_witnesses_until_enough_have_confirmed() {
-    let mut node = Node::among(1..=99);
+    let mut node = SwimNode::among(1..=99);
     (node.swim.config.witnesses, node.swim.config.suspicion_min) = (5, seconds(100));
     let accusation = says(ME, 3, 0, Claim::Suspect);
     node.swim.accuse(node.now, 3, &mut node.chance);
@@ -262,7 +262,7 @@ fn the_first_accuser_asks_witnesses_until_enough_have_confirmed() {
 
 #[test]
 fn a_witness_reports_to_the_first_accuser_alone_and_takes_over_if_the_case_stays_open() {
-    let mut node = Node::among(1..=99);
+    let mut node = SwimNode::among(1..=99);
     node.swim.config.witnesses = 5;
     assert_eq!(probes(&node.tell(Input::Update(says(4, 50, 0, Claim::Suspect))), 50), 0, "it was not asked");
     let asked = node.tell(Input::Told(says(4, 50, 0, Claim::Suspect)));
@@ -278,7 +278,7 @@ fn a_witness_reports_to_the_first_accuser_alone_and_takes_over_if_the_case_stays
 
 #[test]
 fn a_verdict_from_the_other_side_of_a_partition_only_makes_a_node_check() {
-    let mut node = Node::among(1..=4);
+    let mut node = SwimNode::among(1..=4);
     node.swim.config.witnesses = 5;
     node.tell(Input::Update(says(1, 4, 0, Claim::Dead)));
     assert_eq!(probes(&node.tell(Input::Update(says(4, 2, 0, Claim::Dead))), 2), 1);
@@ -292,7 +292,7 @@ fn a_verdict_from_the_other_side_of_a_partition_only_makes_a_node_check() {
 
 #[test]
 fn a_node_remembers_as_many_removed_peers_as_it_has_had_members() {
-    let mut node = Node::among(1..=3_000);
+    let mut node = SwimNode::among(1..=3_000);
     for peer in 2..=3_000 {
         node.tell(Input::Update(says(1, peer, 0, Claim::Dead)));
     }

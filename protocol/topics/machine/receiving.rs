@@ -2,12 +2,12 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use super::{FeedEnd, MAX_NAMED, Peer, Topics};
+use super::{FeedEnd, MAX_NAMED, TopicPeer, Topics};
 use crate::{
     identity::Nid,
     routing::mix,
     topics::{
-        directory::{Introduction, Presence, Topic},
+        directory::{Presence, PublisherIntroduction, Topic},
         queue::Gap,
         wire::{Answer, Batch, FeedReply, Item, Request, Run, Sender},
     },
@@ -94,8 +94,8 @@ impl Topics {
                     let place = topic.place_of(&from);
                     match place {
                         // its subscribers may be others by now, which have had no message
-                        Ok(place) => topic.audience[place].1 = Introduction::Unsent,
-                        Err(place) => topic.audience.insert(place, (from, Introduction::Unsent)),
+                        Ok(place) => topic.audience[place].1 = PublisherIntroduction::Unsent,
+                        Err(place) => topic.audience.insert(place, (from, PublisherIntroduction::Unsent)),
                     }
                     place.is_err()
                 });
@@ -170,7 +170,7 @@ impl Topics {
 }
 
 /// Notes that a member publishes on a topic. Returns whether the subscribers may have missed its messages, or `None` if there are none.
-fn note_publisher(topic: &mut Topic, member: Nid, peer: &mut Peer) -> Option<bool> {
+fn note_publisher(topic: &mut Topic, member: Nid, peer: &mut TopicPeer) -> Option<bool> {
     topic.subscribers.first()?;
     if let Err(place) = topic.publishers.binary_search(&member) {
         topic.publishers.insert(place, member);

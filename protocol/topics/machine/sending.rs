@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use super::{MAX_NAMED, Peer, Sending, Topics};
+use super::{MAX_NAMED, Sending, TopicPeer, Topics};
 use crate::{
     identity::Nid,
     topics::{
-        directory::{Introduction, MOST_STATED_BYTES},
+        directory::{MOST_STATED_BYTES, PublisherIntroduction},
         feed::{Failure, PATIENCE},
         queue::Gap,
         wire::{Answer, FeedReply, ITEM_BYTES, Item, Request, Sender},
@@ -118,7 +118,7 @@ impl Topics {
                 _ => self.meet(now, member, answer.sender),
             }
         }
-        let Some(Peer { feed, .. }) = self.peers.get_mut(&member).filter(|peer| peer.feed.awaits(token)) else {
+        let Some(TopicPeer { feed, .. }) = self.peers.get_mut(&member).filter(|peer| peer.feed.awaits(token)) else {
             return;
         };
         let update = answer.as_ref().ok().and_then(|answer| answer.update);
@@ -143,7 +143,7 @@ impl Topics {
                             if let Some(topic) = self.directory.topics.get_mut(name)
                                 && let Ok(place) = topic.place_of(&member)
                             {
-                                topic.audience[place].1 = Introduction::Taken;
+                                topic.audience[place].1 = PublisherIntroduction::Taken;
                             }
                         }
                         Item::Interest(name, false)

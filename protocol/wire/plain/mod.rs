@@ -3,6 +3,6 @@
 mod read;
 mod write;
 
-pub(super) use read::Plain as Read;
-pub(crate) use write::{Plain, Wide, whole};
+pub(super) use read::PlainReader;
+pub(crate) use write::{PlainValue, Wide, whole};
 pub(super) use write::{write, write_exact, write_pretty};

@@ -7,16 +7,16 @@ use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visi
 use crate::{
     bridge::precision::{float_of, is_number_key},
     value::{Array, BigInt, Value, number::exact_integer},
-    wire::{context::Context, object, text::ReadText, wide::is_wide},
+    wire::{context::ReadContext, object, text::ReadText, wide::is_wide},
 };
 
 /// Reads a plain value that is `depth` levels below the root.
-pub(in crate::wire) struct Plain<'a, 'c> {
-    pub(in crate::wire) context: &'a Context<'c>,
+pub(in crate::wire) struct PlainReader<'a, 'c> {
+    pub(in crate::wire) context: &'a ReadContext<'c>,
     pub(in crate::wire) depth: usize,
 }
 
-impl<'de> DeserializeSeed<'de> for Plain<'_, '_> {
+impl<'de> DeserializeSeed<'de> for PlainReader<'_, '_> {
     type Value = Value;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
@@ -25,7 +25,7 @@ impl<'de> DeserializeSeed<'de> for Plain<'_, '_> {
     }
 }
 
-impl<'de> Visitor<'de> for Plain<'_, '_> {
+impl<'de> Visitor<'de> for PlainReader<'_, '_> {
     type Value = Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -1,20 +1,20 @@
 //! Writing the plain form.
 //!
-//! [`Plain`] is a walk in a form that serde can write. It serves the plain answers of the wire, [`Value::to_json`], and
+//! [`PlainValue`] is a walk in a form that serde can write. It serves the plain answers of the wire, [`Value::to_json`], and
 //! the [`Serialize`] of [`Value`] towards formats that people read.
 
 use serde::ser::{Error as _, Serialize, SerializeMap, SerializeSeq, Serializer};
 use serde_json::value::RawValue;
 
-use crate::stringify::{self, Bounded, Full, Sink as _};
+use crate::stringify::{self, BoundedText, JsonSink as _, SinkFull};
 use crate::value::number::{EXACT, exact_integer};
-use crate::value::reference::Step;
-use crate::value::walk::{Node, Walk};
+use crate::value::reference::BorrowedSegment;
+use crate::value::walk::{Walk, WalkedValue};
 use crate::value::{ConversionError, Value};
 use crate::wire::error::EncodeError;
 
 /// Appends the plain form of `value` as JSON text. On an error, a part of it may have been appended.
-pub(in crate::wire) fn write(value: &Value, out: &mut Bounded) -> Result<(), EncodeError> {
+pub(in crate::wire) fn write(value: &Value, out: &mut BoundedText) -> Result<(), EncodeError> {
     // the error of most answers, and text, need no serializer
     let put = match value {
         Value::Null => Some(out.put(b"null")),
@@ -22,26 +22,26 @@ pub(in crate::wire) fn write(value: &Value, out: &mut Bounded) -> Result<(), Enc
         _ => None,
     };
     if let Some(put) = put {
-        return put.map_err(|Full| EncodeError::TooLong { limit: out.most() });
+        return put.map_err(|SinkFull| EncodeError::TooLong { limit: out.most() });
     }
-    let written = serde_json::to_writer(&mut *out, &Plain(Walk::new(value).node(), Wide::Digits));
+    let written = serde_json::to_writer(&mut *out, &PlainValue(Walk::new(value).node(), Wide::Digits));
     written.map_err(|error| unwritten(&error, out))
 }
 
 /// Appends the plain form of `value` as JSON text with line breaks and indentation. On an error, a part of it may have
 /// been appended.
-pub(in crate::wire) fn write_pretty(value: &Value, out: &mut Bounded) -> Result<(), EncodeError> {
-    let written = serde_json::to_writer_pretty(&mut *out, &Plain(Walk::new(value).node(), Wide::Digits));
+pub(in crate::wire) fn write_pretty(value: &Value, out: &mut BoundedText) -> Result<(), EncodeError> {
+    let written = serde_json::to_writer_pretty(&mut *out, &PlainValue(Walk::new(value).node(), Wide::Digits));
     written.map_err(|error| unwritten(&error, out))
 }
 
 /// Appends the plain form of `value` as JSON text, and changes no number.
-pub(in crate::wire) fn write_exact(value: &Value, out: &mut Bounded) -> Result<(), EncodeError> {
-    let written = serde_json::to_writer(&mut *out, &Plain(Walk::new(value).node(), Wide::Exact));
+pub(in crate::wire) fn write_exact(value: &Value, out: &mut BoundedText) -> Result<(), EncodeError> {
+    let written = serde_json::to_writer(&mut *out, &PlainValue(Walk::new(value).node(), Wide::Exact));
     written.map_err(|error| unwritten(&error, out))
 }
 
-fn unwritten(error: &serde_json::Error, out: &Bounded) -> EncodeError {
+fn unwritten(error: &serde_json::Error, out: &BoundedText) -> EncodeError {
     // the only error of the output itself is that it is full
     if error.is_io() {
         EncodeError::TooLong { limit: out.most() }
@@ -51,7 +51,7 @@ fn unwritten(error: &serde_json::Error, out: &Bounded) -> EncodeError {
 }
 
 /// A value on a walk, which serializes in the plain form.
-pub(crate) struct Plain<'w, 'v>(pub(crate) Node<'w, 'v>, pub(crate) Wide);
+pub(crate) struct PlainValue<'w, 'v>(pub(crate) WalkedValue<'w, 'v>, pub(crate) Wide);
 
 /// How an integer beyond 64 bits is written.
 #[derive(Clone, Copy)]
@@ -77,7 +77,7 @@ impl Wide {
     }
 }
 
-impl Serialize for Plain<'_, '_> {
+impl Serialize for PlainValue<'_, '_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let visit = self.0.visit().map_err(S::Error::custom)?;
         match visit.value {
@@ -113,7 +113,7 @@ impl Serialize for Plain<'_, '_> {
                 map.serialize_entry("name", &error.name)?;
                 map.serialize_entry("message", &error.message)?;
                 if !causeless {
-                    map.serialize_entry("cause", &Plain(cause.node(), self.1))?;
+                    map.serialize_entry("cause", &PlainValue(cause.node(), self.1))?;
                 }
                 self.0.walk.resume(&cause);
                 map.end()
@@ -122,14 +122,18 @@ impl Serialize for Plain<'_, '_> {
                 let mut seq = serializer.serialize_seq(Some(array.len()))?;
                 for (index, slot) in (0..).zip(array.iter()) {
                     let element = slot.unwrap_or(&Value::Undefined);
-                    visit.descend(Step::Index(index), element, |node| seq.serialize_element(&Plain(node, self.1)))?;
+                    visit.descend(BorrowedSegment::Index(index), element, |node| {
+                        seq.serialize_element(&PlainValue(node, self.1))
+                    })?;
                 }
                 seq.end()
             }
             Value::Object(object) => {
                 let mut map = serializer.serialize_map(Some(object.len()))?;
                 for (key, member) in object.iter() {
-                    visit.descend(Step::Key(key), member, |node| map.serialize_entry(key, &Plain(node, self.1)))?;
+                    visit.descend(BorrowedSegment::Key(key), member, |node| {
+                        map.serialize_entry(key, &PlainValue(node, self.1))
+                    })?;
                 }
                 map.end()
             }

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::stringify::Sink;
+use crate::stringify::JsonSink;
 
 /// Accepts a number of bytes, and fails the test if anything follows the first refusal.
 struct Strict {
@@ -18,14 +18,14 @@ impl Strict {
     }
 }
 
-impl Sink for Strict {
-    type Full = Full;
+impl JsonSink for Strict {
+    type Full = SinkFull;
 
-    fn put(&mut self, bytes: &[u8]) -> Result<(), Full> {
+    fn put(&mut self, bytes: &[u8]) -> Result<(), SinkFull> {
         assert!(!self.full, "a writer goes on although its sink is full");
         self.full = bytes.len() > self.left;
         if self.full {
-            return Err(Full);
+            return Err(SinkFull);
         }
         self.left -= bytes.len();
         self.last = bytes.last().copied().or(self.last);
@@ -87,7 +87,7 @@ fn every_published_value_is_written_within_exactly_its_length() {
         check_bound(&value);
         for most in 0..encode(&value).len() {
             assert_eq!(encode_within(&value, most), too_long(most), "{name}");
-            assert_eq!(typed::value(&value, &mut Strict::new(most)), Err(Full), "{name}");
+            assert_eq!(typed::value(&value, &mut Strict::new(most)), Err(SinkFull), "{name}");
         }
     }
 }
@@ -131,7 +131,7 @@ fn a_writer_stops_in_the_middle_of_a_graph_of_deep_references() {
     {
         assert_eq!(encode_within(&value, most), too_long(most));
         assert_eq!(encoded_len_within(&value, most), too_long(most));
-        assert_eq!(typed::value(&value, &mut Strict::new(most)), Err(Full));
+        assert_eq!(typed::value(&value, &mut Strict::new(most)), Err(SinkFull));
         let arguments = std::slice::from_ref(&value);
         assert_eq!(encode_arguments(arguments, &written(most)), too_long(most));
         assert_eq!(encode_pair(&Value::Null, &value, Form::Typed, &written(most)), too_long(most));

@@ -11,14 +11,14 @@ use serde_json::value::RawValue;
 
 use crate::value::{Array, Date, ErrorValue, Function, Reference, Segment, Text, Value};
 use crate::value::{number, shortened};
-use crate::wire::context::Context;
+use crate::wire::context::ReadContext;
 use crate::wire::error::Reason;
 use crate::wire::object;
 use crate::wire::text::{Nullable, ReadText};
 
 /// Reads a typed value that is `depth` levels below the root.
 pub(in crate::wire) struct Typed<'a, 'c> {
-    pub(in crate::wire) context: &'a Context<'c>,
+    pub(in crate::wire) context: &'a ReadContext<'c>,
     pub(in crate::wire) depth: usize,
 }
 
@@ -84,7 +84,7 @@ impl<'de> Visitor<'de> for Typed<'_, '_> {
             Some("type") => {
                 let kind = self.kind(&map.next_value_seed(ReadText)?)?;
                 match map.next_key_seed(ReadText)?.as_deref() {
-                    Some("value") => map.next_value_seed(Body { context, depth: self.depth, kind })?,
+                    Some("value") => map.next_value_seed(BodyReader { context, depth: self.depth, kind })?,
                     // JSON.stringify omits a key whose value is undefined
                     None if matches!(kind, Type::Undefined) => Value::Undefined,
                     None if matches!(kind, Type::Null) => Value::Null,
@@ -100,7 +100,7 @@ impl<'de> Visitor<'de> for Typed<'_, '_> {
                     Some(key) => return Err(envelope(unexpected(key))),
                 }
                 let kind = self.kind(&map.next_value_seed(ReadText)?)?;
-                let body_seed = Body { context, depth: self.depth, kind };
+                let body_seed = BodyReader { context, depth: self.depth, kind };
                 context.read_again(body.get(), body_seed)?
             }
             None => return Err(envelope("both are missing".to_owned())),
@@ -131,7 +131,7 @@ impl Typed<'_, '_> {
 
 /// Reads a typed value inside a string. It was counted when the string was read, and it cannot be a string again.
 struct Nested<'a, 'c> {
-    context: &'a Context<'c>,
+    context: &'a ReadContext<'c>,
     depth: usize,
 }
 
@@ -145,13 +145,13 @@ impl<'de> DeserializeSeed<'de> for Nested<'_, '_> {
 }
 
 /// Reads the content of `"value"`, once the type is known.
-struct Body<'a, 'c> {
-    context: &'a Context<'c>,
+struct BodyReader<'a, 'c> {
+    context: &'a ReadContext<'c>,
     depth: usize,
     kind: Type,
 }
 
-impl<'de> DeserializeSeed<'de> for Body<'_, '_> {
+impl<'de> DeserializeSeed<'de> for BodyReader<'_, '_> {
     type Value = Value;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
@@ -161,9 +161,9 @@ impl<'de> DeserializeSeed<'de> for Body<'_, '_> {
             context.fault(Reason::Malformed { what, text })
         };
         Ok(match kind {
-            Type::Object => deserializer.deserialize_map(Members { context, depth })?,
-            Type::Array => deserializer.deserialize_map(Elements { context, depth })?,
-            Type::Reference => deserializer.deserialize_any(Path { context, wraps: 0 })?,
+            Type::Object => deserializer.deserialize_map(MembersReader { context, depth })?,
+            Type::Array => deserializer.deserialize_map(ElementsReader { context, depth })?,
+            Type::Reference => deserializer.deserialize_any(ReferenceReader { context, wraps: 0 })?,
             Type::Error => {
                 let fields = Typed { context, depth: depth + 1 };
                 match error(fields.deserialize(deserializer)?) {
@@ -211,12 +211,12 @@ impl<'de> DeserializeSeed<'de> for Body<'_, '_> {
 }
 
 /// Reads the members of an object.
-struct Members<'a, 'c> {
-    context: &'a Context<'c>,
+struct MembersReader<'a, 'c> {
+    context: &'a ReadContext<'c>,
     depth: usize,
 }
 
-impl<'de> Visitor<'de> for Members<'_, '_> {
+impl<'de> Visitor<'de> for MembersReader<'_, '_> {
     type Value = Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -230,12 +230,12 @@ impl<'de> Visitor<'de> for Members<'_, '_> {
 }
 
 /// Reads the elements of an array, which is an object from index to element.
-struct Elements<'a, 'c> {
-    context: &'a Context<'c>,
+struct ElementsReader<'a, 'c> {
+    context: &'a ReadContext<'c>,
     depth: usize,
 }
 
-impl<'de> Visitor<'de> for Elements<'_, '_> {
+impl<'de> Visitor<'de> for ElementsReader<'_, '_> {
     type Value = Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -277,15 +277,15 @@ impl<'de> Visitor<'de> for Elements<'_, '_> {
 ///
 /// The result is marked: `up` holds the depth of the wrapping, and the path is relative to the position that many
 /// levels below the root.
-struct Path<'a, 'c> {
-    context: &'a Context<'c>,
+struct ReferenceReader<'a, 'c> {
+    context: &'a ReadContext<'c>,
     wraps: u32,
 }
 
 /// The key that marks a reference before it is serialized.
 const MARK: &str = "$reference";
 
-impl<'de> DeserializeSeed<'de> for Path<'_, '_> {
+impl<'de> DeserializeSeed<'de> for ReferenceReader<'_, '_> {
     type Value = Value;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
@@ -293,7 +293,7 @@ impl<'de> DeserializeSeed<'de> for Path<'_, '_> {
     }
 }
 
-impl<'de> Visitor<'de> for Path<'_, '_> {
+impl<'de> Visitor<'de> for ReferenceReader<'_, '_> {
     type Value = Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -325,7 +325,7 @@ impl<'de> Visitor<'de> for Path<'_, '_> {
         let wraps = wraps + 1;
         context.enter(usize::try_from(wraps).unwrap_or(usize::MAX))?;
         let value = match map.next_key_seed(ReadText)? {
-            Some(key) if key == MARK => map.next_value_seed(Path { context, wraps })?,
+            Some(key) if key == MARK => map.next_value_seed(ReferenceReader { context, wraps })?,
             _ => return Err(A::Error::custom(format!("expected {MARK}"))),
         };
         match map.next_key_seed(ReadText)? {
@@ -337,7 +337,7 @@ impl<'de> Visitor<'de> for Path<'_, '_> {
 
 /// Reads one step of a path: an index, or a key as JSON text.
 struct PathSegment<'a, 'c> {
-    context: &'a Context<'c>,
+    context: &'a ReadContext<'c>,
 }
 
 impl<'de> DeserializeSeed<'de> for PathSegment<'_, '_> {

@@ -4,13 +4,13 @@
 //! what it has written: a reference costs its path, which it writes, and references that lead to references share one
 //! budget.
 
-use crate::stringify::{Full, Length, Sink, index, index_key, key, number, separate_after, string};
+use crate::stringify::{JsonSink, Length, SinkFull, index, index_key, key, number, separate_after, string};
 use crate::value::locate::{AMPLE, child, locate};
-use crate::value::reference::{Step, absolute};
+use crate::value::reference::{BorrowedSegment, absolute};
 use crate::value::{ErrorValue, Reference, Value};
 
 /// Appends the typed form of an array with these elements, each of which is self-contained.
-pub(in crate::wire) fn array<'v, S: Sink>(
+pub(in crate::wire) fn array<'v, S: JsonSink>(
     values: impl IntoIterator<Item = &'v Value>,
     out: &mut S,
 ) -> Result<(), S::Full> {
@@ -18,7 +18,7 @@ pub(in crate::wire) fn array<'v, S: Sink>(
     out.put(br#"{"type":"array","value":{"#)?;
     for (at, value) in (0..).zip(values) {
         index_key(at, out)?;
-        let mut writer = Writer::new(value, out, &mut budget);
+        let mut writer = TypedWriter::new(value, out, &mut budget);
         writer.message_index = Some(at);
         writer.value(value)?;
     }
@@ -26,31 +26,31 @@ pub(in crate::wire) fn array<'v, S: Sink>(
 }
 
 /// Appends the typed form of `value`.
-pub(in crate::wire) fn value<S: Sink>(value: &Value, out: &mut S) -> Result<(), S::Full> {
+pub(in crate::wire) fn value<S: JsonSink>(value: &Value, out: &mut S) -> Result<(), S::Full> {
     let mut budget = AMPLE;
-    Writer::new(value, out, &mut budget).value(value)
+    TypedWriter::new(value, out, &mut budget).value(value)
 }
 
 /// Returns the length of the typed form of `value` in bytes, if it is at most `most`.
-pub(in crate::wire) fn length(value: &Value, most: usize) -> Result<usize, Full> {
+pub(in crate::wire) fn length(value: &Value, most: usize) -> Result<usize, SinkFull> {
     let mut length = Length::new(most);
     self::value(value, &mut length)?;
     Ok(length.bytes())
 }
 
-struct Writer<'v, 'o, S> {
+struct TypedWriter<'v, 'o, S> {
     root: &'v Value,
     /// The index of the root in the message, if the message has several.
     message_index: Option<u32>,
-    position: Vec<Step<'v>>,
+    position: Vec<BorrowedSegment<'v>>,
     /// The containers around the current position, the root first.
     open: Vec<&'v Value>,
     out: &'o mut S,
-    /// What following references to references may still cost, in units of [`Step::cost`].
+    /// What following references to references may still cost, in units of [`BorrowedSegment::cost`].
     budget: &'o mut usize,
 }
 
-impl<'v, 'o, S: Sink> Writer<'v, 'o, S> {
+impl<'v, 'o, S: JsonSink> TypedWriter<'v, 'o, S> {
     const fn new(root: &'v Value, out: &'o mut S, budget: &'o mut usize) -> Self {
         Self { root, message_index: None, position: Vec::new(), open: Vec::new(), out, budget }
     }
@@ -82,7 +82,7 @@ impl<'v, 'o, S: Sink> Writer<'v, 'o, S> {
                 for (at, slot) in (0..).zip(array.iter()) {
                     if let Some(element) = slot {
                         index_key(at, self.out)?;
-                        self.position.push(Step::Index(at));
+                        self.position.push(BorrowedSegment::Index(at));
                         self.value(element)?;
                         self.position.pop();
                     }
@@ -95,7 +95,7 @@ impl<'v, 'o, S: Sink> Writer<'v, 'o, S> {
                 self.open.push(value);
                 for (name, member) in object.iter() {
                     key(name, self.out)?;
-                    self.position.push(Step::Key(name));
+                    self.position.push(BorrowedSegment::Key(name));
                     self.value(member)?;
                     self.position.pop();
                 }
@@ -124,7 +124,7 @@ impl<'v, 'o, S: Sink> Writer<'v, 'o, S> {
         self.text("string", &error.message)?;
         self.put(br#","cause":"#)?;
         // the cause is a root of its own
-        Writer::new(&error.cause, self.out, self.budget).value(&error.cause)?;
+        TypedWriter::new(&error.cause, self.out, self.budget).value(&error.cause)?;
         self.put(b"}}}")
     }
 
@@ -135,12 +135,12 @@ impl<'v, 'o, S: Sink> Writer<'v, 'o, S> {
             return self.value(&Value::Undefined);
         };
         self.put(br#"{"type":"reference","value":["#)?;
-        let message_index = self.message_index.map(Step::Index);
+        let message_index = self.message_index.map(BorrowedSegment::Index);
         for step in message_index.into_iter().chain(path) {
             separate_after(b'[', self.out)?;
             match step {
-                Step::Index(at) => index(at, self.out)?,
-                Step::Key(key) => {
+                BorrowedSegment::Index(at) => index(at, self.out)?,
+                BorrowedSegment::Key(key) => {
                     let mut quoted = Vec::with_capacity(key.len() + 2);
                     let Ok(()) = string(key, &mut quoted);
                     // the key as JSON text, which is written as text again
@@ -152,7 +152,7 @@ impl<'v, 'o, S: Sink> Writer<'v, 'o, S> {
     }
 
     /// Returns the absolute path of a reference at the current position, or `None` if it leads nowhere.
-    fn path_of(&mut self, reference: &'v Reference) -> Option<Vec<Step<'v>>> {
+    fn path_of(&mut self, reference: &'v Reference) -> Option<Vec<BorrowedSegment<'v>>> {
         let up = usize::try_from(reference.up).ok()?;
         let base = self.position.len().checked_sub(up)?;
         let mut path = absolute(&self.position, reference)?;

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::{Birth, Changed, Life, Seen, Stretch, USUAL_LIVES, expiry_limit};
+use super::{Birth, ChangedParts, Life, MarkedStretch, SeenSet, USUAL_LIVES, expiry_limit};
 use crate::rumor::{
     config::GossipConfig,
     history::stored::{Prehistory, SeenChange, SeenChanges, SeenLife, SeenStretch},
     message::Id,
 };
 
-impl<P: Copy + Ord> Seen<P> {
+impl<P: Copy + Ord> SeenSet<P> {
     /// Notes from now on what changes.
     pub(crate) fn note_changes(&mut self) {
         self.changed.get_or_insert_default();
@@ -19,7 +19,7 @@ impl<P: Copy + Ord> Seen<P> {
     /// Returns whether anything has changed since the last [`take_changes`](Self::take_changes).
     pub(crate) fn has_changes(&self) -> bool {
         let changed =
-            |changed: &Changed<P>| changed.horizons || !changed.lives.is_empty() || !changed.opaque.is_empty();
+            |changed: &ChangedParts<P>| changed.horizons || !changed.lives.is_empty() || !changed.opaque.is_empty();
         self.changed.as_deref().is_some_and(changed)
     }
 
@@ -88,7 +88,7 @@ impl<P: Copy + Ord> Seen<P> {
             let seen = life.map(|life| changed.storable(key, &life, skipped).stored(epoch));
             changes.push(SeenChange::Life { origin, incarnation, seen });
         }
-        let Changed { opaque, horizons, postponed, .. } = &mut **changed;
+        let ChangedParts { opaque, horizons, postponed, .. } = &mut **changed;
         for (id, born) in std::mem::take(opaque) {
             let born = match born {
                 Some(born) if !postponed.contains_key(&Id::Opaque(id.clone())) => Some(shifted(born, epoch)),
@@ -165,7 +165,7 @@ impl<P: Copy + Ord> Seen<P> {
     }
 }
 
-impl<P: Copy + Ord> Changed<P> {
+impl<P: Copy + Ord> ChangedParts<P> {
     /// Returns a life as it is stored: with the rumors that were passed and those up to `skipped`, and without those that are postponed.
     fn storable(&self, key: (P, u64), life: &Life, skipped: u64) -> Life {
         let mut life = life.clone();
@@ -186,7 +186,7 @@ impl Life {
     fn unmark(&mut self, sequence: u64) {
         let at = self.stretches.partition_point(|stretch| stretch.last < sequence);
         let split = if (1..=self.watermark).contains(&sequence) {
-            Stretch {
+            MarkedStretch {
                 first: sequence,
                 last: std::mem::replace(&mut self.watermark, sequence - 1),
                 arrived: self.youngest,
@@ -196,13 +196,14 @@ impl Life {
         } else {
             return;
         };
-        let parts = [Stretch { last: sequence - 1, ..split }, Stretch { first: sequence + 1, ..split }];
+        let parts = [MarkedStretch { last: sequence - 1, ..split }, MarkedStretch { first: sequence + 1, ..split }];
         self.stretches.splice(at..at, parts.into_iter().filter(|part| part.first <= part.last));
     }
 
     fn stored(self, epoch: i64) -> SeenLife {
         let Life { watermark, stretches, youngest, horizon, supersedes_earlier: _ } = self;
-        let stored = |Stretch { first, last, arrived }| SeenStretch { first, last, born: shifted(arrived, epoch) };
+        let stored =
+            |MarkedStretch { first, last, arrived }| SeenStretch { first, last, born: shifted(arrived, epoch) };
         SeenLife {
             watermark,
             stretches: stretches.into_iter().map(stored).collect(),
@@ -212,7 +213,7 @@ impl Life {
     }
 
     fn restored(SeenLife { watermark, stretches, youngest, horizon }: SeenLife, since: i64) -> Life {
-        let stretch = |SeenStretch { first, last, .. }| Stretch { first, last, arrived: 0 };
+        let stretch = |SeenStretch { first, last, .. }| MarkedStretch { first, last, arrived: 0 };
         Life {
             watermark,
             stretches: stretches.into_iter().map(stretch).collect(),
