@@ -73,13 +73,13 @@ pub struct Groups {
     local: Arc<Group>,
     entries: BTreeMap<Gid, Entry>,
     eras: BTreeMap<Gid, Era>,
-    common: Common,
+    storage: SharedStorage,
     bounds: Bounds,
 }
 
 /// What sets have in common with others.
 #[derive(Debug, Default)]
-struct Common {
+struct SharedStorage {
     table: SharedMembers,
     sharing: Option<Sharing>,
 }
@@ -94,7 +94,7 @@ impl Groups {
             local,
             entries: BTreeMap::from([(Gid::all(), all)]),
             eras: BTreeMap::new(),
-            common: Common::default(),
+            storage: SharedStorage::default(),
             bounds: Bounds::default(),
         }
     }
@@ -123,12 +123,12 @@ impl Groups {
     /// Returns the map, which from now on shares its sets with the maps of other nodes of this program.
     #[must_use]
     pub fn sharing(mut self, sharing: Sharing) -> Groups {
-        self.common.sharing = Some(sharing);
+        self.storage.sharing = Some(sharing);
         self
     }
 
     pub(crate) fn use_table(&mut self, table: SharedMembers) {
-        self.common.table = table;
+        self.storage.table = table;
     }
 
     /// Returns the members of a group.
@@ -199,12 +199,12 @@ impl Groups {
 
     /// Returns a set whose members are the records of this node.
     pub(crate) fn share_set(&self, set: &Group) -> Arc<Group> {
-        Arc::new(set.in_table(&self.common.table))
+        Arc::new(set.in_table(&self.storage.table))
     }
 
     /// Reads the [text](Group::to_text) of a set. Nodes that share their sets read it once.
     pub(crate) fn read_set(&self, text: &Text) -> Result<Arc<Group>, CallError> {
-        match &self.common.sharing {
+        match &self.storage.sharing {
             Some(sharing) => sharing.read(text),
             None => Ok(self.share_set(&Group::from_text(text)?)),
         }
@@ -215,7 +215,7 @@ impl Groups {
         let nodes = set.iter().map(|(_, member)| member.node.clone());
         match self.entries.get_mut("all").zip(text) {
             Some((all, text)) if set.extra_bytes() == 0 && all.members.len() + set.len() <= MAX_MEMBERS => {
-                edit(&self.common, &mut all.members, SetChange::Meet(text.clone()), |all| {
+                edit(&self.storage, &mut all.members, SetChange::Meet(text.clone()), |all| {
                     for node in nodes {
                         all.add(node);
                     }
@@ -226,7 +226,7 @@ impl Groups {
     }
 
     /// Creates or replaces a group, and changes no other.
-    pub(crate) fn show(&mut self, entry: Entry) -> Result<(), CallError> {
+    pub(crate) fn set_entry(&mut self, entry: Entry) -> Result<(), CallError> {
         self.check_put(&entry.config, &entry.members)?;
         self.entries.insert(entry.config.gid.clone(), entry);
         Ok(())
@@ -238,7 +238,7 @@ impl Groups {
         let changes =
             members.seat_of(&seat.node.key()).map_or(members.len() < MAX_MEMBERS, |held| held != members.resolve(seat));
         if changes {
-            edit(&self.common, members, SetChange::Seat(seat.clone()), |members| members.seat(seat));
+            edit(&self.storage, members, SetChange::Seat(seat.clone()), |members| members.seat(seat));
         }
         changes
     }
@@ -246,7 +246,7 @@ impl Groups {
     /// Takes a node out of one group. Returns whether it was in it.
     pub(crate) fn unseat(&mut self, gid: &Gid, nid: &Nid) -> bool {
         let Some(entry) = self.entries.get_mut(gid).filter(|entry| entry.members.contains(nid)) else { return false };
-        edit(&self.common, &mut entry.members, SetChange::Forget(*nid), |members| members.unseat(nid));
+        edit(&self.storage, &mut entry.members, SetChange::Forget(*nid), |members| members.unseat(nid));
         true
     }
 
@@ -272,7 +272,7 @@ impl Groups {
 
     pub(crate) fn check_put(&self, config: &GroupConfig, members: &Group) -> Result<(), CallError> {
         let gid = &config.gid;
-        self.nameable(gid)?;
+        self.check_name(gid)?;
         if !self.entries.contains_key(gid) && self.is_full() {
             return Err(CallError::new(ErrorKind::Busy, format!("a node keeps at most {} groups", self.capacity())));
         }
@@ -314,7 +314,7 @@ impl Groups {
         if config.gid.is_all() {
             return self.put((*config).clone(), (*members).clone()).map(drop);
         }
-        self.nameable(&config.gid)?;
+        self.check_name(&config.gid)?;
         let whole = self.entries.get("all").is_some_and(|all| all.members.len() <= 1);
         match self.entries.get_mut("all") {
             Some(all) if whole && members.contains(&self.me.key()) => all.members = members.clone(),
@@ -352,12 +352,12 @@ impl Groups {
         &mut self,
         gid: &Gid,
         node: NodeAddr,
-        insert: impl FnOnce(&Common, &mut Arc<Group>, NodeAddr),
+        insert: impl FnOnce(&SharedStorage, &mut Arc<Group>, NodeAddr),
     ) -> Result<Arc<Group>, CallError> {
-        self.writable(gid)?;
+        self.check_writable(gid)?;
         self.check_add(gid, &node)?;
         let entry = self.entries.get_mut(gid).ok_or_else(|| unknown(gid))?;
-        insert(&self.common, &mut entry.members, node.clone());
+        insert(&self.storage, &mut entry.members, node.clone());
         self.meet([node]);
         self.get(gid)
     }
@@ -378,7 +378,7 @@ impl Groups {
     /// # Errors
     /// [`ErrorKind::UnknownGroup`], and [`ErrorKind::Reserved`] for `local`.
     pub fn rem(&mut self, gid: &Gid, sid: &str) -> Result<Arc<Group>, CallError> {
-        self.writable(gid)?;
+        self.check_writable(gid)?;
         let mine = self.me.key();
         let entry = self.entries.get_mut(gid).ok_or_else(|| unknown(gid))?;
         while let Some(key) = entry.members.key_for(sid).cloned()
@@ -394,7 +394,7 @@ impl Groups {
     /// # Errors
     /// [`ErrorKind::UnknownGroup`], and [`ErrorKind::Reserved`] for `local` and `all`.
     pub fn del(&mut self, gid: &Gid) -> Result<Arc<Group>, CallError> {
-        self.deletable(gid)?;
+        self.check_deletable(gid)?;
         Ok(self.entries.remove(gid).ok_or_else(|| unknown(gid))?.members)
     }
 
@@ -414,7 +414,7 @@ impl Groups {
             if let Some(all) = self.entries.get_mut("all")
                 && all.members.len() < MAX_MEMBERS
             {
-                insert(&self.common, &mut all.members, node);
+                insert(&self.storage, &mut all.members, node);
             }
         }
     }
@@ -453,7 +453,7 @@ impl Groups {
         }
         for (gid, entry) in &mut self.entries {
             if let Some(sid) = entry.members.sid_of(nid).cloned() {
-                edit(&self.common, &mut entry.members, SetChange::Forget(*nid), |members| members.unseat(nid));
+                edit(&self.storage, &mut entry.members, SetChange::Forget(*nid), |members| members.unseat(nid));
                 left.push((gid.clone(), sid));
             }
         }
@@ -467,13 +467,13 @@ impl Groups {
     }
 
     /// Checks that a group can have this name.
-    fn nameable(&self, gid: &Gid) -> Result<(), CallError> {
+    fn check_name(&self, gid: &Gid) -> Result<(), CallError> {
         if gid.is_entry_of_distribution() {
             let message =
                 format!("`distribution.{gid}` is built in, so no group can be named {gid}; choose another name");
             return Err(CallError::new(ErrorKind::Reserved, message));
         }
-        self.writable(gid)
+        self.check_writable(gid)
     }
 
     /// Checks that there is room for `options` bytes of options and `keys` bytes of nodes' further keys once `freed` bytes are
@@ -520,11 +520,11 @@ impl Groups {
         self.entries.values().map(Entry::option_bytes).sum()
     }
 
-    pub(crate) fn deletable(&self, gid: &Gid) -> Result<(), CallError> {
-        if gid.is_all() { Err(reserved(gid)) } else { self.writable(gid) }
+    pub(crate) fn check_deletable(&self, gid: &Gid) -> Result<(), CallError> {
+        if gid.is_all() { Err(reserved(gid)) } else { self.check_writable(gid) }
     }
 
-    pub(crate) fn writable(&self, gid: &Gid) -> Result<(), CallError> {
+    pub(crate) fn check_writable(&self, gid: &Gid) -> Result<(), CallError> {
         if gid.is_local() { Err(reserved(gid)) } else { Ok(()) }
     }
 }
@@ -535,21 +535,21 @@ fn option_bytes(config: &GroupConfig) -> usize {
 }
 
 /// Adds a node, and copies a shared set only if that changes it.
-fn insert(common: &Common, members: &mut Arc<Group>, node: NodeAddr) {
+fn insert(storage: &SharedStorage, members: &mut Arc<Group>, node: NodeAddr) {
     if members.by_nid(&node.key()).is_none_or(|held| held.node.is_spelled_like(&node) && held.node != node) {
-        edit(common, members, SetChange::Add(node.clone()), |members| {
+        edit(storage, members, SetChange::Add(node.clone()), |members| {
             members.add(node);
         });
     }
 }
 
 /// Changes a set. Nodes that share their changes make the change once.
-fn edit(common: &Common, members: &mut Arc<Group>, change: SetChange, make: impl FnOnce(&mut Group)) {
+fn edit(storage: &SharedStorage, members: &mut Arc<Group>, change: SetChange, make: impl FnOnce(&mut Group)) {
     let make = |members: &mut Group| {
-        members.use_table(&common.table);
+        members.use_table(&storage.table);
         make(members);
     };
-    match &common.sharing {
+    match &storage.sharing {
         Some(sharing) => sharing.change(members, change, make),
         None => make(Arc::make_mut(members)),
     }

@@ -44,7 +44,7 @@ pub struct Group {
     /// The members that a search of `by_key` for their SID would miss. Most groups have none.
     by_sid: BTreeMap<Sid, SharedRecord<NamedMember>>,
     /// The key of each member whose NID differs from it.
-    keys: BTreeMap<Nid, Nid>,
+    key_by_nid: BTreeMap<Nid, Nid>,
     /// The memory that the further keys of the members take, in bytes.
     extra_bytes: usize,
     /// The digest of the ring.
@@ -83,44 +83,44 @@ impl Group {
 
     /// Returns the member under this SID.
     pub fn get(&self, sid: &str) -> Option<&Member> {
-        self.named(sid).map(|named| &named.member)
+        self.find_by_sid(sid).map(|named| &named.member)
     }
 
-    fn named(&self, sid: &str) -> Option<&SharedRecord<NamedMember>> {
+    fn find_by_sid(&self, sid: &str) -> Option<&SharedRecord<NamedMember>> {
         self.by_sid.get(sid).or_else(|| {
             let candidates = self.by_key.range(Nid::first_with(sid)?..);
             candidates.take_while(|named| named.member.nid.begins_with(sid)).find(|named| named.sid.as_str() == sid)
         })
     }
 
-    fn of_node(&self, nid: &Nid) -> Option<&SharedRecord<NamedMember>> {
-        self.by_key.get(self.keys.get(nid).unwrap_or(nid))
+    fn find_by_node(&self, nid: &Nid) -> Option<&SharedRecord<NamedMember>> {
+        self.by_key.get(self.key_by_nid.get(nid).unwrap_or(nid))
     }
 
     /// Returns the key of the member that a caller means by a SID. A group that was put as an array has an index in its place.
     pub(crate) fn key_for(&self, sid: &str) -> Option<&Sid> {
         let is_meant = |named: &&SharedRecord<NamedMember>| is_named_by(sid, &named.sid, &named.member.node);
-        self.named(sid).or_else(|| self.by_sid.values().find(is_meant)).map(|named| &named.sid)
+        self.find_by_sid(sid).or_else(|| self.by_sid.values().find(is_meant)).map(|named| &named.sid)
     }
 
     /// Returns the member at `index`, counted from 0, and its SID.
     pub fn member(&self, index: usize) -> Option<(&Sid, &Member)> {
-        self.members.get(index).map(pair)
+        self.members.get(index).map(sid_and_member)
     }
 
     /// Returns the SID of a node, by its [`key`](NodeAddr::key) or by the NID of the address as it is written here.
     pub fn sid_of(&self, nid: &Nid) -> Option<&Sid> {
-        self.of_node(nid).map(|named| &named.sid)
+        self.find_by_node(nid).map(|named| &named.sid)
     }
 
     /// Returns the member with this key or NID, as in [`sid_of`](Group::sid_of).
     pub fn by_nid(&self, nid: &Nid) -> Option<&Member> {
-        self.of_node(nid).map(|named| &named.member)
+        self.find_by_node(nid).map(|named| &named.member)
     }
 
     /// Returns whether a node with this key or NID is a member, as in [`sid_of`](Group::sid_of).
     pub fn contains(&self, nid: &Nid) -> bool {
-        self.of_node(nid).is_some()
+        self.find_by_node(nid).is_some()
     }
 
     /// Returns the members before and after a node on the ring of all members in the order of their keys. The node
@@ -157,7 +157,7 @@ impl Group {
     /// assert!(group.in_key_order(..).is_sorted_by_key(|(_, member)| member.nid));
     /// ```
     pub fn in_key_order(&self, keys: impl std::ops::RangeBounds<Nid>) -> impl Iterator<Item = (&Sid, &Member)> {
-        self.by_key.range::<Nid, _>(keys).map(pair)
+        self.by_key.range::<Nid, _>(keys).map(sid_and_member)
     }
 
     /// Returns the group of the members for which a condition holds, under the same SIDs.
@@ -179,16 +179,16 @@ impl Group {
     #[must_use]
     pub fn among<'a>(&self, sids: impl IntoIterator<Item = &'a Sid>) -> Group {
         let mut group = Group::default();
-        for named in sids.into_iter().filter_map(|sid| self.named(sid.as_str())) {
+        for named in sids.into_iter().filter_map(|sid| self.find_by_sid(sid.as_str())) {
             let is_alias = group.contains(&named.member.nid) && self.sid_of(&named.member.nid) != Some(&named.sid);
-            group.set(named.clone(), is_alias);
+            group.store(named.clone(), is_alias);
         }
         group
     }
 
     /// Iterates over the members in order.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&Sid, &Member)> {
-        self.members.iter().map(pair)
+        self.members.iter().map(sid_and_member)
     }
 
     /// Returns the SID that a node has in this group, or would get: the first five digits of its NID, or more if
@@ -214,29 +214,29 @@ impl Group {
     /// another spelling of its address stays as it is. Returns the SID of the node.
     pub fn add(&mut self, node: NodeAddr) -> Sid {
         let key = node.key();
-        let sid = match self.of_node(&key).map(pair) {
+        let sid = match self.find_by_node(&key).map(sid_and_member) {
             Some((sid, held)) if held.node == node || !held.node.is_spelled_like(&node) => return sid.clone(),
             Some((sid, _)) => sid.clone(),
             None => self.own_sid(&node.nid()),
         };
-        self.hold(sid.clone(), key, node);
+        self.store_under(sid.clone(), key, node);
         sid
     }
 
     /// Adds a node that was removed under its former SID, unless another node has that now.
     pub(crate) fn restore(&mut self, sid: &Sid, node: NodeAddr) {
         let sid = if self.get(sid.as_str()).is_none() { sid.clone() } else { self.sid_for(&node.nid()) };
-        self.hold(sid, node.key(), node);
+        self.store_under(sid, node.key(), node);
     }
 
     /// Stores a node under a key. A node with several keys is found by its own SID, or else by the first.
     pub(crate) fn insert(&mut self, sid: Sid, node: NodeAddr) {
         let is_alias = self.contains(&node.key()) && !is_sid_of(&sid, &node.nid());
-        self.set(self.record(NamedMember { sid, member: node.into() }), is_alias);
+        self.store(self.shared_record(NamedMember { sid, member: node.into() }), is_alias);
     }
 
     pub(crate) fn seat_of(&self, nid: &Nid) -> Option<Seat> {
-        let (sid, member) = pair(self.of_node(nid)?);
+        let (sid, member) = sid_and_member(self.find_by_node(nid)?);
         let keys = if self.by_key.len() == self.len() {
             vec![sid.clone()]
         } else {
@@ -287,13 +287,13 @@ impl Group {
     }
 
     /// Stores a node under a SID, and makes its key and its NID lead to that SID.
-    pub(super) fn hold(&mut self, sid: Sid, key: Nid, node: NodeAddr) {
-        let named = self.record(NamedMember { sid, member: Member { nid: key, node } });
-        self.enlist(named.clone());
-        self.index(&named);
+    pub(super) fn store_under(&mut self, sid: Sid, key: Nid, node: NodeAddr) {
+        let named = self.shared_record(NamedMember { sid, member: Member { nid: key, node } });
+        self.add_to_list(named.clone());
+        self.add_to_indexes(&named);
     }
 
-    fn record(&self, named: NamedMember) -> SharedRecord<NamedMember> {
+    fn shared_record(&self, named: NamedMember) -> SharedRecord<NamedMember> {
         match &self.table {
             Some(table) => table.member(named),
             None => SharedRecord::new(named),
@@ -301,30 +301,31 @@ impl Group {
     }
 
     /// Stores a member. An alias does not change the SID by which its node is found.
-    fn set(&mut self, named: SharedRecord<NamedMember>, is_alias: bool) {
-        self.enlist(named.clone());
+    fn store(&mut self, named: SharedRecord<NamedMember>, is_alias: bool) {
+        self.add_to_list(named.clone());
         if is_alias && self.contains(&named.member.nid) {
             self.by_sid.insert(named.sid.clone(), named);
         } else {
-            self.index(&named);
+            self.add_to_indexes(&named);
         }
     }
 
     /// Lists a member in the place of the one that has its SID, or else last. The caller must index it.
-    fn enlist(&mut self, named: SharedRecord<NamedMember>) {
-        let place = self.named(named.sid.as_str()).cloned().map_or(self.len(), |replaced| self.take(&replaced));
+    fn add_to_list(&mut self, named: SharedRecord<NamedMember>) {
+        let place =
+            self.find_by_sid(named.sid.as_str()).cloned().map_or(self.len(), |replaced| self.take_out(&replaced));
         self.extra_bytes += named.member.node.extra_bytes();
         self.members.insert(place, named);
     }
 
     /// Makes a member the one that its key and its NID lead to.
-    fn index(&mut self, named: &SharedRecord<NamedMember>) {
-        let (sid, Member { nid, node }) = pair(named);
+    fn add_to_indexes(&mut self, named: &SharedRecord<NamedMember>) {
+        let (sid, Member { nid, node }) = sid_and_member(named);
         if !is_sid_of(sid, nid) {
             self.by_sid.insert(sid.clone(), named.clone());
         }
         if !node.is_canonical() {
-            self.keys.insert(node.nid(), *nid);
+            self.key_by_nid.insert(node.nid(), *nid);
         }
         match self.by_key.replace(named.clone()) {
             Some(former) => drop(self.by_sid.insert(former.sid.clone(), former)),
@@ -333,20 +334,20 @@ impl Group {
     }
 
     /// Takes a member out, and returns its place.
-    fn take(&mut self, named: &SharedRecord<NamedMember>) -> usize {
-        let (sid, Member { nid, node }) = pair(named);
+    fn take_out(&mut self, named: &SharedRecord<NamedMember>) -> usize {
+        let (sid, Member { nid, node }) = sid_and_member(named);
         let place = self.members.iter().position(|other| other.is(named)).unwrap_or_default();
         self.members.remove(place);
         self.by_sid.remove(sid);
         self.extra_bytes -= node.extra_bytes();
         if self.by_key.get(nid).is_some_and(|found| found.is(named)) {
             self.by_key.remove(nid);
-            self.keys.remove(&node.nid());
+            self.key_by_nid.remove(&node.nid());
             self.digest = self.digest.wrapping_sub(nid.bits());
             self.ring = OnceLock::new();
             let aliases = if self.by_key.len() < self.len() { &self.members[..] } else { &[] };
             if let Some(alias) = aliases.iter().find(|other| other.member.nid == *nid).cloned() {
-                self.index(&alias);
+                self.add_to_indexes(&alias);
             }
         }
         place
@@ -363,7 +364,7 @@ impl Group {
             Group { table: Some(table.clone()), members: Vec::with_capacity(self.len()), ..Group::default() };
         for named in &self.members {
             let is_alias = self.by_key.len() < self.len() && self.sid_of(&named.member.nid) != Some(&named.sid);
-            group.set(group.record(NamedMember::clone(named)), is_alias);
+            group.store(group.shared_record(NamedMember::clone(named)), is_alias);
         }
         group
     }
@@ -372,10 +373,10 @@ impl Group {
     /// found by its SID. A member under an index of an array, or under another spelling of its address, keeps its one key.
     pub fn add_under_sid(&mut self, node: NodeAddr) -> Sid {
         let key = node.key();
-        match self.of_node(&key).map(pair) {
+        match self.find_by_node(&key).map(sid_and_member) {
             Some((sid, held)) if held.node.is_spelled_like(&node) && !is_sid_of(sid, &node.nid()) && !is_index(sid) => {
                 let sid = self.own_sid(&node.nid());
-                self.hold(sid.clone(), key, node);
+                self.store_under(sid.clone(), key, node);
                 sid
             }
             _ => self.add(node),
@@ -384,8 +385,8 @@ impl Group {
 
     /// Removes the entry under this SID. The node stays a member if it has another key.
     pub fn remove(&mut self, sid: &str) -> Option<Member> {
-        let named = self.named(sid)?.clone();
-        self.take(&named);
+        let named = self.find_by_sid(sid)?.clone();
+        self.take_out(&named);
         Some(named.member.clone())
     }
 
@@ -425,7 +426,7 @@ impl Group {
                 entry => NodeAddr::from_value(entry),
             };
             let node = node.map_err(|why| bad(format!("node {sid}: {why}")))?;
-            if let Some((twice, Member { node: held, .. })) = group.of_node(&node.key()).map(pair)
+            if let Some((twice, Member { node: held, .. })) = group.find_by_node(&node.key()).map(sid_and_member)
                 && !held.is_spelled_like(&node)
             {
                 return Err(bad(format!("{twice} ({held}) and {sid} ({node}) are the same node")));
@@ -458,7 +459,7 @@ impl Group {
             if let (Ok(sid), Ok(node)) = (sid, NodeAddr::from_value(entry))
                 && !group.contains(&node.key())
             {
-                group.hold(sid, node.key(), node);
+                group.store_under(sid, node.key(), node);
             }
         }
         Ok(group)
@@ -508,6 +509,6 @@ impl FromIterator<NodeAddr> for Group {
     }
 }
 
-fn pair(named: &SharedRecord<NamedMember>) -> (&Sid, &Member) {
+fn sid_and_member(named: &SharedRecord<NamedMember>) -> (&Sid, &Member) {
     (&named.sid, &named.member)
 }

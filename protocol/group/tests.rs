@@ -21,7 +21,7 @@ fn written_order_is_the_order_after_writing_and_reading() {
     let sids = ["b", "10", "a", "9", "01", "4294967295"].map(|sid| Sid::new(sid).unwrap());
     let mut group = Group::default();
     for (port, sid) in (1..).zip(sids) {
-        group.hold(sid, node(port).key(), node(port));
+        group.store_under(sid, node(port).key(), node(port));
     }
     let order = |group: &Group| group.iter().map(|(sid, _)| sid.to_string()).collect::<Vec<_>>();
     let read = Group::from_peer(&group.to_value()).unwrap();

@@ -136,8 +136,8 @@ impl Rosters {
     pub fn stamp_again(&mut self, order: &mut Order, time: u64, clock: u64) {
         let later = Stamp { time, ..order.stamp }.max(order.stamp).next();
         if later.is_possible(clock) {
-            self.last_time = later.time.max(self.last_time + 1).max(clock);
-            order.stamp.time = self.last_time;
+            self.last_stamp_time = later.time.max(self.last_stamp_time + 1).max(clock);
+            order.stamp.time = self.last_stamp_time;
         }
     }
 
@@ -173,8 +173,8 @@ impl Rosters {
 
     fn stamp(&mut self, gid: &Gid, is_relayed: bool, clock: u64) -> Stamp {
         let latest = self.rosters.get(gid).map(|roster| roster.latest(None)).unwrap_or_default();
-        self.last_time = clock.max(self.last_time + 1).max(latest.max(Stamp::UNDATED).next().time);
-        if is_relayed { Stamp::relayed(self.last_time) } else { Stamp::by(&self.me, self.last_time) }
+        self.last_stamp_time = clock.max(self.last_stamp_time + 1).max(latest.max(Stamp::UNDATED).next().time);
+        if is_relayed { Stamp::relayed(self.last_stamp_time) } else { Stamp::by(&self.me, self.last_stamp_time) }
     }
 
     /// Returns whether a private edit hides a live member from this node's view.
@@ -233,7 +233,7 @@ impl Rosters {
         let gid = edit.gid().clone();
         let stamp = order.stamp;
         let mut text = None;
-        groups.writable(&gid)?;
+        groups.check_writable(&gid)?;
         let mut layer = match edit {
             Edit::Put(config, set) => {
                 let set = match set {
@@ -245,7 +245,7 @@ impl Rosters {
                 Layer::of_base(Base::of(stamp, Arc::new(config), set))
             }
             Edit::Del(_) => {
-                groups.deletable(&gid)?;
+                groups.check_deletable(&gid)?;
                 Layer::of_base(Base { stamp, put: None })
             }
             Edit::Add(_, node) => {

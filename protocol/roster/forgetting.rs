@@ -25,12 +25,13 @@ impl Rosters {
     /// Returns whether it is time to [`prune`](Self::prune).
     pub fn outlasts(&self, swim: &Swim<Nid>) -> bool {
         let most = swim.size() + self.bounds.or(Bounded::Declarations, MAX_FORGOTTEN);
-        self.pruned_at != swim.expired() || self.declarations.len().max(self.absent.len() + swim.present()) > most
+        self.expired_at_last_prune != swim.expired()
+            || self.declarations.len().max(self.absent.len() + swim.present()) > most
     }
 
     /// Forgets the nodes of which the membership has no record.
     pub fn prune(&mut self, swim: &Swim<Nid>, groups: &mut Groups) {
-        self.pruned_at = swim.expired();
+        self.expired_at_last_prune = swim.expired();
         self.version += 1;
         let is_kept = |nid: &Nid| swim.remembers(nid) || groups.has_met(nid);
         let all = Gid::all();

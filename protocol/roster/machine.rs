@@ -44,7 +44,7 @@ pub struct Rosters {
     /// The last farewell of each node that has stopped without a data directory.
     pub(super) retired: BTreeMap<Nid, Stamp>,
     /// How many records of the membership had expired when the rosters last followed that.
-    pub(super) pruned_at: u64,
+    pub(super) expired_at_last_prune: u64,
     /// The age at which they expire.
     pub(super) forget_after: Duration,
     /// The time before which deletions are dormant. See `deletions.rs`.
@@ -58,7 +58,7 @@ pub struct Rosters {
     /// Whether a shared edit has removed this node from `all`.
     pub(super) is_removed_from_all: bool,
     /// The time of the last stamp that this node has made.
-    pub(super) last_time: u64,
+    pub(super) last_stamp_time: u64,
     /// The view that was deleted last. A del may arrive twice, or after a comparison has brought it.
     pub(super) last_deleted: Option<(Gid, Arc<Group>)>,
     pub(super) version: u64,
@@ -139,14 +139,14 @@ impl Rosters {
             unseated: BTreeSet::new(),
             withdrawn: BTreeSet::new(),
             retired: BTreeMap::new(),
-            pruned_at: 0,
+            expired_at_last_prune: 0,
             forget_after: SwimConfig::default().forget_after,
             horizon: 0,
             clock: 0,
             now: Duration::ZERO,
             introduced: Duration::ZERO,
             is_removed_from_all: false,
-            last_time: 0,
+            last_stamp_time: 0,
             last_deleted: None,
             version: 0,
             journal: Journal::default(),

@@ -76,7 +76,7 @@ impl Rosters {
         let layer = self.rosters[gid].layer(side);
         let matters = |nid: &Nid| self.declarations.of(nid).is_some() || groups.has_met(nid);
         // a roster can reach a newcomer before the members of its seed, and all of them would look forgotten
-        let knows_members = side == Side::Private || self.declarations.len() > 1 || self.pruned_at > 0;
+        let knows_members = side == Side::Private || self.declarations.len() > 1 || self.expired_at_last_prune > 0;
         let most = self.bounds.or(Bounded::Removals, MAX_REMOVALS);
         if let Some(compaction) = layer.compaction(if knows_members { most } else { MAX_UNJUDGED_REMOVALS }, matters) {
             touched.extend(layer.marked());
@@ -139,7 +139,7 @@ impl Rosters {
             touched
                 .extend(roster.base().into_iter().flat_map(Base::nodes).filter(|nid| !self.is_there(gid, nid, groups)));
         }
-        groups.show(entry)?;
+        groups.set_entry(entry)?;
         self.update_in_order(gid, touched, groups);
         self.services.replaced.insert(gid.clone());
         if groups.lists(gid, &self.me) {

@@ -125,7 +125,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let is_too_long = matches!(&rumor.id, Id::Opaque(text) if text.len() > MAX_OPAQUE_ID);
         let can_wait = rumor.is_ordered() && turn.view.can_hold_back();
         if is_too_long || !self.has_room(rumor.size) || !can_wait && turn.view.is_over_share(&rumor.id) {
-            self.wake(turn);
+            self.quicken_comparisons(turn);
             return Break(Answer::Busy);
         }
         Continue(())
@@ -137,7 +137,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let now = micros(turn.now);
         let born = now - micros(rumor.age);
         let mut claim = self.claim_of(rumor, born);
-        let mut runs = self.is_to_perform(rumor, claim);
+        let mut runs = self.should_run(rumor, claim);
         let mark = if !self.seen.may_have_forgotten(id, born, &self.config) {
             self.seen.insert(id, born, now, &self.config)
         } else if self.reports_gap_for(rumor) && self.store.get(id).is_none() {
@@ -166,9 +166,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Returns whether a rumor with this claim runs here. News is of use at any age, unless the sponsor has had it.
-    pub(super) fn is_to_perform(&self, rumor: &Rumor<P, M>, claim: StayClaim) -> bool {
+    pub(super) fn should_run(&self, rumor: &Rumor<P, M>, claim: StayClaim) -> bool {
         // The process that started it has performed it, even if it ended before its disk had the life of that rumor.
-        if rumor.id.origin() == Some(self.me) && self.former.is_some() {
+        if rumor.id.origin() == Some(self.me) && self.former_process.is_some() {
             return false;
         }
         let is_news = rumor.urgency.is_calm() && !self.stay.has_skipped(&rumor.id);
@@ -178,7 +178,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Moves the cursor of the rumor's stream, and has the rumor performed or reported.
     fn deliver(&mut self, turn: &mut Turn<'_, P, M>, rumor: &Rumor<P, M>, &Judged { born, claim, runs }: &Judged) {
         let id = &rumor.id;
-        let is_known = self.known_as(turn, rumor, born);
+        let is_known = self.has_run_under_former_id(turn, rumor, born);
         self.doubt_if_unverifiable(turn, rumor, is_known);
         if rumor.former.is_none() && !rumor.urgency.is_calm() {
             self.move_cursor(id, claim);
@@ -212,7 +212,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let Route { from, is_covered, expected } = route;
         let &Rumor { hop, age, urgency, size, .. } = &rumor;
         if !urgency.is_calm() && !is_covered {
-            self.wake(turn);
+            self.quicken_comparisons(turn);
         }
         if self.config.hop_limit.is_some_and(|limit| hop >= limit) {
             return;

@@ -47,12 +47,12 @@ pub struct Gossip<P, M> {
     /// The sequence of the last rumor that was started here.
     pub(super) sequence: u64,
     /// The number of the last request that was sent.
-    pub(super) number: u64,
+    pub(super) last_request: u64,
     /// The lower half of the number of the comparison under way. An older one does not go on to its next page.
     pub(super) comparison: u32,
     /// The id after which the next comparison begins, if the last one was interrupted. Otherwise, with many pages and
     /// some loss, no comparison would reach the end.
-    pub(super) resume: Option<Box<Id<P>>>,
+    pub(super) compare_after: Option<Box<Id<P>>>,
     pub(super) seen: SeenSet<P>,
     pub(super) store: Store<P, M>,
     /// The rumors that wait and the requests under way, or `None` at rest, so that an idle node is small.
@@ -62,7 +62,7 @@ pub struct Gossip<P, M> {
     pub(super) inquiry: Option<Box<HistoryInquiry<P>>>,
     /// Whether the node has the history of the group, or needs none.
     pub(super) has_history: bool,
-    pub(super) former: Option<Box<FormerProcess<P>>>,
+    pub(super) former_process: Option<Box<FormerProcess<P>>>,
     pub(super) schedule: ComparisonSchedule,
     /// The time from which calm rumors of others may be spread again.
     pub(super) calm_due: Birth,
@@ -107,16 +107,16 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             incarnation,
             config,
             sequence: 0,
-            number: 0,
+            last_request: 0,
             comparison: 0,
-            resume: None,
+            compare_after: None,
             seen: SeenSet::default(),
             store: Store::default(),
             traffic: None,
             stay: Stay::of_newcomer(0),
             inquiry: None,
             has_history: false,
-            former: None,
+            former_process: None,
             schedule: ComparisonSchedule::default(),
             calm_due: Birth::MIN,
             paths: None,
@@ -347,10 +347,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         size: impl Into<Size>,
         out: &mut Vec<Output<P, M>>,
     ) -> Result<Id<P>, BroadcastError> {
-        self.begin(&mut context.turn(out), manner, message, size.into())
+        self.begin_broadcast(&mut context.turn(out), manner, message, size.into())
     }
 
-    fn begin(
+    fn begin_broadcast(
         &mut self,
         turn: &mut Turn<'_, P, M>,
         manner: Manner,
@@ -374,9 +374,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.hold(&id, HeldRumor { waiting: true, ..HeldRumor::new(rumor, born, RumorSource::Own) });
         self.enqueue(QueueKind::Main, QueuedRumor { id: id.clone(), size, from: None, arc: None });
         if !urgency.is_calm() && self.ring(turn).is_none() {
-            self.wake(turn);
+            self.quicken_comparisons(turn);
         }
-        self.work(turn);
+        self.send_waiting(turn);
         Ok(id)
     }
 
@@ -417,7 +417,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let answer = match request {
             // a comparison brings it after the entry, if it is owed
             Request::Push(rumor) if awaits_sponsor && rumor.is_ordered() && !self.has_seen(&rumor.id) => {
-                self.wake(turn);
+                self.quicken_comparisons(turn);
                 Answer::Busy
             }
             Request::Push(rumor) => self.accept(turn, from, rumor, is_covered),
@@ -434,7 +434,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         };
         let is_here = matches!(answer, Answer::Fresh | Answer::Had | Answer::Noted);
         let has_taken = is_here && handed.is_some_and(|(id, arc)| self.take_arc(turn, &id, arc));
-        self.work(turn);
+        self.send_waiting(turn);
         (answer, has_taken)
     }
 
@@ -445,10 +445,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         input: Input<P, M>,
         out: &mut Vec<Output<P, M>>,
     ) {
-        self.take(&mut context.turn(out), input);
+        self.handle_input(&mut context.turn(out), input);
     }
 
-    fn take(&mut self, turn: &mut Turn<'_, P, M>, input: Input<P, M>) {
+    fn handle_input(&mut self, turn: &mut Turn<'_, P, M>, input: Input<P, M>) {
         if !matches!(input, Input::Start) {
             self.report_overdue_tick(turn.now);
         }
@@ -465,7 +465,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             Input::Timer(Timer::Calm) => self.look_at_traffic(turn),
             Input::Differs { peer } => self.differs(turn, peer),
             Input::Answer { token, from, mut answer } => {
-                if let Some(sent) = self.finish(token, turn.now, turn.out) {
+                if let Some(sent) = self.finish_request(token, turn.now, turn.out) {
                     self.answered(turn, token, sent, answer);
                 } else if token.number as u32 == self.comparison {
                     self.compared(turn, from, answer);
@@ -474,7 +474,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 }
             }
             Input::Failure { token } => {
-                if let Some(sent) = self.finish(token, turn.now, turn.out) {
+                if let Some(sent) = self.finish_request(token, turn.now, turn.out) {
                     self.failed(turn, token, sent);
                 } else if token.number as u32 == self.comparison {
                     self.comparison_failed(turn);
@@ -483,7 +483,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 }
             }
         }
-        self.work(turn);
+        self.send_waiting(turn);
     }
 
     /// Returns whether a request under way is a *notice*, as those of a [round](GossipConfig::round) are. The driver may report [`Answer::Noted`] for it as soon as a connection has taken
@@ -527,10 +527,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         out: &mut Vec<Output<P, M>>,
     ) -> bool {
         let turn = &mut context.turn(out);
-        let lacks = id.origin().is_some_and(|origin| self.note(turn, id, origin, Discovery::Compared));
+        let lacks = id.origin().is_some_and(|origin| self.note_holder(turn, id, origin, Discovery::Compared));
         if lacks {
-            self.wake(turn);
-            self.work(turn);
+            self.quicken_comparisons(turn);
+            self.send_waiting(turn);
         }
         lacks
     }
@@ -550,8 +550,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let turn = &mut context.turn(out);
         let mut members = following(turn.view, self.me, MAX_OFFERERS, id.origin());
         members.retain(|member| !turn.view.is_reference(*member));
-        self.note_all(turn, id, &members, Discovery::Compared);
-        self.work(turn);
+        self.note_holders(turn, id, &members, Discovery::Compared);
+        self.send_waiting(turn);
     }
 
     pub(super) fn is_own(&self, id: &Id<P>) -> bool {
@@ -564,7 +564,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.store.expire(self.earliest_births(now));
         let now = micros(now);
         self.seen.expire(now, &self.config);
-        if let Some(former) = &mut self.former {
+        if let Some(former) = &mut self.former_process {
             former.performed.take_if(|performed| performed.is_over(now));
         }
     }

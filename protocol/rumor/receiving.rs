@@ -17,7 +17,7 @@ use super::{
     push::{
         choice::choose,
         handing::NoReceipt,
-        spreading::{REPLACEMENTS, rumor},
+        spreading::{REPLACEMENTS, outgoing_rumor},
         traffic::{QueueKind, QueuedRumor, RequestKind, SentRequest},
     },
     repair::wants::{Discovery, Expected, PullFailure},
@@ -45,7 +45,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Notes that a peer holds a rumor, if this node lacks it. Returns whether it does. A node that has not entered
     /// wants only what is pushed: comparison brings the rest later.
-    pub(super) fn note(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, from: P, discovery: Discovery) -> bool {
+    pub(super) fn note_holder(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, from: P, discovery: Discovery) -> bool {
         self.note_if_own(turn, id);
         let lacking = self.has_entered()
             && from != self.me
@@ -62,9 +62,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Notes that `peers` hold a rumor, if this node lacks it. They are asked in this order.
-    pub(super) fn note_all(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, peers: &[P], discovery: Discovery) {
+    pub(super) fn note_holders(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, peers: &[P], discovery: Discovery) {
         for peer in peers {
-            if !self.note(turn, id, *peer, discovery) {
+            if !self.note_holder(turn, id, *peer, discovery) {
                 break;
             }
         }
@@ -87,9 +87,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             // the members of this node's zone have what is older than this node, and may not have what is new
             if self.is_far(turn, from) && (self.lacks_again(id) || self.stay.has_skipped(id)) {
                 let sources = sources.get_or_insert_with(|| self.sources(turn, from));
-                self.note_all(turn, id, sources, Discovery::Offered);
+                self.note_holders(turn, id, sources, Discovery::Offered);
             } else {
-                self.note(turn, id, from, Discovery::Offered);
+                self.note_holder(turn, id, from, Discovery::Offered);
             }
             if id.origin() == Some(from) {
                 stale = stale.max(self.superseding(id));
@@ -105,7 +105,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Returns whether a rumor that its origin started again was performed here under its former id. From now on the
     /// former id is not performed either.
-    pub(super) fn known_as(&mut self, turn: &Turn<'_, P, M>, rumor: &Rumor<P, M>, born: Birth) -> bool {
+    pub(super) fn has_run_under_former_id(&mut self, turn: &Turn<'_, P, M>, rumor: &Rumor<P, M>, born: Birth) -> bool {
         let Some(former) = rumor.id.formerly(rumor.former) else { return false };
         let known = former != rumor.id
             && (self.is_own(&former) || self.started_formerly(&former) || self.seen.is_marked(&former));
@@ -184,7 +184,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.hold(&to, HeldRumor { former, hash: OnceLock::new(), waiting: true, served: None, ..held });
         self.enqueue(QueueKind::Main, QueuedRumor { id: to.clone(), size, from: None, arc: None });
         turn.out.push(Output::Reissued { from: id.clone(), to });
-        self.wake(turn);
+        self.quicken_comparisons(turn);
     }
 
     pub(super) fn has_room(&self, size: Size) -> bool {
@@ -226,11 +226,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                     more = true;
                     continue;
                 }
-                Some(held) => rumor(id, held, micros(turn.now)),
+                Some(held) => outgoing_rumor(id, held, micros(turn.now)),
                 None if id.origin() != Some(self.me) => continue,
                 // a node that doubts the former id of a rumor has to learn its message
                 None => match reissued.get_or_insert_with(|| self.reissued()).get(id) {
-                    Some(held) => Rumor { former: None, ..rumor(id, held, micros(turn.now)) },
+                    Some(held) => Rumor { former: None, ..outgoing_rumor(id, held, micros(turn.now)) },
                     None => continue,
                 },
             };
@@ -253,7 +253,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.store.own().filter_map(|held| Some((id(held.former?), held))).collect()
     }
 
-    pub(super) fn finish(
+    pub(super) fn finish_request(
         &mut self,
         token: Token,
         now: Duration,
@@ -280,8 +280,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let ids = match &sent.what {
             RequestKind::Pull(ids) => ids,
             RequestKind::Verify(ids) => return self.origin_answered(turn, ids, Some(answer)),
-            RequestKind::Push { id, .. } => return self.taken(turn, &[(**id).clone()], sent, &answer),
-            RequestKind::Offer { ids, .. } => return self.taken(turn, &ids.clone(), sent, &answer),
+            RequestKind::Push { id, .. } => return self.push_answered(turn, &[(**id).clone()], sent, &answer),
+            RequestKind::Offer { ids, .. } => return self.push_answered(turn, &ids.clone(), sent, &answer),
         };
         let Answer::Rumors { rumors, more } = answer else {
             return self.failed(turn, token, sent);
@@ -304,7 +304,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Handles the answer to a push or an offer that is no receipt.
-    fn taken(&mut self, turn: &mut Turn<'_, P, M>, ids: &[Id<P>], sent: SentRequest<P>, answer: &Answer<P, M>) {
+    fn push_answered(&mut self, turn: &mut Turn<'_, P, M>, ids: &[Id<P>], sent: SentRequest<P>, answer: &Answer<P, M>) {
         if let Answer::Stale { incarnation } = *answer {
             // an offer is rejected as a whole, although only its rumors of earlier lives are stale
             let is_fresh = |id: &Id<P>| matches!(*id, Id::Numbered { incarnation: life, .. } if life == incarnation);
@@ -341,19 +341,19 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                     self.traffic_mut().wants.unanswered(id, sent.to, token.number, PullFailure::Failed);
                 }
                 // there may be no other peer to ask
-                self.wake(turn);
+                self.quicken_comparisons(turn);
             }
             RequestKind::Verify(ids) => self.origin_answered(turn, &ids, None),
             // the next rounds draw other peers
             RequestKind::Push { .. } if sent.is_notice && self.has_rounds() => {}
-            RequestKind::Push { id, .. } => self.replace(turn, sent.to, Arc::new([*id]), REPLACEMENTS),
-            RequestKind::Offer { ids, replacements } => self.replace(turn, sent.to, ids, replacements),
+            RequestKind::Push { id, .. } => self.replace_failed(turn, sent.to, Arc::new([*id]), REPLACEMENTS),
+            RequestKind::Offer { ids, replacements } => self.replace_failed(turn, sent.to, ids, replacements),
         }
     }
 
     /// Replaces a push or an offer that failed by an offer to another peer, so that the loss of a request does not
     /// narrow the spreading. If the rumor goes to the whole group, the same peer gets the offer.
-    pub(super) fn replace(&mut self, turn: &mut Turn<'_, P, M>, failed: P, ids: Arc<[Id<P>]>, replacements: u8) {
+    pub(super) fn replace_failed(&mut self, turn: &mut Turn<'_, P, M>, failed: P, ids: Arc<[Id<P>]>, replacements: u8) {
         // nothing replaces a rumor that is no longer held, and comparison replaces calm rumors
         let calm = |id| self.store.get(id).is_none_or(|held| held.urgency.is_calm());
         if replacements == 0 || ids.iter().all(calm) {

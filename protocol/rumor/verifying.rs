@@ -136,10 +136,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let waiting = held.is_some_and(|held| held.waiting);
         // the forgery may have moved the cursor of its stream, so only the age counts
         let claim = self.stay.claim_by_age(born);
-        if is_missed && !self.known_as(turn, real, born) && self.is_to_perform(real, claim) {
+        if is_missed && !self.has_run_under_former_id(turn, real, born) && self.should_run(real, claim) {
             turn.out.push(Output::Perform { id: id.clone(), message: real.message.clone() });
         }
         self.hold(id, HeldRumor { waiting, ..HeldRumor::new(real.clone(), born, RumorSource::Verified) });
-        self.wake(turn);
+        self.quicken_comparisons(turn);
     }
 }

@@ -42,7 +42,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
             return None;
         }
         if let Some((to, is_mutual)) = survey.next_peer(now, context.gossip.me, context.host) {
-            let undated = if context.gossip.former.is_some() { Duration::MAX } else { now };
+            let undated = if context.gossip.former_process.is_some() { Duration::MAX } else { now };
             let is_old = context.gossip.length_of_stay(now).unwrap_or(undated) >= context.host.forget_after();
             let may_lack_dormant = is_mutual && is_old && survey.follows_return();
             let digest = if may_lack_dormant { ALL_POSITIONS } else { digest_of(self.current_positions(context)) };

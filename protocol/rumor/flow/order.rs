@@ -216,7 +216,7 @@ impl<P: PeerId, M: Content> PastRumors<P> for Gossip<P, M> {
     }
 
     fn former_count(&self, life: (P, u64)) -> Option<MessageCount> {
-        self.former.as_ref()?.counts.get(&life).copied()
+        self.former_process.as_ref()?.counts.get(&life).copied()
     }
 
     fn pass(&mut self, life: (P, u64), sequence: u64) {

@@ -143,11 +143,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     fn ask_for_history(&mut self, at: usize, out: &mut Vec<Output<P, M>>) {
         let Some(inquiry) = &mut self.inquiry else { return };
         let Some(candidate) = inquiry.candidates.get(at) else { return };
-        self.number += 1;
-        inquiry.open.push(OpenRequest { number: self.number, to: at, page: candidate.pages });
+        self.last_request += 1;
+        inquiry.open.push(OpenRequest { number: self.last_request, to: at, page: candidate.pages });
         let to = candidate.peer;
         let after = candidate.after.clone();
-        out.push(Output::Send { token: Token { number: self.number }, to, request: Request::Enter { after } });
+        out.push(Output::Send { token: Token { number: self.last_request }, to, request: Request::Enter { after } });
     }
 
     /// Handles the answer to a request for history, or its failure. Returns whether the token belongs to such a
@@ -262,7 +262,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         turn.out.push(Output::Entered);
         // A node that asks for replay has not asked for the history.
         if history.has_skipped() || self.store.len() > 0 || self.config.replay {
-            self.wake(turn);
+            self.quicken_comparisons(turn);
         } else {
             self.rest(turn);
         }

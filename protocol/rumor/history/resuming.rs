@@ -29,7 +29,7 @@ use crate::{
         gossip::Gossip,
         message::{Content, History, Id, Request, Rumor},
         micros,
-        push::{choice::following, spreading::rumor},
+        push::{choice::following, spreading::outgoing_rumor},
         repair::wants::Discovery,
         turn::Turn,
     },
@@ -81,7 +81,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let until = micros(gossip.config.retained_age) + 2 * micros(gossip.config.transit);
         let seen = gossip.seen.clone();
         let performed = Some(FormerRumors { until, seen, regained: SeenSet::default(), has_asked: false });
-        gossip.former = Some(Box::new(FormerProcess { life: remembered.life, performed, counts: BTreeMap::new() }));
+        gossip.former_process =
+            Some(Box::new(FormerProcess { life: remembered.life, performed, counts: BTreeMap::new() }));
         match stay {
             Some(stay) => gossip.continue_stay(stay),
             None if remembered.entered => gossip.stay = Stay::of_founder(),
@@ -98,7 +99,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     #[doc(hidden)]
     #[must_use]
     pub fn with_counts(mut self, counts: BTreeMap<(P, u64), MessageCount>) -> Self {
-        if let Some(former) = &mut self.former {
+        if let Some(former) = &mut self.former_process {
             former.counts = counts;
         }
         self
@@ -183,7 +184,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let own = self.store.between(None, None).filter(move |id| !self.is_own(id) || **id > last);
         own.filter_map(move |id| {
             let held = self.store.get(id).filter(|held| held.source == RumorSource::Own)?;
-            Some(rumor(id, held, micros(now)))
+            Some(outgoing_rumor(id, held, micros(now)))
         })
     }
 
@@ -192,7 +193,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let id = rumor.id.clone();
         let born = micros(now) - micros(rumor.age);
         let is_useful = rumor.age <= self.config.age_limit(rumor.urgency) && self.started_formerly(&id);
-        if let Some(former) = self.former.as_deref_mut().and_then(FormerProcess::performed_mut)
+        if let Some(former) = self.former_process.as_deref_mut().and_then(FormerProcess::performed_mut)
             && is_useful
         {
             former.regained.mark(&id, born, micros(now), &self.config);
@@ -205,7 +206,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(crate) fn ask_witnesses(&mut self, turn: &mut Turn<'_, P, M>) {
         let has_entered = self.has_entered();
         let Some(former) = self
-            .former
+            .former_process
             .as_deref_mut()
             .and_then(FormerProcess::performed_mut)
             .filter(|former| has_entered && !former.has_asked)
@@ -214,8 +215,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         };
         former.has_asked = true;
         for to in following(turn.view, self.me, WITNESSES, None).into_iter().filter(|to| !turn.view.is_reference(*to)) {
-            self.number += 1;
-            let token = Token { number: self.number };
+            self.last_request += 1;
+            let token = Token { number: self.last_request };
             turn.out.push(Output::Send { token, to, request: Request::Enter { after: None } });
         }
     }
@@ -224,21 +225,21 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(crate) fn witness_answered(&mut self, turn: &mut Turn<'_, P, M>, from: P, history: &History<P>) {
         let mut lacks = false;
         for id in &history.ids {
-            lacks |= !self.knows(id) && self.note(turn, id, from, Discovery::Compared);
+            lacks |= !self.knows(id) && self.note_holder(turn, id, from, Discovery::Compared);
         }
         if lacks {
-            self.wake(turn);
+            self.quicken_comparisons(turn);
         }
     }
 
     /// Returns what the former process has performed, until no peer can send any of it.
     pub(crate) fn performed_formerly(&self) -> Option<&FormerRumors<P>> {
-        self.former.as_ref()?.performed.as_ref()
+        self.former_process.as_ref()?.performed.as_ref()
     }
 
     /// Returns whether the former process of this node started this rumor.
     pub(crate) fn started_formerly(&self, id: &Id<P>) -> bool {
-        let Some(former) = &self.former else { return false };
+        let Some(former) = &self.former_process else { return false };
         // the present life can be the earlier one, if a clock was far ahead
         matches!(*id, Id::Numbered { origin, incarnation, .. }
             if origin == self.me && incarnation <= former.life && incarnation != self.incarnation)
@@ -260,7 +261,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let now = micros(turn.now);
         let born = now - micros(age);
         let is_useful = age <= self.config.age_limit(urgency) && self.config.hop_limit.is_none_or(|limit| hop < limit);
-        let Some(before) = self.former.as_deref_mut().and_then(FormerProcess::performed_mut) else { return };
+        let Some(before) = self.former_process.as_deref_mut().and_then(FormerProcess::performed_mut) else { return };
         if is_useful && before.regained.mark(&id, born, now, &self.config) == MarkOutcome::New {
             self.hold(&id, HeldRumor::new(rumor.clone(), born, RumorSource::Regained));
         }

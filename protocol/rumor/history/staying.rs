@@ -102,7 +102,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Returns whether a process at this address has started a rumor, and has left this one no state. The rumor then precedes the stay,
     /// however young a slow link makes it look.
     fn is_of_forgotten_process(&self, id: &Id<P>) -> bool {
-        id.origin() == Some(self.me) && !self.has_seen(id) && self.former.is_none() && self.stay.beginning().is_some()
+        id.origin() == Some(self.me)
+            && !self.has_seen(id)
+            && self.former_process.is_none()
+            && self.stay.beginning().is_some()
     }
 
     /// Judges a rumor that has come. One that its origin has started again is as old as it was under its former id.

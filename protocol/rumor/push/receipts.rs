@@ -45,10 +45,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         out: &mut Vec<Output<P, M>>,
     ) {
         let turn = &mut context.turn(out);
-        if let Some(sent) = self.finish(token, turn.now, turn.out) {
+        if let Some(sent) = self.finish_request(token, turn.now, turn.out) {
             self.note_answer(turn, &sent);
         }
-        self.work(turn);
+        self.send_waiting(turn);
     }
 
     /// Begins to wait for the answer to the last request.

@@ -37,7 +37,7 @@ pub(crate) const AROUND: usize = 2;
 impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Starts as many of the waiting requests as the bounds allow. Pulls come first, because other nodes wait for what
     /// they bring.
-    pub(crate) fn work(&mut self, turn: &mut Turn<'_, P, M>) {
+    pub(crate) fn send_waiting(&mut self, turn: &mut Turn<'_, P, M>) {
         loop {
             let limit = self.config.requests.max(1);
             let room = self.has_room(Size::default());
@@ -50,7 +50,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             if room
                 && !traffic.wants.is_empty()
                 && traffic.pulls() < self.config.pulls.max(1)
-                && let Some((to, ids)) = traffic.wants.next(self.number + 1, self.config.batch)
+                && let Some((to, ids)) = traffic.wants.next(self.last_request + 1, self.config.batch)
             {
                 let has_room = traffic.sent.len() + 1 < limit && traffic.pulls() + 1 < self.config.pulls;
                 let second = match traffic.wants.second_offerer(&ids[0]) {
@@ -98,10 +98,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 traffic.wake_at(now, self.calm_due, turn.out);
                 return;
             }
-            let first = self.number + 1;
+            let first = self.last_request + 1;
             self.spread_all_calm(turn);
             self.store.trim(&self.config);
-            let requests = first..=self.number;
+            let requests = first..=self.last_request;
             if let Some(traffic) = self.traffic.as_deref_mut()
                 && !requests.is_empty()
             {
@@ -205,14 +205,14 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         let is_in_rounds = !calm && self.join_rounds(&id, size, turn.fanout);
         if own {
-            self.start(turn, &id, calm);
+            self.push_to_first_peers(turn, &id, calm);
         } else if !is_in_rounds {
             self.relay(turn, id, size, calm, from);
         }
     }
 
     /// Pushes an own rumor to its first peers, which are all random.
-    fn start(&mut self, turn: &mut Turn<'_, P, M>, id: &Id<P>, calm: bool) {
+    fn push_to_first_peers(&mut self, turn: &mut Turn<'_, P, M>, id: &Id<P>, calm: bool) {
         let pushes = match self.ring(turn) {
             Some(ring) if !calm => self.start_arcs(turn, &ring, id),
             _ => {
@@ -237,7 +237,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             Some(_) => turn.fanout.max(1),
             None => AROUND + if is_small { self.config.pushes } else { self.config.offers },
         };
-        let (ids, from) = if is_small || calm { (Arc::from([id]), from) } else { self.gather(id, from) };
+        let (ids, from) = if is_small || calm { (Arc::from([id]), from) } else { self.gather_batch(id, from) };
         let peers = if calm {
             self.calm_peers(turn, from)
         } else {
@@ -287,7 +287,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Takes the next rumors of other origins from the queue: they go to the same peers in the same requests.
-    fn gather(&mut self, id: Id<P>, from: Option<P>) -> (Arc<[Id<P>]>, Option<P>) {
+    fn gather_batch(&mut self, id: Id<P>, from: Option<P>) -> (Arc<[Id<P>]>, Option<P>) {
         let Gossip { traffic, store, config, .. } = self;
         let mut ids = vec![id];
         while let Some(traffic) = traffic.as_deref_mut()
@@ -326,7 +326,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             }
             held.pushed_to.push(to);
         }
-        let request = Request::Push(rumor(id, held, micros(turn.now)));
+        let request = Request::Push(outgoing_rumor(id, held, micros(turn.now)));
         self.request(turn, to, request, RequestKind::Push { id: Box::new(id.clone()), first })
     }
 
@@ -370,8 +370,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         request: Request<P, M>,
         what: RequestKind<P>,
     ) -> Option<&mut SentRequest<P>> {
-        self.number += 1;
-        let number = self.number;
+        self.last_request += 1;
+        let number = self.last_request;
         let at = turn.now;
         let bytes = if let Request::Push(rumor) = &request { rumor.size.wire } else { 0 };
         turn.out.push(Output::Send { token: Token { number }, to, request });
@@ -389,7 +389,7 @@ fn neighbours_among(count: usize) -> usize {
 }
 
 /// Returns a rumor that is held, as it is passed on.
-pub(crate) fn rumor<P: Clone, M: Clone>(id: &Id<P>, held: &HeldRumor<P, M>, now: Birth) -> Rumor<P, M> {
+pub(crate) fn outgoing_rumor<P: Clone, M: Clone>(id: &Id<P>, held: &HeldRumor<P, M>, now: Birth) -> Rumor<P, M> {
     Rumor {
         id: id.clone(),
         hop: held.hop.saturating_add(1),

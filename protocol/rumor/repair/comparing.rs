@@ -98,9 +98,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     pub(crate) fn compare_with(&mut self, turn: &mut Turn<'_, P, M>, peer: P) {
         self.schedule.compared = micros(turn.now);
-        self.number += 1;
-        self.comparison = self.number as u32;
-        let after = self.resume.as_deref().cloned();
+        self.last_request += 1;
+        self.comparison = self.last_request as u32;
+        let after = self.compare_after.as_deref().cloned();
         self.request_page(peer, after, turn.out);
     }
 
@@ -116,7 +116,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Notes that something is new, so that the node compares once per tick again.
-    pub(crate) fn wake(&mut self, turn: &mut Turn<'_, P, M>) {
+    pub(crate) fn quicken_comparisons(&mut self, turn: &mut Turn<'_, P, M>) {
         self.schedule.quicken();
         // any time within a tick, because all nodes that receive the same rumor are woken at about the same time
         self.tick_within(turn, 0.0..1.0);
@@ -146,7 +146,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     pub(crate) fn request_page(&self, to: P, after: Option<Id<P>>, out: &mut Vec<Output<P, M>>) {
-        let token = Token { number: self.number };
+        let token = Token { number: self.last_request };
         out.push(Output::Send { token, to, request: Request::Compare { hash: self.store.hash(), after } });
     }
 
@@ -156,8 +156,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             Answer::Differs(page) => {
                 self.note_difference(turn);
                 if let Some(next) = self.compare(turn, from, page) {
-                    self.number += 1;
-                    self.comparison = self.number as u32;
+                    self.last_request += 1;
+                    self.comparison = self.last_request as u32;
                     self.request_page(from, Some(next), turn.out);
                 }
             }
@@ -167,7 +167,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 // the peer was drawn from all, and may have had no link
                 let has_links = turn.has_links();
                 paths.note_round_trip(turn.now, from, sent, paths.patience(Some(from)).opening() * has_links.into());
-                self.resume = None;
+                self.compare_after = None;
                 self.schedule.note_agreement();
             }
             _ => self.comparison_failed(turn),
@@ -205,7 +205,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 self.compare(turn, from, page);
             }
             Answer::Same => {
-                self.resume = None;
+                self.compare_after = None;
                 self.schedule.note_agreement();
             }
             Answer::Seen(history) if self.performed_formerly().is_some() => self.witness_answered(turn, from, &history),
@@ -249,7 +249,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let wanted = if self.stay.is_guest() { Default::default() } else { held };
         for stretch in wanted {
             match stretch {
-                Stretch::Opaque(text) => self.note_all(turn, &Id::Opaque(text), &sources, Discovery::Compared),
+                Stretch::Opaque(text) => self.note_holders(turn, &Id::Opaque(text), &sources, Discovery::Compared),
                 Stretch::Numbered { origin, incarnation, first, last } => {
                     for sequence in first..=last {
                         // A stretch of any length takes a few bytes, so handling it is bounded separately.
@@ -257,7 +257,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                             break;
                         }
                         room -= 1;
-                        self.note_all(
+                        self.note_holders(
                             turn,
                             &Id::Numbered { origin, incarnation, sequence },
                             &sources,
@@ -279,7 +279,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         // A page that does not advance would make the comparison endless.
         let next = next.filter(|next| after.is_none_or(|after| *next > after));
-        self.resume = next.clone().map(Box::new);
+        self.compare_after = next.clone().map(Box::new);
         next
     }
 
