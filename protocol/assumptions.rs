@@ -4,6 +4,8 @@
 
 use std::{ops::RangeInclusive, time::Duration};
 
+use crate::time::UnixMicros;
+
 /// By how many microseconds the time of day has to move against the node's own clock to count as a step. Slewing moves both clocks.
 const MIN_STEP: u64 = 1_000_000;
 
@@ -74,23 +76,25 @@ pub const CLOCK_STEPS: &str = "clockSteps";
 /// Counts how often the time of day has jumped against the time since the node's start.
 #[derive(Clone, Copy, Debug)]
 pub struct ClockSteps {
-    /// The time of day at the start, by the last reading, in microseconds since 1970.
-    start: u64,
+    /// The time of day at the start, by the last reading.
+    start: UnixMicros,
     count: u64,
 }
 
 impl ClockSteps {
     /// Begins to count on a node that has started at this time of day, in microseconds since 1970.
     pub const fn since(start: u64) -> ClockSteps {
-        ClockSteps { start, count: 0 }
+        ClockSteps { start: UnixMicros::new(start), count: 0 }
     }
 
-    /// Notes a time of day that was read within this time since the start. The process can be suspended between the readings of two clocks.
+    /// Notes a time of day, in microseconds since 1970, that was read within this time since the start. The process can be suspended
+    /// between the readings of two clocks.
     pub fn note(&mut self, read: RangeInclusive<Duration>, time_of_day: u64) {
-        let earliest = time_of_day.saturating_sub(read.end().as_micros() as u64);
-        let latest = time_of_day.saturating_sub(read.start().as_micros() as u64);
+        let time_of_day = UnixMicros::new(time_of_day);
+        let earliest = time_of_day.saturating_sub(*read.end());
+        let latest = time_of_day.saturating_sub(*read.start());
         let start = self.start.clamp(earliest, latest.max(earliest));
-        if start.abs_diff(self.start) >= MIN_STEP {
+        if start.get().abs_diff(self.start.get()) >= MIN_STEP {
             self.count += 1;
         }
         self.start = start;

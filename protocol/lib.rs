@@ -151,6 +151,7 @@ pub mod tenure;
 pub mod spilling;
 mod stringify;
 pub mod swim;
+mod time;
 pub mod topics;
 pub mod tree;
 pub mod turns;

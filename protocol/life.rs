@@ -65,13 +65,13 @@ pub struct Lives {
     /// The life with which this node was started, or that it took for an abandoned one.
     born: u64,
     /// The start of this node, as that life tells it.
-    began: i64,
+    began: StartMillis,
     /// The start of this node, as its clock tells it now.
-    start: i64,
+    start: StartMillis,
     /// The last peers that answered, the latest last.
     witnesses: Vec<Witness>,
-    /// How far this node's clock is behind the median, in milliseconds.
-    behind: i64,
+    /// How far this node's clock is behind the median.
+    behind_millis: i64,
     raises: u8,
 }
 
@@ -81,23 +81,39 @@ struct Witness {
     /// The hash of its id.
     peer: u64,
     /// By its clock, or by its life if the clock is too early for that.
-    start: i64,
+    start: StartMillis,
     /// By its clock alone, if it has stated one.
-    stated: Option<i64>,
+    stated: Option<StartMillis>,
 }
 
 fn millis(time: Duration) -> i64 {
     i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// Returns the start of this node by a clock that shows `clock` at `now`.
-fn start_by(clock: u64, now: Duration) -> i64 {
-    clock.min(MOST).cast_signed().saturating_sub(millis(now))
-}
+/// When this node has started according to some clock, in milliseconds since 1970. It stands for that clock, whose reading is this
+/// time plus the time since the start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct StartMillis(i64);
 
-/// Returns what a clock shows at `now`, by which this node began at `start`.
-fn clock_at(start: i64, now: Duration) -> u64 {
-    start.saturating_add(millis(now)).max(0).cast_unsigned()
+impl StartMillis {
+    /// Returns the start by a clock that shows `clock_millis` at `now`.
+    fn by_clock(clock_millis: u64, now: Duration) -> StartMillis {
+        StartMillis(clock_millis.min(MOST).cast_signed().saturating_sub(millis(now)))
+    }
+
+    /// Returns what this clock shows at `now`, in milliseconds since 1970.
+    fn clock_at(self, now: Duration) -> u64 {
+        self.0.saturating_add(millis(now)).max(0).cast_unsigned()
+    }
+
+    /// Returns how many milliseconds this clock is ahead of another.
+    fn millis_ahead_of(self, other: StartMillis) -> i64 {
+        self.0.saturating_sub(other.0)
+    }
+
+    fn plus_millis(self, milliseconds: i64) -> StartMillis {
+        StartMillis(self.0.saturating_add(milliseconds))
+    }
 }
 
 /// The limits at one moment.
@@ -136,22 +152,23 @@ impl LifeLimits {
 impl Lives {
     /// Creates the limits of a node that starts in this life.
     pub const fn new(born: u64) -> Lives {
-        let start = if born < MOST { born } else { MOST }.cast_signed();
-        Lives { born, began: start, start, witnesses: Vec::new(), behind: 0, raises: 0 }
+        let start = StartMillis(if born < MOST { born } else { MOST }.cast_signed());
+        Lives { born, began: start, start, witnesses: Vec::new(), behind_millis: 0, raises: 0 }
     }
 
-    /// Notes what this node's clock shows at `now`. Without this call, the clock is the first life plus the time since the start.
+    /// Notes what this node's clock shows at `now`, in milliseconds since 1970. Without this call, the clock is the first life plus the
+    /// time since the start.
     pub fn set_clock(&mut self, now: Duration, clock: u64) {
-        let start = start_by(clock, now);
-        if start.abs_diff(self.start) >= MIN_CLOCK_STEP {
+        let start = StartMillis::by_clock(clock, now);
+        if start.millis_ahead_of(self.start).unsigned_abs() >= MIN_CLOCK_STEP {
             self.start = start;
             self.find_median();
         }
     }
 
-    /// Returns what this node's own clock shows at `now`, the time since its start.
+    /// Returns what this node's own clock shows at `now`, the time since its start. The result is in milliseconds since 1970.
     pub fn own_clock(&self, now: Duration) -> u64 {
-        clock_at(self.start, now)
+        self.start.clock_at(now)
     }
 
     /// Returns the limits at `now`, the time since this node's start.
@@ -167,7 +184,7 @@ impl Lives {
     }
 
     fn median(&self, now: Duration) -> u64 {
-        clock_at(self.start.saturating_add(self.behind), now)
+        self.start.plus_millis(self.behind_millis).clock_at(now)
     }
 
     /// Returns the latest life of a peer that counts against an earlier one that the peer itself states. If it is later, the peer has
@@ -178,12 +195,12 @@ impl Lives {
 
     /// Abandons this node's life if its peers do not believe it, and no clock says that they are wrong. Returns the next life.
     pub fn abandon_unbelieved(&mut self, now: Duration, life: u64) -> Option<u64> {
-        let is_beyond = |start: i64| life > clock_at(start, now).saturating_add(STATED);
+        let is_beyond = |start: StartMillis| life > start.clock_at(now).saturating_add(STATED);
         if !is_beyond(self.start) {
             return None;
         }
         let stating = || self.witnesses.iter().filter_map(|witness| Some((witness.stated?, witness.start)));
-        let median = self.start.saturating_add(self.median_of(stating().map(|(_, start)| start)));
+        let median = self.start.plus_millis(self.median_of(stating().map(|(_, start)| start)));
         let agree = stating().next().is_some() && stating().all(|(stated, _)| is_beyond(stated));
         (agree && is_beyond(median)).then(|| self.begin_again(now, median))
     }
@@ -195,8 +212,8 @@ impl Lives {
         is_ahead.then(|| self.begin_again(now, self.start))
     }
 
-    fn begin_again(&mut self, now: Duration, start: i64) -> u64 {
-        self.born = clock_at(start, now).max(1);
+    fn begin_again(&mut self, now: Duration, start: StartMillis) -> u64 {
+        self.born = start.clock_at(now).max(1);
         self.began = start;
         self.raises = 0;
         self.find_median();
@@ -211,7 +228,8 @@ impl Lives {
     /// Returns the latest life that is possible by the clock of any witness. A node asks members with such lives although it does not
     /// believe them yet, because their answers may show that it has the time from a minority.
     pub fn possible(&self, now: Duration) -> u64 {
-        let latest = self.witnesses.iter().map(|witness| self.ahead(witness.start)).fold(self.behind.max(0), i64::max);
+        let latest =
+            self.witnesses.iter().map(|witness| self.ahead(witness.start)).fold(self.behind_millis.max(0), i64::max);
         self.own_clock(now).saturating_add_signed(latest).saturating_add(STATED)
     }
 
@@ -220,14 +238,15 @@ impl Lives {
         self.witnesses.is_empty()
     }
 
-    /// Notes the life and the clock that a peer has stated in an answer. `peer` is a hash of its id.
+    /// Notes the life and the clock that a peer has stated in an answer, both in milliseconds since 1970. `peer` is a hash of its id.
     ///
     /// The life stands in for a clock that is too early for it, because the peer then has its life from nodes with better clocks.
     /// Nodes of protocol version 1 state no clock, and count as having that of this node.
     pub fn compare_clocks(&mut self, now: Duration, peer: u64, life: u64, clock: Option<u64>) {
-        let stated = clock.map(|clock| start_by(clock, now));
+        let stated = clock.map(|clock| StartMillis::by_clock(clock, now));
         let start = stated.unwrap_or(self.start.max(self.began));
-        let start = if life > clock_at(start, now).saturating_add(STATED) { start_by(life, now) } else { start };
+        let start =
+            if life > start.clock_at(now).saturating_add(STATED) { StartMillis::by_clock(life, now) } else { start };
         self.witnesses.retain(|witness| witness.peer != peer);
         if self.witnesses.len() == WITNESSES {
             self.witnesses.remove(0);
@@ -238,15 +257,15 @@ impl Lives {
     }
 
     /// Returns how many milliseconds a peer's clock is ahead of this node's, as far as that matters.
-    fn ahead(&self, start: i64) -> i64 {
-        let ahead = start.saturating_sub(self.start);
+    fn ahead(&self, start: StartMillis) -> i64 {
+        let ahead = start.millis_ahead_of(self.start);
         if ahead.unsigned_abs() < MINUTE { 0 } else { ahead }
     }
 
     /// Returns how far the median of these clocks and this node's own is ahead of the latter.
-    fn median_of(&self, starts: impl Iterator<Item = i64>) -> i64 {
+    fn median_of(&self, starts: impl Iterator<Item = StartMillis>) -> i64 {
         // A clock that is far behind is wrong, because a node whose clock is far ahead is not admitted. It confirms no other.
-        let voting = starts.filter(|start| start.saturating_sub(self.start) >= -STATED.cast_signed());
+        let voting = starts.filter(|start| start.millis_ahead_of(self.start) >= -STATED.cast_signed());
         let mut clocks: Vec<i64> = voting.map(|start| self.ahead(start)).chain([0]).collect();
         clocks.sort_unstable();
         // Of two medians the later one counts, so that a newcomer whose clock is behind believes its seed.
@@ -255,8 +274,8 @@ impl Lives {
 
     fn find_median(&mut self) {
         // Until a peer answers, the node's own life stands in, which a data directory keeps up while the clock is behind.
-        self.behind = if self.witnesses.is_empty() {
-            self.began.saturating_sub(self.start).max(0)
+        self.behind_millis = if self.witnesses.is_empty() {
+            self.began.millis_ahead_of(self.start).max(0)
         } else {
             self.median_of(self.witnesses.iter().map(|witness| witness.start))
         };

@@ -114,8 +114,8 @@ impl Session {
         }
     }
 
-    fn check(&self, number: u64, time: u64, now: Duration) -> Result<(), Refused> {
-        let age = now.as_millis() as i128 + self.epoch - i128::from(time);
+    fn check(&self, number: u64, signed_millis: u64, now: Duration) -> Result<(), Refused> {
+        let age = now.as_millis() as i128 + self.epoch - i128::from(signed_millis);
         let by = Duration::from_millis(u64::try_from(age.unsigned_abs()).unwrap_or(u64::MAX));
         match () {
             () if by > MAX_AGE && age > 0 => Err(Refused::Stale(by)),
@@ -204,7 +204,8 @@ impl Sessions {
         proof
     }
 
-    /// Returns whether a signed request would be admitted, without taking note of it.
+    /// Returns whether a signed request would be admitted, without taking note of it. `time` is when it was signed, in
+    /// milliseconds since 1970.
     ///
     /// # Errors
     /// [`Refused`].
@@ -216,7 +217,7 @@ impl Sessions {
         }
     }
 
-    /// Admits a signed request once.
+    /// Admits a signed request once. `time` is when it was signed, in milliseconds since 1970.
     ///
     /// # Errors
     /// [`Refused`].

@@ -93,7 +93,7 @@ pub struct Stamp {
 }
 
 impl Stamp {
-    /// Signs a request.
+    /// Signs a request at this `time`, in milliseconds since 1970.
     pub fn sign(key: &Key, session: Challenge, number: u64, time: u64, body: Digest, subject: &Subject<'_>) -> Stamp {
         let mut stamp = Stamp { key: key.id(), session, number, time, body, mac: [0; MAC_BYTES] };
         let mac = stamp.mac(key, subject).finalize().into_bytes();

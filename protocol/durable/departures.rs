@@ -15,6 +15,7 @@ use crate::{
     identity::{Gid, Nid, NodeAddr},
     member_list::AddressBook,
     swim::{Departure, Incarnation, Swim},
+    time::UnixMicros,
 };
 
 const UPTIME: &str = "uptime";
@@ -118,23 +119,23 @@ impl DepartureLog {
         }
     }
 
-    /// Returns what the file lacks. `clock` is the time of day in microseconds.
+    /// Returns what the file lacks.
     pub(super) fn changes(
         &mut self,
         swim: &Swim<Nid>,
         addresses: &AddressBook,
         now: Duration,
-        clock: u64,
+        clock: UnixMicros,
     ) -> Vec<Change> {
         let mut changes = Vec::new();
         if !swim.departed().eq(self.stored.iter().map(|(nid, departure)| (*nid, *departure))) {
             let mut before = std::mem::replace(&mut self.stored, swim.departed().collect());
-            let started = (clock / 1_000).saturating_sub(now.as_millis() as u64);
+            let started_millis = clock.as_millis().saturating_sub(now.as_millis() as u64);
             for (nid, departure) in &self.stored {
                 if before.remove(nid) != Some(*departure)
                     && let Some(node) = addresses.address(nid)
                 {
-                    changes.push(Change::Set(key(nid), self.text(node, departure, started)));
+                    changes.push(Change::Set(key(nid), self.text(node, departure, started_millis)));
                 }
             }
             changes.extend(before.keys().map(|nid| Change::Remove(key(nid))));
@@ -156,25 +157,25 @@ impl DepartureLog {
         swim: &Swim<Nid>,
         addresses: &AddressBook,
         now: Duration,
-        clock: u64,
+        clock: UnixMicros,
     ) -> Vec<Change> {
-        let started = (clock / 1_000).saturating_sub(now.as_millis() as u64);
+        let started_millis = clock.as_millis().saturating_sub(now.as_millis() as u64);
         let mut changes = Vec::new();
         for (nid, departure) in swim.departed().filter(|(_, departure)| !departure.has_left) {
             if self.stored.insert(nid, departure) != Some(departure)
                 && let Some(node) = addresses.address(&nid)
             {
-                changes.push(Change::Set(key(&nid), self.text(node, &departure, started)));
+                changes.push(Change::Set(key(&nid), self.text(node, &departure, started_millis)));
             }
         }
         changes
     }
 
-    /// Returns the entry of a member. This process has `started` at a time in milliseconds since 1970.
-    fn text(&self, node: &NodeAddr, departure: &Departure, started: u64) -> String {
+    /// Returns the entry of a member. This process has started `started_millis` after 1970.
+    fn text(&self, node: &NodeAddr, departure: &Departure, started_millis: u64) -> String {
         let status = if departure.has_left { "left" } else { "failed" };
         let Incarnation { life, turn } = departure.incarnation;
-        let date = started.saturating_add_signed(i64::from(departure.since) * 1_000);
+        let date = started_millis.saturating_add_signed(i64::from(departure.since) * 1_000);
         let uptime = self.former_uptime.saturating_add(departure.since);
         format!("{status} {life} {turn} {date} {uptime} {node}")
     }

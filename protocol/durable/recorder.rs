@@ -24,6 +24,7 @@ use crate::{
     roster::Rosters,
     rumor::{Content, Gossip, SeenChange, SeenChanges, StoredStay},
     swim::{ClusterId, Status, Swim},
+    time::{Micros, UnixMicros},
     value::Value,
     values::Replica,
     wire::EncodeError,
@@ -52,8 +53,8 @@ struct InGroup {
 /// changed, and costs little if that has not.
 #[derive(Debug)]
 pub struct Recorder {
-    /// When the node started, in microseconds since 1970.
-    epoch: i64,
+    /// When the node started, counted from 1970.
+    epoch: Micros,
     reserved: u64,
     cluster: Vec<ClusterId>,
     performing: u64,
@@ -91,7 +92,7 @@ impl Recorder {
         });
         let stored = |(config, _): &(GroupConfig, Group)| (config.gid.clone(), Stored::default());
         Recorder {
-            epoch,
+            epoch: Micros::new(epoch),
             reserved: memory.life,
             cluster: memory.cluster.clone(),
             performing: 0,
@@ -168,15 +169,16 @@ impl Recorder {
     /// Records the members that have failed or left. `clock` is the time of day in microseconds.
     #[doc(hidden)]
     pub fn departures(&mut self, swim: &Swim<Nid>, addresses: &AddressBook, now: Duration, clock: u64) {
-        for change in self.departures.changes(swim, addresses, now, clock) {
+        for change in self.departures.changes(swim, addresses, now, UnixMicros::new(clock)) {
             self.take_in(change);
         }
     }
 
     /// Records only the members that have failed. A node that is stopping keeps those that stop with it, and later joins through them.
+    /// `clock` is the time of day in microseconds.
     #[doc(hidden)]
     pub fn failures(&mut self, swim: &Swim<Nid>, addresses: &AddressBook, now: Duration, clock: u64) {
-        for change in self.departures.failures(swim, addresses, now, clock) {
+        for change in self.departures.failures(swim, addresses, now, UnixMicros::new(clock)) {
             self.take_in(change);
         }
     }

@@ -36,6 +36,7 @@ use crate::{
     pause,
     peer_id::PeerId,
     ring::ZoneStarts,
+    time::{Micros, micros},
     zone::Zones,
 };
 
@@ -73,14 +74,14 @@ struct PathTable<P> {
     hiccups: Hiccups,
 }
 
-/// Times are microseconds since the node started, which keeps the record small.
+/// The record of one peer. [`Micros`] takes half the memory of a `Duration`.
 #[derive(Clone, Copy, Debug)]
 struct PeerPath {
     /// The [bits](PeerId::bits) of the peer.
     peer: u64,
     round_trips: Samples<3>,
-    sampled: u64,
-    answered: u64,
+    sampled: Micros,
+    answered: Micros,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -99,10 +100,6 @@ struct ZonePath {
     answered: Duration,
     /// A member that has left a later request without an answer, and whether a second one has.
     unanswered: Option<(u64, bool)>,
-}
-
-fn micros(time: Duration) -> u64 {
-    time.as_micros().try_into().unwrap_or(u64::MAX)
 }
 
 impl<P> Default for Paths<P> {
@@ -372,7 +369,12 @@ impl<P: PeerId> PathTable<P> {
         zone.answered = now;
         zone.unanswered = None;
         let place = self.paths.binary_search_by_key(&peer.bits(), |path| path.peer).unwrap_or_else(|place| {
-            let new = PeerPath { peer: peer.bits(), round_trips: Samples::default(), sampled: 0, answered: 0 };
+            let new = PeerPath {
+                peer: peer.bits(),
+                round_trips: Samples::default(),
+                sampled: Micros::ZERO,
+                answered: Micros::ZERO,
+            };
             if self.paths.len() < self.max_paths {
                 self.paths.insert(place, new);
                 return place;

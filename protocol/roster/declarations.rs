@@ -69,8 +69,7 @@ impl Declaration {
     }
 
     pub(super) fn has_started_after(&self, edit: Stamp) -> bool {
-        // a life is in milliseconds, and a stamp in microseconds
-        self.started > edit.time / 1_000
+        self.started > edit.time.as_millis()
     }
 
     pub(super) fn starts_in(&self, gid: &Gid) -> bool {

@@ -11,6 +11,7 @@ use crate::{
     bounds::Bounded,
     group::Groups,
     identity::{Gid, Nid},
+    time::UnixMicros,
 };
 
 /// The most deletions after the horizon. Half of them stay when it moves. A guess: a query then lists less than one edit sends.
@@ -18,7 +19,7 @@ const MAX_FRESH_DELETIONS: usize = 16;
 
 impl Rosters {
     /// Returns the time before which deletions are left out of a comparison, given the horizon.
-    pub(super) fn horizon_for(&self, purpose: Purpose, horizon: u64) -> u64 {
+    pub(super) fn horizon_for(&self, purpose: Purpose, horizon: UnixMicros) -> UnixMicros {
         match purpose {
             Purpose::Join => horizon.min(self.expiry()),
             Purpose::Repair | Purpose::Reply => horizon,
@@ -26,8 +27,8 @@ impl Rosters {
     }
 
     /// Returns the time before which deletions have expired.
-    fn expiry(&self) -> u64 {
-        self.clock.saturating_sub(self.forget_after.as_micros() as u64)
+    fn expiry(&self) -> UnixMicros {
+        self.clock.saturating_sub(self.forget_after)
     }
 
     /// Returns whether a peer offers a dormant deletion that this node has no use for, as one of an earlier release does.
@@ -38,7 +39,7 @@ impl Rosters {
     }
 
     /// Returns a test of whether a roster is left out of the comparisons with a peer. That of a group which either declares never is.
-    pub(super) fn dormancy(&self, peer: &Nid, horizon: u64) -> impl Fn(&Roster) -> bool + use<'_> {
+    pub(super) fn dormancy(&self, peer: &Nid, horizon: UnixMicros) -> impl Fn(&Roster) -> bool + use<'_> {
         let declarations = [self.declarations.of(&self.me), self.declarations.of(peer)];
         move |roster| {
             roster.deleted_at().is_some_and(|time| time < horizon)
@@ -47,7 +48,7 @@ impl Rosters {
     }
 
     /// Takes a later horizon. One from a clock that is ahead would make every new deletion dormant.
-    pub(super) fn raise_horizon(&mut self, horizon: u64) {
+    pub(super) fn raise_horizon(&mut self, horizon: UnixMicros) {
         self.horizon = self.horizon.max(horizon).min(self.clock);
     }
 
@@ -60,7 +61,7 @@ impl Rosters {
         let excess = if fresh.len() > most { fresh.len() - most / 2 } else { 0 };
         let expired = fresh.partition_point(|time| *time < self.expiry());
         if let Some(last) = fresh[..excess.max(expired)].last() {
-            self.raise_horizon(last.saturating_add(1));
+            self.raise_horizon(last.next());
         }
     }
 
@@ -69,7 +70,7 @@ impl Rosters {
         let is_missed = |roster: &Roster| {
             roster.deleted_at().is_some_and(|time| time < self.horizon) && roster.shared().mentions(peer)
         };
-        if self.horizon > 0 && self.rosters.values().any(|roster| is_missed(roster)) {
+        if !self.horizon.is_zero() && self.rosters.values().any(|roster| is_missed(roster)) {
             self.news.behind.insert(*peer);
         }
     }
@@ -95,7 +96,7 @@ impl Rosters {
         let Some((_, roster)) = oldest else { return };
         let gid = roster.gid.clone();
         if let Some(time) = roster.deleted_at() {
-            self.raise_horizon(time.saturating_add(1));
+            self.raise_horizon(time.next());
         }
         self.remove_roster(&gid);
         self.overflows += 1;

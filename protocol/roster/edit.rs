@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{layer::is_zero, stamp::Stamp, written};
+use super::{stamp::Stamp, written};
 use crate::{
     call::{CallError, ErrorKind},
     group::{Group, GroupConfig},
     identity::{Gid, Nid, NodeAddr},
+    time::UnixMicros,
     value::{Text, Value},
 };
 
@@ -65,7 +66,7 @@ pub enum Audience {
 pub struct Order {
     pub(super) stamp: Stamp,
     /// The time of the first stamp that the edit had.
-    pub(super) first_time: u64,
+    pub(super) first_time: UnixMicros,
     /// For whom the edit is meant.
     pub audience: Audience,
     /// Whether the caller cannot stamp again. The edit may be old then, so a receiver adds nothing of what it has learned since.
@@ -83,8 +84,8 @@ pub struct Order {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster_name: Option<String>,
     /// The time of the last shared del that the caller knows, for a put.
-    #[serde(skip_serializing_if = "is_zero")]
-    pub(super) deleted: u64,
+    #[serde(skip_serializing_if = "UnixMicros::is_zero")]
+    pub(super) deleted: UnixMicros,
     /// The caller, if it is outside the group and holds a view of it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) follower: Option<Nid>,
@@ -124,12 +125,12 @@ impl Order {
     }
 }
 
-pub(super) fn objection(gid: &Gid, time: u64) -> CallError {
+pub(super) fn objection(gid: &Gid, time: UnixMicros) -> CallError {
     let why = format!("this node knows a later change of {gid}");
-    CallError::new(ErrorKind::Other(OUTDATED.to_owned()), why).caused_by(time.to_string().into())
+    CallError::new(ErrorKind::Other(OUTDATED.to_owned()), why).caused_by(time.get().to_string().into())
 }
 
-/// Returns the time that the next stamp has to exceed, if an error asks for one.
+/// Returns the time that the next stamp has to exceed, in microseconds since 1970, if an error asks for one.
 pub fn objection_in(error: &CallError) -> Option<u64> {
     let is_objection = matches!(&error.kind, ErrorKind::Other(name) if name == OUTDATED);
     if is_objection { error.cause.as_str()?.parse().ok() } else { None }

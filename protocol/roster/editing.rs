@@ -17,6 +17,7 @@ use crate::{
     group::{Group, Groups, Seat},
     identity::{Gid, Nid, NodeAddr},
     swim::Swim,
+    time::UnixMicros,
     value::Text,
 };
 
@@ -33,7 +34,7 @@ impl Rosters {
         swim: Option<&Swim<Nid>>,
         groups: &mut Groups,
     ) -> Result<Arc<Group>, CallError> {
-        let stamp = self.stamp(edit.gid(), is_relayed, clock);
+        let stamp = self.stamp(edit.gid(), is_relayed, UnixMicros::new(clock));
         let mut order = Order { stamp, first_time: stamp.time, ..Order::default() };
         if let Some(swim) = swim {
             self.aim_at_forgotten(&edit, &mut order, swim, groups);
@@ -42,7 +43,8 @@ impl Rosters {
         self.commit(draft, &order, groups)
     }
 
-    /// Decides how an edit is made that this node calls on a view, or for `None` by a command, which means the whole group.
+    /// Decides how an edit is made that this node calls on a view, or for `None` by a command, which means the whole group. `clock` is
+    /// the time of day in microseconds since 1970.
     pub fn order(&mut self, edit: &Edit, among: Option<&Gid>, clock: u64, groups: &Groups) -> Order {
         let gid = edit.gid();
         let is_on_other_group = among.is_some_and(|among| among != gid && !among.is_all());
@@ -71,9 +73,10 @@ impl Rosters {
         let holds_view = repeats_local_put || among.is_none() && is_put || self.follows(gid, groups);
         let is_follower =
             self.is_watching && audience == Audience::Members && holds_view && self.stays_outside(edit, groups);
-        let deleted = self.rosters.get(gid).filter(|_| is_put).map_or(0, |roster| roster.shared().deleted);
+        let deleted =
+            self.rosters.get(gid).filter(|_| is_put).map_or(UnixMicros::ZERO, |roster| roster.shared().deleted);
         let is_relayed = false;
-        let stamp = self.stamp(gid, is_relayed, clock);
+        let stamp = self.stamp(gid, is_relayed, UnixMicros::new(clock));
         Order {
             stamp,
             first_time: stamp.time,
@@ -132,16 +135,18 @@ impl Rosters {
         self.rosters.get(gid).is_some_and(|roster| roster.concerns(nid, &self.declarations))
     }
 
-    /// Gives an order a stamp after the time that a member has [objected](super::objection_in) with.
+    /// Gives an order a stamp after the time that a member has [objected](super::objection_in) with. That time and `clock` are in
+    /// microseconds since 1970.
     pub fn stamp_again(&mut self, order: &mut Order, time: u64, clock: u64) {
-        let later = Stamp { time, ..order.stamp }.max(order.stamp).next();
+        let clock = UnixMicros::new(clock);
+        let later = Stamp { time: UnixMicros::new(time), ..order.stamp }.max(order.stamp).next();
         if later.is_possible(clock) {
-            self.last_stamp_time = later.time.max(self.last_stamp_time + 1).max(clock);
+            self.last_stamp_time = later.time.max(self.last_stamp_time.next()).max(clock);
             order.stamp.time = self.last_stamp_time;
         }
     }
 
-    /// Makes an edit that a node has ordered. Returns the view, or the deleted one.
+    /// Makes an edit that a node has ordered, at a time of day in microseconds. Returns the view, or the deleted one.
     ///
     /// # Errors
     /// As the methods of [`Groups`], or an [objection](super::objection_in). No view has changed then.
@@ -152,10 +157,10 @@ impl Rosters {
         clock: u64,
         groups: &mut Groups,
     ) -> Result<Arc<Group>, CallError> {
-        if !order.stamp.max(Stamp::relayed(order.deleted)).is_possible(clock) {
+        if !order.stamp.max(Stamp::relayed(order.deleted)).is_possible(UnixMicros::new(clock)) {
             return Err(CallError::new(
                 ErrorKind::BadArgument,
-                format!("no clock shows the time {}", order.stamp.time),
+                format!("no clock shows the time {}", order.stamp.time.get()),
             ));
         }
         self.set_clock(clock);
@@ -171,9 +176,9 @@ impl Rosters {
         groups.has(gid) && self.rosters.get(gid).is_some_and(|roster| roster.private.base.is_none())
     }
 
-    fn stamp(&mut self, gid: &Gid, is_relayed: bool, clock: u64) -> Stamp {
+    fn stamp(&mut self, gid: &Gid, is_relayed: bool, clock: UnixMicros) -> Stamp {
         let latest = self.rosters.get(gid).map(|roster| roster.latest(None)).unwrap_or_default();
-        self.last_stamp_time = clock.max(self.last_stamp_time + 1).max(latest.max(Stamp::UNDATED).next().time);
+        self.last_stamp_time = clock.max(self.last_stamp_time.next()).max(latest.max(Stamp::UNDATED).next().time);
         if is_relayed { Stamp::relayed(self.last_stamp_time) } else { Stamp::by(&self.me, self.last_stamp_time) }
     }
 
@@ -280,11 +285,11 @@ impl Rosters {
     }
 
     /// Returns the time of a later edit or start that this node knows, and that would undo the draft.
-    fn later_time(&self, Draft { gid, layer, .. }: &Draft, order: &Order) -> Option<u64> {
+    fn later_time(&self, Draft { gid, layer, .. }: &Draft, order: &Order) -> Option<UnixMicros> {
         let roster = if layer.is_empty() { None } else { self.rosters.get(gid) };
         let edited = roster.map(|roster| roster.latest(layer.marks.keys().next()));
         let unknown = layer.overruled.keys().filter(|(nid, life)| order.lives.get(nid) != Some(life));
-        let started = unknown.map(|(_, life)| Stamp::relayed(life.saturating_mul(1_000))).max();
+        let started = unknown.map(|(_, life)| Stamp::relayed(UnixMicros::from_millis(*life))).max();
         edited.max(started).filter(|latest| *latest > order.stamp).map(|latest| latest.time)
     }
 

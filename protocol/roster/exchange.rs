@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     declarations::Declaration,
-    layer::{Layer, fold, is_zero},
+    layer::{Layer, fold},
     layers::Roster,
     machine::Rosters,
     snapshot::Snapshot,
@@ -30,6 +30,7 @@ use crate::{
     identity::{Gid, Nid, NodeAddr},
     peer,
     swim::PAGE,
+    time::UnixMicros,
     value::Value,
 };
 
@@ -63,8 +64,8 @@ pub struct RosterQuery {
     /// Whether the sender has its members from a disk, and so not from pages that carry their declarations.
     is_restored: bool,
     /// The time before which the sender's deletions are dormant.
-    #[serde(default, skip_serializing_if = "is_zero")]
-    horizon: u64,
+    #[serde(default, skip_serializing_if = "UnixMicros::is_zero")]
+    horizon: UnixMicros,
     /// The further groups of which the sender has a view. The receiver may have their dormant deletions.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     shown: BTreeSet<Gid>,
@@ -81,8 +82,8 @@ pub struct RosterPage {
     /// Whether further ones follow.
     pub has_more: bool,
     /// The time before which the sender's deletions are dormant.
-    #[serde(default, skip_serializing_if = "is_zero")]
-    horizon: u64,
+    #[serde(default, skip_serializing_if = "UnixMicros::is_zero")]
+    horizon: UnixMicros,
 }
 
 impl RosterQuery {
@@ -117,7 +118,7 @@ impl RosterPage {
     pub fn from_value(value: &Value, clock: u64) -> Result<RosterPage, CallError> {
         let page: RosterPage = written::read(value.as_str())?;
         for snapshot in &page.rosters {
-            snapshot.check(clock)?;
+            snapshot.check(UnixMicros::new(clock))?;
         }
         Ok(page)
     }
@@ -142,7 +143,7 @@ impl Rosters {
         self.rosters.range::<Gid, _>((start, Bound::Unbounded)).map(|(_, roster)| &**roster)
     }
 
-    fn concerning(&self, peer: &Nid, after: Option<&Gid>, horizon: u64) -> impl Iterator<Item = &Roster> {
+    fn concerning(&self, peer: &Nid, after: Option<&Gid>, horizon: UnixMicros) -> impl Iterator<Item = &Roster> {
         let is_dormant = self.dormancy(peer, horizon);
         self.rosters_after(after).filter(move |roster| {
             !is_dormant(roster) && !roster.shared().is_empty() && roster.concerns(peer, &self.declarations)
@@ -179,7 +180,7 @@ impl Rosters {
     pub fn owes_query(&self, query: &RosterQuery) -> bool {
         let differs = |gid: &Gid, hash: u64| self.rosters.get(gid).is_none_or(|roster| roster.hash() != hash);
         let lacks_set = |gid: &Gid| self.rosters.get(gid).is_some_and(|roster| self.lacks_set(roster));
-        let may_hide_deletions = query.horizon > 0;
+        let may_hide_deletions = !query.horizon.is_zero();
         query.purpose != Purpose::Reply
             && (may_hide_deletions
                 || query.held.iter().any(|(gid, (hash, _))| differs(gid, *hash))

@@ -10,13 +10,13 @@ use super::{
     machine::Rosters,
     stamp::Stamp,
 };
-use crate::{group::Groups, identity::Nid};
+use crate::{group::Groups, identity::Nid, time::UnixMicros};
 
 impl Rosters {
-    /// Returns the stamp with which this node retires.
+    /// Returns the stamp with which this node retires. `clock` is the time of day in microseconds since 1970.
     pub fn retirement(&self, clock: u64) -> Stamp {
         let latest = self.rosters.values().map(|roster| roster.latest(Some(&self.me))).max().unwrap_or_default();
-        Stamp::relayed(clock.max(latest.next().time))
+        Stamp::relayed(UnixMicros::new(clock).max(latest.next().time))
     }
 
     /// Returns whether a node has gone, and has kept no state with which it could return.
@@ -28,9 +28,10 @@ impl Rosters {
         self.declarations.of(nid).is_some_and(|declaration| declaration.has_started_after(stamp))
     }
 
-    /// Takes the marks of a node that retires. A group that it is given or declares at each start needs none.
+    /// Takes the marks of a node that retires. A group that it is given or declares at each start needs none. `clock` is the time
+    /// of day in microseconds since 1970.
     pub fn retire(&mut self, nid: &Nid, stamp: Stamp, clock: u64, groups: &mut Groups) {
-        if *nid == self.me || !stamp.is_possible(clock) {
+        if *nid == self.me || !stamp.is_possible(UnixMicros::new(clock)) {
             return;
         }
         let is_late = self.has_started_after(nid, stamp);

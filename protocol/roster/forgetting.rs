@@ -127,8 +127,8 @@ impl Rosters {
         let Some(roster) = self.rosters.get(gid) else { return };
         let Some(own) = self.declarations.naming(gid, &self.me) else { return };
         let Some(stamp) = roster.shared().base_stamp().filter(|_| !gid.is_all()) else { return };
-        let Some(age) = self.clock.checked_sub(stamp.time) else { return };
-        let is_late = self.now.as_micros() >= u128::from(age) + self.forget_after.as_micros() / 2;
+        let Some(age) = self.clock.duration_since(stamp.time) else { return };
+        let is_late = self.now.as_micros() >= age.as_micros() + self.forget_after.as_micros() / 2;
         if is_late && !roster.shared().seats(&self.me) && !roster.overrules(own) {
             let overruled = [((self.me, own.started), stamp)].into();
             self.write(gid, Side::Shared, Layer { overruled, is_public: true, ..Layer::default() }, groups);

@@ -13,6 +13,7 @@ use crate::{
     group::{Group, GroupConfig, Seat},
     identity::Nid,
     peer_id::{PeerId as _, mix},
+    time::UnixMicros,
 };
 
 /// The most removals of nodes that are long gone. A guess: four times as many as the membership remembers.
@@ -35,7 +36,7 @@ pub(super) struct Layer {
     #[serde(with = "written::pairs")]
     pub overruled: BTreeMap<(Nid, u64), Stamp>,
     /// All marks and overruled lives are of this time or later.
-    pub horizon: u64,
+    pub horizon: UnixMicros,
     /// Whether every node of the cluster keeps the layer, because the group is declared or was edited on `all`.
     pub is_public: bool,
     /// The last edit on `all`, or by a command. The layer edits each set that was put locally before it.
@@ -43,15 +44,11 @@ pub(super) struct Layer {
     /// The digests of further locally put sets that it edits.
     pub local_sets: BTreeSet<u64>,
     /// The time of the last del, which outlasts the next put. It is 0 if there was none, or an earlier release has dropped it.
-    #[serde(skip_serializing_if = "is_zero")]
-    pub deleted: u64,
+    #[serde(skip_serializing_if = "UnixMicros::is_zero")]
+    pub deleted: UnixMicros,
     /// The nodes outside the group that hold a view because they have edited it, each with the time of its last edit.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub followers: BTreeMap<Nid, u64>,
-}
-
-pub(super) fn is_zero(number: &u64) -> bool {
-    *number == 0
+    pub followers: BTreeMap<Nid, UnixMicros>,
 }
 
 /// The last put or del.
@@ -159,7 +156,7 @@ impl Layer {
     }
 
     /// Returns the time of the del, if nobody has been seated since.
-    pub(super) fn deleted_at(&self) -> Option<u64> {
+    pub(super) fn deleted_at(&self) -> Option<UnixMicros> {
         let del = self.base.as_ref().filter(|base| base.put.is_none())?;
         self.marks.values().all(|mark| mark.seat.is_none()).then_some(del.stamp.time)
     }
@@ -201,14 +198,15 @@ impl Layer {
             return 0;
         }
         let ranked =
-            |(stamp, content): (Stamp, Option<u64>)| fold([stamp.time, stamp.author].into_iter().chain(content));
+            |(stamp, content): (Stamp, Option<u64>)| fold([stamp.time.get(), stamp.author].into_iter().chain(content));
         let base = self.base.as_ref().map(|base| ranked(base.rank()));
         let marks = self.marks.iter().map(|(nid, mark)| nid.bits() ^ ranked(mark.rank()));
         let overruled = self.overruled.iter().map(|((nid, life), stamp)| nid.bits() ^ ranked((*stamp, Some(*life))));
-        let rest =
-            [self.horizon, self.is_public.into(), self.on_all.time].into_iter().chain(self.local_sets.iter().copied());
+        let rest = [self.horizon.get(), self.is_public.into(), self.on_all.time.get()]
+            .into_iter()
+            .chain(self.local_sets.iter().copied());
         // without these two, the hash is that of earlier releases
-        let deleted = self.put().map(|_| self.deleted).filter(|deleted| *deleted > 0);
+        let deleted = self.put().map(|_| self.deleted.get()).filter(|deleted| *deleted > 0);
         let followers = self.followers.keys().map(|nid| nid.bits());
         fold(rest.chain(base).chain(marks).chain(overruled).chain(deleted).chain(followers))
     }
@@ -243,7 +241,7 @@ impl Layer {
         }
     }
 
-    fn merge_followers(&mut self, followers: BTreeMap<Nid, u64>) {
+    fn merge_followers(&mut self, followers: BTreeMap<Nid, UnixMicros>) {
         for (nid, time) in followers {
             let held = self.followers.entry(nid).or_default();
             *held = time.max(*held);
@@ -303,12 +301,12 @@ impl Layer {
         let marks = self.marks.iter().filter(|(nid, _)| !stays(nid)).map(|(_, mark)| mark.stamp.time);
         let lives =
             self.overruled.iter().filter(|((nid, life), _)| !life_stays(nid, *life)).map(|(_, stamp)| stamp.time);
-        let mut times: Vec<u64> = marks.chain(lives).collect();
+        let mut times: Vec<UnixMicros> = marks.chain(lives).collect();
         if times.len() <= most {
             return None;
         }
         let middle = times.len() / 2;
-        let horizon = times.select_nth_unstable(middle).1.saturating_add(1);
+        let horizon = times.select_nth_unstable(middle).1.next();
         let renewed = |stamp: &Stamp| Stamp { time: stamp.time.max(horizon), ..*stamp };
         let marks = self.marks.iter().filter(|(nid, _)| stays(nid));
         let overruled = self.overruled.iter().filter(|((nid, life), _)| life_stays(nid, *life));

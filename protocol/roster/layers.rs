@@ -14,6 +14,7 @@ use crate::{
     group::Seat,
     identity::{Gid, Nid},
     tenure::Tenure,
+    time::UnixMicros,
 };
 
 /// Which layer an edit writes.
@@ -40,7 +41,7 @@ pub(super) struct Roster {
     /// The hash of `shared`, once it was needed.
     hash: OnceCell<u64>,
     /// When `shared` has deleted the group. Each probe reads this of every roster.
-    deleted_at: Option<u64>,
+    deleted_at: Option<UnixMicros>,
     pub private: Layer,
     /// Whether the shared layer counts here. It does not if the group was put locally, and the layer edits another set of that name.
     pub follows: bool,
@@ -97,7 +98,7 @@ impl Roster {
         *self.hash.get_or_init(|| self.shared.hash())
     }
 
-    pub(super) const fn deleted_at(&self) -> Option<u64> {
+    pub(super) const fn deleted_at(&self) -> Option<UnixMicros> {
         self.deleted_at
     }
 
@@ -226,7 +227,7 @@ impl Roster {
             return false;
         }
         // if nobody had heard from the node, only the time of the edit tells a later start from that one
-        let edit_millis = mark.stamp.time / 1_000;
+        let edit_millis = mark.stamp.time.as_millis();
         let removed_in = self.layers().filter_map(|layer| layer.last_overruled(nid)).max().unwrap_or(edit_millis);
         declarations.of(nid).is_none_or(|declaration| self.overrules(declaration) || declaration.life <= removed_in)
     }

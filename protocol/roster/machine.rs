@@ -19,6 +19,7 @@ use crate::{
     peer::{self, known::Known},
     swim::SwimConfig,
     tenure::Tenure,
+    time::UnixMicros,
 };
 
 /// The rosters of one node. Each input is given the node's [`Groups`], and leaves the views there as the rosters say.
@@ -48,9 +49,9 @@ pub struct Rosters {
     /// The age at which they expire.
     pub(super) forget_after: Duration,
     /// The time before which deletions are dormant. See `deletions.rs`.
-    pub(super) horizon: u64,
-    /// The time of day at the last edit or comparison, in microseconds.
-    pub(super) clock: u64,
+    pub(super) horizon: UnixMicros,
+    /// The time of day at the last edit or comparison.
+    pub(super) clock: UnixMicros,
     /// The time since the node started.
     pub(super) now: Duration,
     /// When this node was last brought into `all`, after being alone or removed. Zero for every other node.
@@ -58,7 +59,7 @@ pub struct Rosters {
     /// Whether a shared edit has removed this node from `all`.
     pub(super) is_removed_from_all: bool,
     /// The time of the last stamp that this node has made.
-    pub(super) last_stamp_time: u64,
+    pub(super) last_stamp_time: UnixMicros,
     /// The view that was deleted last. A del may arrive twice, or after a comparison has brought it.
     pub(super) last_deleted: Option<(Gid, Arc<Group>)>,
     pub(super) version: u64,
@@ -141,12 +142,12 @@ impl Rosters {
             retired: BTreeMap::new(),
             expired_at_last_prune: 0,
             forget_after: SwimConfig::default().forget_after,
-            horizon: 0,
-            clock: 0,
+            horizon: UnixMicros::ZERO,
+            clock: UnixMicros::ZERO,
             now: Duration::ZERO,
             introduced: Duration::ZERO,
             is_removed_from_all: false,
-            last_stamp_time: 0,
+            last_stamp_time: UnixMicros::ZERO,
             last_deleted: None,
             version: 0,
             journal: Journal::default(),
@@ -163,9 +164,9 @@ impl Rosters {
         Rosters { forget_after, ..self }
     }
 
-    /// Notes the time of day in microseconds. Call this before each step of a comparison.
+    /// Notes the time of day, in microseconds since 1970. Call this before each step of a comparison.
     pub fn set_clock(&mut self, clock: u64) {
-        self.clock = clock;
+        self.clock = UnixMicros::new(clock);
         self.advance_horizon();
     }
 
@@ -192,7 +193,7 @@ impl Rosters {
     /// Returns when that was, in milliseconds since 1970.
     pub fn expelled_at(&self, nid: &Nid) -> Option<u64> {
         let mark = self.rosters.get("all")?.mark(nid).filter(|_| self.is_expelled(nid))?;
-        Some(mark.stamp.time / 1_000)
+        Some(mark.stamp.time.as_millis())
     }
 
     /// Iterates over the expelled peers that have neither failed nor left.

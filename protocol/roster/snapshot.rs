@@ -16,6 +16,7 @@ use crate::{
     call::{CallError, ErrorKind},
     group::{GroupConfig, Groups, MAX_MEMBERS, MAX_OPTION_BYTES},
     identity::{Gid, Nid, NodeAddr},
+    time::UnixMicros,
     value::Value,
 };
 
@@ -65,12 +66,12 @@ impl Snapshot {
     /// [`ErrorKind::BadArgument`].
     pub fn from_value(value: &Value, clock: u64) -> Result<Snapshot, CallError> {
         let snapshot: Snapshot = written::read(value.as_str())?;
-        snapshot.check(clock)?;
+        snapshot.check(UnixMicros::new(clock))?;
         Ok(snapshot)
     }
 
     /// Checks what no edit could have written.
-    pub(super) fn check(&self, clock: u64) -> Result<(), CallError> {
+    pub(super) fn check(&self, clock: UnixMicros) -> Result<(), CallError> {
         let is_valid = |layer: &Layer| {
             layer.latest(None).max(Stamp::relayed(layer.deleted)).is_possible(clock)
                 && layer.len() <= MAX_MEMBERS

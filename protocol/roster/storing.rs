@@ -24,6 +24,7 @@ use crate::{
     call::CallError,
     group::{Group, GroupConfig, Groups},
     identity::{Gid, Nid, NodeAddr},
+    time::UnixMicros,
 };
 
 /// A roster in the state file.
@@ -57,7 +58,7 @@ impl StoredRoster {
     /// Reads an entry, given that of the view. Returns `None` if it is invalid.
     pub(crate) fn read(text: &str, view: Option<&str>) -> Option<StoredRoster> {
         let stored: StoredRoster = written::read(Some(text)).ok()?;
-        stored.roster.check(u64::MAX / 2).ok()?;
+        stored.roster.check(UnixMicros::new(u64::MAX / 2)).ok()?;
         Some(StoredRoster { is_outdated: stored.view != view.map(Nid::of_json), ..stored })
     }
 }
@@ -95,7 +96,7 @@ impl Rosters {
     /// Continues with what a former process has left, at a time of day in microseconds. Returns the groups for which there is no room.
     pub fn restore(&mut self, stored: StoredGroups<'_>, clock: u64, groups: &mut Groups) -> Vec<(Gid, CallError)> {
         let StoredGroups { views, mut rosters, left, lives, written_at } = stored;
-        let written = Stamp::relayed(written_at.unwrap_or(0).min(clock)).max(Stamp::UNDATED);
+        let written = Stamp::relayed(UnixMicros::new(written_at.unwrap_or(0).min(clock))).max(Stamp::UNDATED);
         self.undeclared.clone_from(lives);
         let mut names = BTreeSet::from_iter(rosters.keys().cloned());
         let mut refused = Vec::new();
@@ -120,7 +121,7 @@ impl Rosters {
                 groups,
             );
         }
-        self.restore_expulsions(&all, is_of_earlier_release, clock, groups);
+        self.restore_expulsions(&all, is_of_earlier_release, UnixMicros::new(clock), groups);
         self.set_clock(clock);
         refused
     }
@@ -184,7 +185,13 @@ impl Rosters {
     }
 
     /// Expels the nodes again that were removed from `all`, given its stored view.
-    fn restore_expulsions(&mut self, stored: &Group, is_of_earlier_release: bool, clock: u64, groups: &mut Groups) {
+    fn restore_expulsions(
+        &mut self,
+        stored: &Group,
+        is_of_earlier_release: bool,
+        clock: UnixMicros,
+        groups: &mut Groups,
+    ) {
         let all = Gid::all();
         let Some(roster) = self.rosters.get(&all) else { return };
         let marked = roster.layers().flat_map(Layer::marked).collect();

@@ -15,6 +15,7 @@ use super::{
 use crate::{
     group::{Group, GroupConfig, Groups},
     identity::{Gid, NodeAddr},
+    time::UnixMicros,
 };
 
 fn town() -> Gid {
@@ -49,14 +50,14 @@ fn merged<'a>(layers: impl IntoIterator<Item = &'a Layer>) -> Layer {
 /// Few nodes and times, so that edits collide.
 fn edit() -> impl Strategy<Value = Layer> {
     (0..7, 1..8_u64, 0..2_u64, 0..4_u16, 0..16_u16).prop_map(|(kind, time, author, number, bits)| {
-        let stamp = Stamp { time, author };
+        let stamp = Stamp { time: UnixMicros::new(time), author };
         match kind {
             0 => put(stamp, (0..4).filter(|member| (bits >> member) & 1 == 1)),
             1 => Layer::of_base(Base { stamp, put: None }),
             2 => add(stamp, number),
             3 => rem(stamp, number),
             4 => Layer { overruled: [((node(number).key(), u64::from(bits % 2)), stamp)].into(), ..rem(stamp, number) },
-            5 => Layer { horizon: time / 2, ..add(stamp, number) },
+            5 => Layer { horizon: UnixMicros::new(time / 2), ..add(stamp, number) },
             _ => Layer { is_public: true, on_all: stamp, local_sets: [bits.into()].into(), ..add(stamp, number) },
         }
     })
@@ -101,17 +102,26 @@ proptest! {
 
 #[test]
 fn edits_on_all_of_the_same_moment_leave_no_difference_that_the_hash_hides() {
-    let on_all = |author| merged([&Layer { on_all: Stamp { time: 3, author }, ..add(Stamp::relayed(2), 0) }]);
+    let on_all = |author| {
+        merged([&Layer {
+            on_all: Stamp { time: UnixMicros::new(3), author },
+            ..add(Stamp::relayed(UnixMicros::new(2)), 0)
+        }])
+    };
     assert_eq!(on_all(1).hash(), on_all(3).hash());
     assert_eq!(on_all(1), on_all(3));
 }
 
 #[test]
 fn old_removals_are_forgotten_without_bringing_a_node_back_or_losing_one() {
-    let early = merged(&[put(Stamp::relayed(1), [0, 1]), add(Stamp::relayed(2), 2), add(Stamp::relayed(2), 3)]);
-    let mut layer = merged([&early, &rem(Stamp::relayed(3), 1)]);
+    let early = merged(&[
+        put(Stamp::relayed(UnixMicros::new(1)), [0, 1]),
+        add(Stamp::relayed(UnixMicros::new(2)), 2),
+        add(Stamp::relayed(UnixMicros::new(2)), 3),
+    ]);
+    let mut layer = merged([&early, &rem(Stamp::relayed(UnixMicros::new(3)), 1)]);
     for number in 3..MAX_REMOVALS as u16 + 10 {
-        layer.merge(rem(Stamp::relayed(number.into()), number));
+        layer.merge(rem(Stamp::relayed(UnixMicros::new(number.into())), number));
     }
     layer.merge(layer.compaction(MAX_REMOVALS, |_| false).unwrap());
     assert!(layer.marks.len() < MAX_REMOVALS);
@@ -122,8 +132,9 @@ fn old_removals_are_forgotten_without_bringing_a_node_back_or_losing_one() {
 
 #[test]
 fn a_snapshot_that_no_edit_could_exceed_or_write_is_refused() {
-    let misplaced = Layer::of_mark(node(0).key(), Mark { stamp: Stamp::relayed(1), seat: Some(node(1).into()) });
-    for shared in [rem(Stamp::relayed(u64::MAX), 0), misplaced] {
+    let misplaced =
+        Layer::of_mark(node(0).key(), Mark { stamp: Stamp::relayed(UnixMicros::new(1)), seat: Some(node(1).into()) });
+    for shared in [rem(Stamp::relayed(UnixMicros::new(u64::MAX)), 0), misplaced] {
         let written = Snapshot { shared, ..Snapshot::new(town()) }.to_value().unwrap();
         assert!(Snapshot::from_value(&written, 0).is_err());
     }
@@ -157,8 +168,10 @@ fn a_removal_just_after_an_upgrade_outlasts_the_declaration_that_arrives_later()
 #[test]
 fn a_remembered_seat_outlasts_an_earlier_deletion_unless_that_has_overruled_its_start() {
     const STARTED: u64 = 5_000;
-    let deletion = |millis: u64| Layer::of_base(Base { stamp: Stamp::by(&node(1).key(), millis * 1_000), put: None });
-    let overruled = [((node(0).key(), STARTED), Stamp::relayed(1_000))].into();
+    let deletion = |millis: u64| {
+        Layer::of_base(Base { stamp: Stamp::by(&node(1).key(), UnixMicros::from_millis(millis)), put: None })
+    };
+    let overruled = [((node(0).key(), STARTED), Stamp::relayed(UnixMicros::new(1_000)))].into();
     let by_slow_clock = Layer { overruled, ..deletion(STARTED - 1_000) };
     for (missed, stays) in
         [(deletion(STARTED - 1_000), true), (deletion(STARTED + 1_000), false), (by_slow_clock, false)]

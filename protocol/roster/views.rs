@@ -12,6 +12,7 @@ use crate::{
     call::CallError,
     group::{Entry, Era, Group, GroupConfig, Groups, MAX_GROUPS},
     identity::{Gid, Nid},
+    time::UnixMicros,
 };
 
 /// The most rosters, with those of deleted groups and of other nodes' groups. A guess: as many of these as a node has groups.
@@ -199,10 +200,10 @@ impl Rosters {
         let Some(roster) = self.rosters.get(gid).filter(|_| !gid.is_all()) else { return };
         let edits = [roster.base().map(|base| base.stamp), roster.mark(&self.me).map(|mark| mark.stamp)];
         let edited = edits.into_iter().flatten().filter(|stamp| stamp.is_dated()).map(|stamp| stamp.time).max();
-        // a life is in milliseconds
-        let declared = self.declarations.naming(gid, &self.me).map(|own| own.started.saturating_mul(1_000));
-        let deleted = if roster.follows { roster.shared().deleted } else { 0 };
-        groups.set_era(gid, Era { began: edited.max(declared).unwrap_or(0).max(deleted), deleted });
+        let declared = self.declarations.naming(gid, &self.me).map(|own| UnixMicros::from_millis(own.started));
+        let deleted = if roster.follows { roster.shared().deleted } else { UnixMicros::ZERO };
+        let began = edited.max(declared).unwrap_or_default().max(deleted);
+        groups.set_era(gid, Era { began: began.get(), deleted: deleted.get() });
     }
 
     /// Returns whether a view shows a node of its roster.

@@ -14,12 +14,11 @@ use super::{
     doubts::MarkedFor,
     gossip::Gossip,
     history::{
-        seen::{Birth, MarkOutcome},
+        seen::MarkOutcome,
         stay::StayClaim,
         store::{HeldRumor, RumorSource},
     },
     message::{Answer, Content, Id, Rumor, stable_hash},
-    micros,
     push::{
         arcs::Handover,
         traffic::{QueueKind, QueuedRumor},
@@ -27,7 +26,10 @@ use super::{
     repair::{arriving::LONG_PUSH, wants::Expected},
     turn::Turn,
 };
-use crate::peer_id::PeerId;
+use crate::{
+    peer_id::PeerId,
+    time::{Micros, micros},
+};
 
 /// The length of the longest opaque id that is accepted, in bytes. Ids are kept for a long time, and real ones have 64
 /// bytes.
@@ -40,7 +42,7 @@ const FRESH_TICKS: u32 = 5;
 
 /// A rumor that has just been marked as seen.
 struct Judged {
-    born: Birth,
+    born: Micros,
     claim: StayClaim,
     /// Whether this node performs it.
     runs: bool,

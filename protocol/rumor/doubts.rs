@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use super::{history::seen::Birth, message::Id};
+use super::message::Id;
+use crate::time::Micros;
 
 /// The rumors that may be forged. One origin is asked at a time, and the origins take turns.
 #[derive(Clone, Debug)]
 pub(super) struct Doubts<P> {
     open: BTreeMap<Id<P>, Doubt>,
     /// For each origin, the last used number that it was told, and until when a peer can hold the rumor that has led to that.
-    reported: BTreeMap<P, (Id<P>, Birth)>,
+    reported: BTreeMap<P, (Id<P>, Micros)>,
     /// The last id that was asked for.
     last: Option<Id<P>>,
     is_asking: bool,
@@ -23,7 +24,7 @@ pub(super) struct Doubts<P> {
 pub(super) struct Doubt {
     pub(super) marked_for: MarkedFor,
     /// The time after which the origin no longer holds the rumor.
-    pub(super) until: Birth,
+    pub(super) until: Micros,
 }
 
 /// Why this node marked an id as seen.
@@ -99,7 +100,7 @@ impl<P: Copy + Ord> Doubts<P> {
     }
 
     /// Ends a pause, and drops the doubts that no origin can settle any more.
-    pub(super) fn tick(&mut self, now: Birth) {
+    pub(super) fn tick(&mut self, now: Micros) {
         self.is_paused = false;
         self.open.retain(|_, doubt| doubt.until >= now);
         self.reported.retain(|_, (_, until)| *until >= now);

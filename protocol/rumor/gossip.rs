@@ -11,13 +11,12 @@ use super::{
     history::{
         cursors::Cursors,
         former::FormerProcess,
-        seen::{Birth, SeenSet},
+        seen::SeenSet,
         sponsors::HistoryInquiry,
         stay::Stay,
         store::{BirthLimits, HeldRumor, RumorSource, Store},
     },
     message::{Answer, Content, Disbelief, Id, Request, Rumor, Size, Urgency},
-    micros,
     push::{
         arcs::Handover,
         choice::following,
@@ -29,7 +28,13 @@ use super::{
     },
     turn::Turn,
 };
-use crate::{life::MOST, path::Paths, pause::PAUSED, peer_id::PeerId};
+use crate::{
+    life::MOST,
+    path::Paths,
+    pause::PAUSED,
+    peer_id::PeerId,
+    time::{Micros, micros},
+};
 
 /// How many rumors of one life a node can miss at once. A guess: more than a node starts in weeks, and few enough that no false
 /// number comes near the last one that can be sent.
@@ -65,7 +70,7 @@ pub struct Gossip<P, M> {
     pub(super) former_process: Option<Box<FormerProcess<P>>>,
     pub(super) schedule: ComparisonSchedule,
     /// The time from which calm rumors of others may be spread again.
-    pub(super) calm_due: Birth,
+    pub(super) calm_due: Micros,
     /// Those of the node, or else this machine's own from its first traffic on.
     paths: Option<Arc<Paths<P>>>,
     /// Whether the driver has as much to perform as it takes.
@@ -113,12 +118,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             seen: SeenSet::default(),
             store: Store::default(),
             traffic: None,
-            stay: Stay::of_newcomer(0),
+            stay: Stay::of_newcomer(Micros::ZERO),
             inquiry: None,
             has_history: false,
             former_process: None,
             schedule: ComparisonSchedule::default(),
-            calm_due: Birth::MIN,
+            calm_due: Micros::MIN,
             paths: None,
             is_full: false,
         }

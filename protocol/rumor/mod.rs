@@ -422,9 +422,3 @@ pub struct Load {
     /// The number of own rumors that have not settled.
     pub own_in_flight: usize,
 }
-
-/// Converts a time to signed microseconds, because a rumor may be older than this node.
-fn micros(duration: Duration) -> i64 {
-    // A quarter of the range, 73,000 years, so that sums of a few times do not overflow.
-    i64::try_from(duration.as_micros()).unwrap_or(i64::MAX).min(i64::MAX / 4)
-}

@@ -9,11 +9,10 @@ use super::{
     doubts::MarkedFor,
     gossip::Gossip,
     history::{
-        seen::{Birth, MarkOutcome},
+        seen::MarkOutcome,
         store::{HeldRumor, RumorSource},
     },
     message::{Answer, Content, Id, Rumor, Size, stable_hash},
-    micros,
     push::{
         choice::choose,
         handing::NoReceipt,
@@ -23,7 +22,10 @@ use super::{
     repair::wants::{Discovery, Expected, PullFailure},
     turn::Turn,
 };
-use crate::peer_id::PeerId;
+use crate::{
+    peer_id::PeerId,
+    time::{Micros, micros},
+};
 
 impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Ends the pull for a rumor that has arrived.
@@ -105,7 +107,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Returns whether a rumor that its origin started again was performed here under its former id. From now on the
     /// former id is not performed either.
-    pub(super) fn has_run_under_former_id(&mut self, turn: &Turn<'_, P, M>, rumor: &Rumor<P, M>, born: Birth) -> bool {
+    pub(super) fn has_run_under_former_id(&mut self, turn: &Turn<'_, P, M>, rumor: &Rumor<P, M>, born: Micros) -> bool {
         let Some(former) = rumor.id.formerly(rumor.former) else { return false };
         let known = former != rumor.id
             && (self.is_own(&former) || self.started_formerly(&former) || self.seen.is_marked(&former));

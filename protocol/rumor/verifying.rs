@@ -21,11 +21,10 @@ use super::{
     gossip::{Gossip, SEQUENCES_AHEAD},
     history::store::{HeldRumor, RumorSource},
     message::{Answer, Content, Id, Page, Rumor, Stretch, stable_hash},
-    micros,
     push::traffic::RequestKind,
     turn::Turn,
 };
-use crate::peer_id::PeerId;
+use crate::{peer_id::PeerId, time::micros};
 
 impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Notes that the origin has to be asked about an id.

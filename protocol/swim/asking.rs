@@ -27,11 +27,11 @@ use rand::RngExt;
 
 use super::flight::Flight;
 use super::interface::{Evidence, MemberEvent, Output, Timer};
-use super::machine::{Swim, second};
+use super::machine::Swim;
 use super::member::{Contact, MemberRecord, PeerIntroduction, PriorStanding};
 use super::standing::Status;
-use crate::Chance;
 use crate::peer_id::PeerId;
+use crate::{Chance, time::Seconds};
 
 /// The least time, in periods, that the first node waits before it asks. A guess: with a period of one second, it is one gossip
 /// tick.
@@ -241,7 +241,7 @@ impl<P: PeerId> Swim<P> {
         let member = &mut self.members[at];
         if let Contact::Pending(past) = member.contact {
             member.contact = Contact::Unreachable(past);
-            member.date(second(now));
+            member.date(Seconds::of(now));
             if past == PriorStanding::Unknown {
                 self.outbox.push(Output::Event(MemberEvent::Unreachable { peer }));
             }
@@ -257,7 +257,7 @@ impl<P: PeerId> Swim<P> {
             return self.refused(now, flight.peer, chance);
         }
         let member = &self.members[at];
-        let time = now - flight.began + Duration::from_secs(member.age(second(now)));
+        let time = now - flight.began + Duration::from_secs(member.age(Seconds::of(now)));
         if member.has_ended() || time >= self.config.suspicion_time(1 + self.known, 0, usize::MAX) {
             let probes = if member.has_ended() { 1 } else { 2 };
             let evidence = Evidence::Silent { time, probes, confirmed_by: Vec::new() };

@@ -13,11 +13,11 @@
 use std::time::Duration;
 
 use super::{
-    machine::{Swim, second},
+    machine::Swim,
     member::MemberRecord,
     standing::{Claim, Incarnation, Status},
 };
-use crate::peer_id::PeerId;
+use crate::{peer_id::PeerId, time::Seconds};
 
 /// For how many seconds older news of a member that is gone can still arrive: twice as long as gossip holds news of members.
 pub(super) const RECENTLY_GONE_SECONDS: u64 = 120;
@@ -75,7 +75,7 @@ impl<P: PeerId> Swim<P> {
     pub(crate) fn departed(&self) -> impl Iterator<Item = (P, Departure)> {
         self.members.iter().filter(|member| member.has_ended()).map(|member| {
             let has_left = member.claim == Claim::Left;
-            (member.peer, Departure { incarnation: member.incarnation, has_left, since: member.since })
+            (member.peer, Departure { incarnation: member.incarnation, has_left, since: member.since.get() })
         })
     }
 
@@ -90,7 +90,7 @@ impl<P: PeerId> Swim<P> {
 
     /// Ends the records and remnants that are too old.
     pub(super) fn forget_old(&mut self, now: Duration) {
-        let second = second(now);
+        let second = Seconds::of(now);
         if second < self.forgetting.due || self.members.len() == self.present() {
             return;
         }
@@ -134,7 +134,7 @@ impl<P: PeerId> Swim<P> {
 
     fn drop_remnants(&mut self, now: Duration) {
         let is_of_use = |member: &MemberRecord<P>| match member.status() {
-            Status::Left => member.age(second(now)) < RECENTLY_GONE_SECONDS,
+            Status::Left => member.age(Seconds::of(now)) < RECENTLY_GONE_SECONDS,
             status => status == Status::Failed,
         };
         let before = self.members.len();

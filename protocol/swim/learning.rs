@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use super::{
     interface::{MemberEvent, Output},
-    machine::{Swim, second},
+    machine::Swim,
     member::{Contact, MemberRecord, PeerIntroduction, PriorStanding},
     rejoin::RETURNING,
     standing::{Claim, Incarnation, Status, Update},
     statement::{Hearing, Relation, Statement},
     sync::entry_hash,
 };
-use crate::{Chance, peer_id::PeerId, tree::MOST_DIRECT};
+use crate::{Chance, peer_id::PeerId, time::Seconds, tree::MOST_DIRECT};
 
 /// How many turns of a peer this node believes from others, since it last heard from the peer itself. A guess: more than a
 /// peer takes in that time, and few enough that no claim comes near the last turn, which a peer could not contradict.
@@ -101,7 +101,7 @@ impl<P: PeerId> Swim<P> {
 
     /// Probes a peer at most once a second, because every claim would otherwise make each node send it a request.
     fn probe_for_claim(&mut self, now: Duration, at: usize) {
-        if self.members[at].nudge(second(now)) {
+        if self.members[at].nudge(Seconds::of(now)) {
             self.probe(now, self.members[at].peer);
         }
     }
@@ -184,7 +184,7 @@ impl<P: PeerId> Swim<P> {
         let incarnation = member.incarnation;
         let claim = member.claim;
         if before == Some(Status::Failed) && after.is_known() && incarnation.life == life && !was_stored {
-            member.believed_from = second(now + self.config.probe_interval * RETURNING).saturating_add(1);
+            member.believed_from = Seconds::of(now + self.config.probe_interval * RETURNING).saturating_add(1);
         }
         if incarnation.life != life && life > 0 {
             // the former process can still answer
@@ -204,7 +204,7 @@ impl<P: PeerId> Swim<P> {
             self.suspicions.remove(&peer);
         }
         if matches!(after, Status::Failed | Status::Left) {
-            self.members[at].date(second(now));
+            self.members[at].date(Seconds::of(now));
             self.note_announced(now, &peer);
             self.forget_some(now);
             self.keep_reconnecting(now);

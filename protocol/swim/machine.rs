@@ -16,10 +16,10 @@ use super::standing::{Claim, Incarnation, Status, Update, supersedes};
 use super::statement::{Cluster, Hearing, Statement};
 use super::suspicion::Suspicion;
 use super::sync::entry_hash;
-use crate::Chance;
 use crate::digest::Drift;
 use crate::life::{LifeLimits, Lives};
 use crate::peer_id::PeerId;
+use crate::{Chance, time::Seconds};
 
 /// The view of a node of which peers are alive, and the machine that keeps it up to date.
 ///
@@ -211,7 +211,7 @@ impl<P: PeerId> Swim<P> {
     pub fn since(&self, peer: &P) -> Option<Duration> {
         let member = self.find(peer)?;
         let dated = !matches!(member.status(), Status::Alive | Status::Suspect | Status::Pending);
-        dated.then(|| Duration::from_secs(u64::try_from(member.since).unwrap_or(0)))
+        dated.then(|| Duration::from_secs(u64::try_from(member.since.get()).unwrap_or(0)))
     }
 
     /// Iterates over all known peers, including removed ones that have not expired, in the order of their ids.
@@ -294,7 +294,7 @@ impl<P: PeerId> Swim<P> {
         self.lives.held(now)
     }
 
-    /// Notes what this node's clock shows at `now`, in the unit of lives.
+    /// Notes what this node's clock shows at `now`, in milliseconds since 1970.
     pub fn set_clock(&mut self, now: Duration, clock: u64) {
         self.lives.set_clock(now, clock);
     }
@@ -464,7 +464,7 @@ impl<P: PeerId> Swim<P> {
         };
         self.members[at].expelled = true;
         self.note_announced(now, &peer);
-        self.members[at].date(second(now));
+        self.members[at].date(Seconds::of(now));
         self.drift.changed = now;
         self.count(before, at);
         self.forget_some(now);
@@ -546,9 +546,4 @@ impl<P: PeerId> Swim<P> {
         let incarnation = self.incarnation;
         self.broadcast(Update { peer, incarnation, claim: Claim::Alive, by: peer });
     }
-}
-
-/// Returns the time since the node's start in whole seconds.
-pub(super) fn second(now: Duration) -> u32 {
-    u32::try_from(now.as_secs()).unwrap_or(u32::MAX)
 }

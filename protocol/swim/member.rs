@@ -1,6 +1,7 @@
 //! [`MemberRecord`]: what a node keeps of each peer.
 
 use super::standing::{Claim, Incarnation, Status, supersedes};
+use crate::time::{Seconds, SignedSeconds};
 
 /// Who has heard from a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -47,7 +48,7 @@ pub(super) struct Errands {
     pub(super) inquire: bool,
 }
 
-/// What is kept of each peer. Times are in seconds since the node's start.
+/// What is kept of each peer.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct MemberRecord<P> {
     pub(super) peer: P,
@@ -63,13 +64,13 @@ pub(super) struct MemberRecord<P> {
     /// Whether it has been probed in the present pass over the members.
     pub(super) visited: bool,
     /// When it was removed, or became unreachable. It is negative if a former process of this node saw that.
-    pub(super) since: i32,
+    pub(super) since: SignedSeconds,
     /// Whether its record has expired, so that only a remnant is left. See `forgetting.rs`.
     pub(super) is_remnant: bool,
     /// When this node last sent it something out of turn, which it does at most once a second.
-    pub(super) nudged: u32,
+    pub(super) nudged: Seconds,
     /// From when its accusations are believed again, after it has been cut off. See `rejoin.rs`.
-    pub(super) believed_from: u32,
+    pub(super) believed_from: Seconds,
     /// How many turns of its life others have reported since it stated one itself.
     pub(super) ahead: u16,
 }
@@ -87,10 +88,10 @@ impl<P> MemberRecord<P> {
             expelled: false,
             indirect: false,
             visited: false,
-            since: 0,
+            since: SignedSeconds::ZERO,
             is_remnant: false,
-            nudged: 0,
-            believed_from: 0,
+            nudged: Seconds::ZERO,
+            believed_from: Seconds::ZERO,
             ahead: 0,
         }
     }
@@ -110,14 +111,14 @@ impl<P> MemberRecord<P> {
     }
 
     /// Notes that it is removed or unreachable from this second on.
-    pub(super) const fn date(&mut self, second: u32) {
-        self.since = second.cast_signed();
+    pub(super) const fn date(&mut self, second: Seconds) {
+        self.since = SignedSeconds::new(second.get().cast_signed());
         self.nudged = second;
     }
 
     /// Returns for how many whole seconds it has been removed or unreachable at least.
-    pub(super) const fn age(&self, second: u32) -> u64 {
-        (second as u64).saturating_add_signed(-1 - self.since as i64)
+    pub(super) const fn age(&self, second: Seconds) -> u64 {
+        (second.get() as u64).saturating_add_signed(-1 - self.since.get() as i64)
     }
 
     /// Returns whether it has failed or left, and has not been heard of since. An operator may have put it again.
@@ -126,7 +127,7 @@ impl<P> MemberRecord<P> {
     }
 
     /// Returns whether something may be sent to it out of turn in this second, and notes that it is.
-    pub(super) const fn nudge(&mut self, second: u32) -> bool {
+    pub(super) fn nudge(&mut self, second: Seconds) -> bool {
         std::mem::replace(&mut self.nudged, second) != second
     }
 

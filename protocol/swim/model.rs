@@ -12,8 +12,8 @@ use stateright::{Checker, Model, Property};
 
 use super::statement::Hearing;
 use super::{Claim, Incarnation, Input, Output, Statement, Status, Swim, SwimConfig, Update};
-use crate::Chance;
 use crate::form::sized;
+use crate::{Chance, time::Seconds};
 
 const NODES: u32 = 3;
 const LIFE: u64 = 1;
@@ -121,7 +121,7 @@ fn chance() -> Chance {
 /// Removes what is not part of the core: times, and the comparisons that a timer would begin.
 fn normalize(node: &mut Swim<u32>) {
     for member in &mut node.members {
-        member.date(0);
+        member.date(Seconds::ZERO);
     }
     node.sweeping.found = 0;
     node.probing.retries.clear();

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::standing::Update;
 use super::sync::ViewComparison;
+use crate::time::Seconds;
 
 /// How this node compares its view with those of others. See `view.rs`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -122,7 +123,7 @@ pub(super) struct Forgetting {
     /// How many of them were forgotten early, for lack of room.
     pub(super) overflows: u64,
     /// Nothing expires before this second.
-    pub(super) due: u32,
+    pub(super) due: Seconds,
 }
 
 /// The work on peers that an operator put. See `asking.rs`.

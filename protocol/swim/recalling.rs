@@ -11,7 +11,7 @@ use super::{
     member::{Contact, MemberRecord},
     standing::{Claim, Incarnation, Status},
 };
-use crate::peer_id::PeerId;
+use crate::{peer_id::PeerId, time::SignedSeconds};
 
 /// How many of the peers that failed last are recalled. A guess: one that answers names the others.
 const LAST_FAILED: usize = 8;
@@ -26,6 +26,7 @@ impl<P: PeerId> Swim<P> {
     ) {
         for (peer, Departure { incarnation, has_left, since }) in departed {
             let claim = if has_left { Claim::Left } else { Claim::Dead };
+            let since = SignedSeconds::new(since);
             self.restore_one(MemberRecord { since, ..MemberRecord::reported(peer, incarnation, claim) });
         }
         self.forget_old(Duration::ZERO);
@@ -59,7 +60,9 @@ impl<P: PeerId> Swim<P> {
 
     /// Recalls a peer that the seed lists as alive, if a former process has seen it fail.
     pub(super) fn recall(&mut self, now: Duration, peer: P) {
-        let has_failed = self.find(&peer).is_some_and(|member| member.status() == Status::Failed && member.since < 0);
+        let has_failed = self
+            .find(&peer)
+            .is_some_and(|member| member.status() == Status::Failed && member.since < SignedSeconds::ZERO);
         if has_failed && !self.recalling.contains(&peer) {
             self.recalling.push(peer);
             self.recall_some(now);

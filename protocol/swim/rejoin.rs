@@ -17,11 +17,11 @@ use std::time::Duration;
 use rand::RngExt;
 
 use super::interface::Timer;
-use super::machine::{Swim, second};
+use super::machine::Swim;
 use super::member::MemberRecord;
 use super::standing::{Claim, Status, Update};
-use crate::Chance;
 use crate::peer_id::{PeerId, mix};
+use crate::{Chance, time::Seconds};
 
 /// The number of failed peers up to which a node takes any. A guess: each is then probed often enough.
 const FEW_FAILED_PEERS: usize = 3;
@@ -54,7 +54,7 @@ impl<P: PeerId> Swim<P> {
         if !self.running || !matches!(update.claim, Claim::Suspect | Claim::Dead) {
             return false;
         }
-        let was_apart = |by: &MemberRecord<P>| by.status() == Status::Failed || second(now) < by.believed_from;
+        let was_apart = |by: &MemberRecord<P>| by.status() == Status::Failed || Seconds::of(now) < by.believed_from;
         let Some(member) = self.find(&update.by).filter(|by| was_apart(by)).and_then(|_| self.find(&update.peer))
         else {
             return false;
@@ -74,7 +74,7 @@ impl<P: PeerId> Swim<P> {
         let Ok(at) = self.position(&peer) else {
             return;
         };
-        if self.members[at].nudge(second(now))
+        if self.members[at].nudge(Seconds::of(now))
             && let Some(held) = self.held_against(&peer)
         {
             self.tell(peer, held);
@@ -85,7 +85,7 @@ impl<P: PeerId> Swim<P> {
         self.reconnecting = false;
         let mut failed: Vec<&MemberRecord<P>> =
             self.members.iter().filter(|member| member.status() == Status::Failed).collect();
-        let Some(youngest) = failed.iter().map(|member| member.age(second(now))).min() else { return };
+        let Some(youngest) = failed.iter().map(|member| member.age(Seconds::of(now))).min() else { return };
         let draws =
             if self.known > failed.len() * PROBERS && chance.random_range(0..self.known) >= failed.len() * PROBERS {
                 &[][..]
@@ -132,10 +132,10 @@ fn take<P: PeerId>(draw: Draw, failed: &mut Vec<&MemberRecord<P>>, chance: &mut 
         rank
     };
     let at = match draw {
-        Draw::Latest => preferring(|member| member.since.into()),
+        Draw::Latest => preferring(|member| member.since.get().into()),
         // the length of its life in milliseconds, less a time that is the same for all
         Draw::LongestLived => {
-            preferring(|member| i128::from(member.since) * 1_000 - i128::from(member.incarnation.life))
+            preferring(|member| i128::from(member.since.get()) * 1_000 - i128::from(member.incarnation.life))
         }
         Draw::Any => chance.random_range(0..last + 1),
     };

@@ -61,7 +61,7 @@ pub struct Statement {
     pub formerly: [Option<ClusterId>; FORMER_IDS],
     /// The hash of the node's view ([`Swim::view_hash`](super::Swim::view_hash)), or 0 if it is not stated.
     pub view: u64,
-    /// What the clock of the node shows, in the unit of lives. Only answers state it.
+    /// What the clock of the node shows, in milliseconds since 1970, like a life. Only answers state it.
     pub clock: Option<u64>,
 }
 

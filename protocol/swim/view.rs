@@ -20,13 +20,13 @@ use std::time::Duration;
 
 use super::forgetting::RECENTLY_GONE_SECONDS;
 use super::interface::Output;
-use super::machine::{Swim, second};
+use super::machine::Swim;
 use super::member::{Contact, MemberRecord};
 use super::standing::{Claim, Incarnation, Status, Update};
 use super::sync::{MAX_ENTRIES, PAGE, Page, Sync, SyncError, ViewComparison, entry_hash};
-use crate::Chance;
 use crate::digest::{MAX_PARTS, TableDigest, is_division, part_of, parts_for};
 use crate::peer_id::PeerId;
+use crate::{Chance, time::Seconds};
 
 impl<P: PeerId> Swim<P> {
     /// Returns the hash of this node's view: its members that are alive, and itself. Equal views have equal hashes on
@@ -109,7 +109,8 @@ impl<P: PeerId> Swim<P> {
     /// were alive.
     pub fn departures(&self, now: Duration) -> Vec<Update<P>> {
         let is_recent = |member: &&MemberRecord<P>| {
-            matches!(member.status(), Status::Failed | Status::Left) && member.age(second(now)) < RECENTLY_GONE_SECONDS
+            matches!(member.status(), Status::Failed | Status::Left)
+                && member.age(Seconds::of(now)) < RECENTLY_GONE_SECONDS
         };
         let mut gone: Vec<&MemberRecord<P>> = self.members.iter().filter(is_recent).collect();
         gone.sort_by_key(|member| Reverse(member.since));

@@ -17,6 +17,7 @@ use crate::{
     group::Era,
     packed::Packed,
     routing::{hash_bytes, mix},
+    time::UnixMicros,
     value::Text,
     watcher::{Difference, Watcher},
 };
@@ -109,13 +110,13 @@ pub(super) struct EntryMetadata {
     /// When it came.
     pub came: Duration,
     /// When the [`Era`] of its writer began, or 0 if that is not known.
-    pub era: u64,
+    pub era: UnixMicros,
 }
 
 impl EntryMetadata {
     /// Returns whether the entry was written before the group was deleted.
-    const fn is_before(self, deleted: u64) -> bool {
-        self.era > 0 && self.era < deleted
+    fn is_before(self, deleted: UnixMicros) -> bool {
+        !self.era.is_zero() && self.era < deleted
     }
 }
 
@@ -219,7 +220,7 @@ impl Replica {
         };
         if let Some(Saved { entries, seen }) = saved {
             for (key, entry) in entries {
-                replica.apply(key, entry, EntryMetadata { came: Duration::ZERO, era: 0 });
+                replica.apply(key, entry, EntryMetadata { came: Duration::ZERO, era: UnixMicros::ZERO });
             }
             replica.see(&seen);
             replica.unsaved = Some(Unsaved::default());
@@ -258,7 +259,9 @@ impl Replica {
     #[doc(hidden)]
     pub fn restore_eras(&mut self, eras: &BTreeMap<Dot, u64>) {
         for (entry, arrival) in self.buckets.values_mut().flat_map(|bucket| bucket.entries.values_mut()) {
-            arrival.era = eras.get(&entry.dot).copied().unwrap_or(arrival.era);
+            if let Some(era) = eras.get(&entry.dot) {
+                arrival.era = UnixMicros::new(*era);
+            }
         }
     }
 
@@ -266,15 +269,15 @@ impl Replica {
     #[doc(hidden)]
     pub fn set_era(&mut self, era: Era) {
         if std::mem::replace(&mut self.era, era).deleted < era.deleted {
-            self.drop_if(None, |_, arrival| arrival.is_before(era.deleted));
+            self.drop_if(None, |_, arrival| arrival.is_before(UnixMicros::new(era.deleted)));
         }
     }
 
-    /// Returns when the era began in which the entry with a key was written, or 0 if that is not known.
+    /// Returns when the era began in which the entry with a key was written, in microseconds since 1970, or 0 if that is not known.
     #[doc(hidden)]
     pub fn era_of(&self, key: &Key) -> u64 {
         let held = self.buckets.get(&key.bucket()).and_then(|bucket| bucket.entries.get(key));
-        held.map_or(0, |(_, arrival)| arrival.era)
+        held.map_or(0, |(_, arrival)| arrival.era.get())
     }
 
     /// Returns the watchers that have something to take.
@@ -388,12 +391,12 @@ impl Replica {
     ) -> Result<(Key, Entry), CallError> {
         let key = Key(map.clone(), Slot::Key(key));
         match value {
-            Some(value) => self.write(now, time_of_day, key, value),
+            Some(value) => self.write(now, UnixMicros::new(time_of_day), key, value),
             None => self.remove(now, time_of_day, key),
         }
     }
 
-    /// Adds to a counter. Returns the write, for the other members.
+    /// Adds to a counter. `time_of_day` is in microseconds since 1970. Returns the write, for the other members.
     ///
     /// # Errors
     /// As [`set`](Replica::set), and [`ErrorKind::BadArgument`] if the sum would not fit into an `i64`.
@@ -409,21 +412,28 @@ impl Replica {
         let overflows =
             || CallError::new(ErrorKind::BadArgument, format!("adding {amount} would overflow the counter {counter}"));
         let own = self.count(counter).checked_add(amount).and(own.checked_add(amount)).ok_or_else(overflows)?;
-        self.write(now, time_of_day, key, Packed::new(&own)?)
+        self.write(now, UnixMicros::new(time_of_day), key, Packed::new(&own)?)
     }
 
-    /// Removes a key of a map, or one of the [shares](Replica::shares) of a counter. Returns the write, for the other members.
+    /// Removes a key of a map, or one of the [shares](Replica::shares) of a counter. `time_of_day` is in microseconds since
+    /// 1970. Returns the write, for the other members.
     ///
     /// # Errors
     /// As [`set`](Replica::set).
     pub fn remove(&mut self, now: Duration, time_of_day: u64, key: Key) -> Result<(Key, Entry), CallError> {
-        self.write(now, time_of_day, key, bytes::Bytes::new().into())
+        self.write(now, UnixMicros::new(time_of_day), key, bytes::Bytes::new().into())
     }
 
-    fn write(&mut self, now: Duration, time_of_day: u64, key: Key, value: Packed) -> Result<(Key, Entry), CallError> {
+    fn write(
+        &mut self,
+        now: Duration,
+        time_of_day: UnixMicros,
+        key: Key,
+        value: Packed,
+    ) -> Result<(Key, Entry), CallError> {
         key.check_sizes(value.bytes().len())?;
         let dot = Dot { writer: self.writer, number: self.written + 1 };
-        let entry = Entry { dot, stamp: time_of_day.max(self.earliest_stamp(now, &key)), value };
+        let entry = Entry { dot, stamp: time_of_day.get().max(self.earliest_stamp(now, &key)), value };
         if self.entry(&key).is_some_and(|held| (held.stamp, held.dot) >= (entry.stamp, entry.dot)) {
             let why = "a faulty member has given this key the highest possible time, so no write can replace it; use another key";
             return Err(CallError::limit_exceeded(why));
@@ -434,7 +444,7 @@ impl Replica {
         }
         self.written = dot.number;
         self.figures.writes += 1;
-        self.apply(key.clone(), entry.clone(), EntryMetadata { came: now, era: self.era.began });
+        self.apply(key.clone(), entry.clone(), EntryMetadata { came: now, era: UnixMicros::new(self.era.began) });
         Ok((key, entry))
     }
 
@@ -500,14 +510,15 @@ impl Replica {
         self.merge_from_era(now, key, entry, era)
     }
 
-    /// Like [`merge`](Self::merge), for a write from an era that began at a known time. One from before the last deletion is only seen.
+    /// Like [`merge`](Self::merge), for a write from an era that began at a known time, in microseconds since 1970. A write from before
+    /// the last deletion is only marked as seen.
     #[doc(hidden)]
     pub fn merge_from_era(&mut self, now: Duration, key: Key, entry: Entry, era: u64) -> Result<bool, CallError> {
         if self.seen.contains(entry.dot) {
             return Ok(false);
         }
-        let arrival = EntryMetadata { came: now, era };
-        if arrival.is_before(self.era.deleted) {
+        let arrival = EntryMetadata { came: now, era: UnixMicros::new(era) };
+        if arrival.is_before(UnixMicros::new(self.era.deleted)) {
             self.see_range(entry.dot.writer, entry.dot.number, entry.dot.number);
             return Ok(false);
         }
@@ -595,7 +606,7 @@ impl Replica {
     }
 
     /// Drops the removals that came `age` ago, but keeps those whose stamps are ahead of the time of day, so that a
-    /// wrong stamp raises those of no other key.
+    /// wrong stamp raises those of no other key. `time_of_day` is in microseconds since 1970.
     pub fn forget_past_removals(&mut self, now: Duration, age: Duration, time_of_day: u64) {
         if self.figures.removals > 0 {
             self.drop_if(None, |entry, arrival| {

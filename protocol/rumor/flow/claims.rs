@@ -19,7 +19,8 @@ use super::{
 };
 use crate::{
     peer_id::PeerId,
-    rumor::{Content, history::stay::StayClaim, micros},
+    rumor::{Content, history::stay::StayClaim},
+    time::micros,
 };
 
 /// The least time between two surveys that have no other cause than the retention age. A guess.

@@ -12,7 +12,8 @@ use super::{
 use crate::{
     bounds::{Bounded, Bounds},
     peer_id::PeerId,
-    rumor::{Arrival, Content, Gossip, GossipConfig, Id, Order, Place, Progress, Request, Step, micros},
+    rumor::{Arrival, Content, Gossip, GossipConfig, Id, Order, Place, Progress, Request, Step},
+    time::micros,
 };
 
 /// How soon a node looks again for room in its inbox, and whether members have to be asked.

@@ -9,11 +9,8 @@ use super::{
 };
 use crate::{
     peer_id::PeerId,
-    rumor::{
-        Arrival, Content, Extent, Id, Place, Step,
-        history::{seen::Birth, stay::StayClaim},
-        micros,
-    },
+    rumor::{Arrival, Content, Extent, Id, Place, Step, history::stay::StayClaim},
+    time::{Micros, micros},
 };
 
 /// For how many ticks an origin is asked once per tick for a missing rumor. It is then asked ten times less often. A guess.
@@ -313,7 +310,7 @@ const fn sequence_at(place: Place, incarnation: u64, sequence: u64) -> u64 {
 }
 
 /// Whether a rumor of this birth is older than members retain rumors.
-pub(super) fn has_expired<P, M, H>(context: &Context<'_, P, M, H>, born: Birth) -> bool {
+pub(super) fn has_expired<P, M, H>(context: &Context<'_, P, M, H>, born: Micros) -> bool {
     born < micros(context.now) - micros(context.gossip.config.retained_age)
 }
 

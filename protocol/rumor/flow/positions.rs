@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use crate::{
     peer_id::{PeerId, mix},
-    rumor::{Id, Place, history::seen::Birth, micros},
+    rumor::{Id, Place},
+    time::{Micros, micros},
 };
 
 /// The most positions that a member remembers of a group. It forgets those of the oldest rumors. A guess: they fit into one answer.
@@ -31,7 +32,7 @@ pub struct Position<P> {
 pub(super) struct PositionRecord<P> {
     pub origin: P,
     pub place: Place,
-    pub born: Birth,
+    pub born: Micros,
     /// The sequence up to which the rumors of this life are known to be older than members retain them.
     pub expired: u64,
     /// Whether only a third member vouches for it.
@@ -39,7 +40,7 @@ pub(super) struct PositionRecord<P> {
 }
 
 impl<P: Copy> PositionRecord<P> {
-    pub(super) fn new(origin: P, place: Place, born: Birth) -> PositionRecord<P> {
+    pub(super) fn new(origin: P, place: Place, born: Micros) -> PositionRecord<P> {
         PositionRecord { origin, place, born, expired: 0, is_hearsay: false }
     }
 
@@ -61,7 +62,7 @@ impl<P: Copy> PositionRecord<P> {
     }
 
     pub(super) fn position(&self, now: Duration) -> Position<P> {
-        let age = Duration::from_micros(micros(now).saturating_sub(self.born).max(0).unsigned_abs());
+        let age = micros(now).saturating_sub(self.born).to_duration();
         Position { origin: self.origin, place: self.place, age }
     }
 }
@@ -145,7 +146,7 @@ mod tests {
     use super::*;
 
     fn record(origin: u32, previous: u64) -> PositionRecord<u32> {
-        PositionRecord::new(origin, Place { life: 1, previous, number: previous }, origin.into())
+        PositionRecord::new(origin, Place { life: 1, previous, number: previous }, Micros::new(origin.into()))
     }
 
     #[test]

@@ -21,10 +21,10 @@ use crate::{
         Output, Timer, Token,
         gossip::Gossip,
         message::{Answer, Content, History, Id, Request},
-        micros,
         push::choice::following,
         turn::Turn,
     },
+    time::micros,
 };
 
 /// The number of peers that a newcomer asks first. One that has entered is enough; the others are for the case of loss.
@@ -213,7 +213,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         // a distant sponsor is not silent before its answer can have come, over a link that may have to open
         let patience = paths.patience(inquiry.candidates.first().map(|first| first.peer));
         let limit = least.max(patience.opening() + patience.distance);
-        let begun = Duration::from_micros(inquiry.begun.unsigned_abs());
+        let begun = inquiry.begun.to_duration();
         // peers were not silent while this process was paused
         let spent = turn.now.saturating_sub(begun).saturating_sub(paths.paused_since(begun));
         if spent >= limit && !has_entered {

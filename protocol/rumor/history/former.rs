@@ -2,10 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::{
-    seen::{Birth, SeenSet},
-    stored::MessageCount,
-};
+use super::{seen::SeenSet, stored::MessageCount};
+use crate::time::Micros;
 
 /// The former process of this node.
 #[derive(Clone, Debug)]
@@ -27,7 +25,7 @@ impl<P> FormerProcess<P> {
 /// can send any of them.
 #[derive(Clone, Debug)]
 pub(crate) struct FormerRumors<P> {
-    pub(crate) until: Birth,
+    pub(crate) until: Micros,
     pub(crate) seen: SeenSet<P>,
     /// The rumors that this process has obtained again.
     pub(crate) regained: SeenSet<P>,
@@ -36,7 +34,7 @@ pub(crate) struct FormerRumors<P> {
 }
 
 impl<P: Copy + Ord> FormerRumors<P> {
-    pub(crate) fn is_over(&self, now: Birth) -> bool {
+    pub(crate) fn is_over(&self, now: Micros) -> bool {
         now > self.until
     }
 }

@@ -28,11 +28,11 @@ use crate::{
         config::GossipConfig,
         gossip::Gossip,
         message::{Content, History, Id, Request, Rumor},
-        micros,
         push::{choice::following, spreading::outgoing_rumor},
         repair::wants::Discovery,
         turn::Turn,
     },
+    time::{Micros, micros},
 };
 
 /// How many members a restarted node asks for what it has missed. A guess: one of them has not restarted with it.
@@ -66,6 +66,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         stay: Option<StoredStay<P>>,
     ) -> Gossip<P, M> {
         let mut gossip = Gossip::newcomer(me, incarnation, config);
+        let epoch = Micros::new(epoch);
         for change in remembered.seen {
             gossip.seen.restore(change, epoch);
         }
@@ -78,7 +79,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             gossip.seen.restore(SeenChange::Life { origin, incarnation, seen: Some(seen) }, epoch);
         }
         gossip.seen.finish_restoring(is_of_earlier_release, &gossip.config);
-        let until = micros(gossip.config.retained_age) + 2 * micros(gossip.config.transit);
+        let until = micros(gossip.config.retained_age) + micros(gossip.config.transit).times(2);
         let seen = gossip.seen.clone();
         let performed = Some(FormerRumors { until, seen, regained: SeenSet::default(), has_asked: false });
         gossip.former_process =
@@ -89,7 +90,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             None => {}
         }
         if remembered.entered {
-            gossip.stay.enter(0);
+            gossip.stay.enter(Micros::ZERO);
             gossip.has_history = true;
         }
         gossip
@@ -114,6 +115,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Continues the stay of the former process. In each stream of which that has seen a rumor from its stay, all further ones are owed.
     fn continue_stay(&mut self, StoredStay { began, prehistories }: StoredStay<P>) {
+        let began = Micros::new(began);
         self.stay = Stay::of_newcomer(began);
         for Prehistory { stream: (origin, incarnation), skipped, .. } in prehistories {
             self.stay.note(&Id::Numbered { origin, incarnation, sequence: skipped }, StayClaim::Earlier, &self.config);
@@ -144,13 +146,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Returns how the seen set has changed since the last call. Rumors from before this node entered count as seen, so
     /// that the node does not perform them after a restart. `epoch` is as in [`resume`](Self::resume).
     pub fn take_changes(&mut self, epoch: i64) -> Vec<SeenChange<P>> {
-        self.take_changes_with_prehistories(epoch).changes
+        self.take_changes_with_prehistories(Micros::new(epoch)).changes
     }
 
-    pub(crate) fn take_changes_with_prehistories(&mut self, epoch: i64) -> SeenChanges<P> {
+    pub(crate) fn take_changes_with_prehistories(&mut self, epoch: Micros) -> SeenChanges<P> {
         self.stay.note_stored();
         let cursors = self.stay.cursors();
-        let began = self.stay.beginning().unwrap_or(0);
+        let began = self.stay.beginning().unwrap_or(Micros::ZERO);
         self.seen.take_changes(epoch, began, |stream| cursors.map_or(0, |cursors| cursors.skipped(stream)))
     }
 

@@ -14,11 +14,10 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use self::opaque::OpaqueIds;
-use crate::rumor::{config::GossipConfig, message::Id, micros};
-
-/// The birth of a rumor in microseconds since this node's start. It is negative for rumors that are older than the
-/// node.
-pub(crate) type Birth = i64;
+use crate::{
+    rumor::{config::GossipConfig, message::Id},
+    time::{Micros, micros},
+};
 
 /// The bytes that a life takes in the map: 64 for the box, 40 for the key, and the space that a map leaves free.
 const LIFE_BYTES: usize = 160;
@@ -44,9 +43,9 @@ pub(crate) enum MarkOutcome {
 pub(crate) struct SeenSet<P> {
     /// The values are boxed, because a map of one entry has room for eleven.
     lives: BTreeMap<(P, u64), Box<Life>>,
-    horizon: Birth,
-    opaque: OpaqueIds<Birth>,
-    opaque_horizon: Birth,
+    horizon: Micros,
+    opaque: OpaqueIds<Micros>,
+    opaque_horizon: Micros,
     /// What has changed since it was last stored, on a node that stores what it has seen.
     changed: Option<Box<ChangedParts<P>>>,
     /// How often something was forgotten for lack of room since that was last counted.
@@ -58,7 +57,7 @@ pub(crate) struct SeenSet<P> {
 struct ChangedParts<P> {
     lives: BTreeSet<(P, u64)>,
     /// The births of opaque ids, or `None` for those that were forgotten.
-    opaque: BTreeMap<Arc<str>, Option<Birth>>,
+    opaque: BTreeMap<Arc<str>, Option<Micros>>,
     horizons: bool,
     /// The rumors that are seen but wait to be performed, and are therefore not stored. Each has the id that it had before, if any.
     postponed: BTreeMap<Id<P>, Option<Id<P>>>,
@@ -85,10 +84,10 @@ struct Life {
     /// The stretches above the watermark, ascending, with at least one unseen sequence before each.
     stretches: Vec<MarkedStretch>,
     /// The birth of the youngest rumor of this life, or of one that it superseded.
-    youngest: Birth,
+    youngest: Micros,
     /// The horizon when this life became known. The life may have been known before and forgotten, so rumors that are
     /// not younger are rejected.
-    horizon: Birth,
+    horizon: Micros,
     /// Whether earlier lives may have been dropped, so that all their rumors count as seen.
     supersedes_earlier: bool,
 }
@@ -99,16 +98,16 @@ struct MarkedStretch {
     last: u64,
     /// When the rumor `first` arrived. Rumors that are missing below it are older. Its birth would be a closer bound, but a peer
     /// could then close the gap at once by a made-up age.
-    arrived: Birth,
+    arrived: Micros,
 }
 
 impl<P> Default for SeenSet<P> {
     fn default() -> Self {
         SeenSet {
             lives: BTreeMap::new(),
-            horizon: Birth::MIN,
+            horizon: Micros::MIN,
             opaque: OpaqueIds::default(),
-            opaque_horizon: Birth::MIN,
+            opaque_horizon: Micros::MIN,
             changed: None,
             overflows: 0,
         }
@@ -128,12 +127,12 @@ impl<P: Copy + Ord> SeenSet<P> {
     }
 
     /// Marks a rumor that was born at `born` as seen. One that [may be forgotten](Self::may_have_forgotten) counts as seen already.
-    pub(crate) fn mark(&mut self, id: &Id<P>, born: Birth, now: Birth, config: &GossipConfig) -> MarkOutcome {
+    pub(crate) fn mark(&mut self, id: &Id<P>, born: Micros, now: Micros, config: &GossipConfig) -> MarkOutcome {
         if self.may_have_forgotten(id, born, config) { MarkOutcome::Seen } else { self.insert(id, born, now, config) }
     }
 
     /// Marks a rumor as seen, whatever its age.
-    pub(crate) fn insert(&mut self, id: &Id<P>, born: Birth, now: Birth, config: &GossipConfig) -> MarkOutcome {
+    pub(crate) fn insert(&mut self, id: &Id<P>, born: Micros, now: Micros, config: &GossipConfig) -> MarkOutcome {
         let was_marked = cfg!(debug_assertions) && self.is_marked(id);
         let mark = match id {
             Id::Numbered { origin, incarnation, sequence } => {
@@ -146,7 +145,7 @@ impl<P: Copy + Ord> SeenSet<P> {
     }
 
     /// Forgets opaque ids whose rumors are so old that they are rejected.
-    pub(crate) fn expire(&mut self, now: Birth, config: &GossipConfig) {
+    pub(crate) fn expire(&mut self, now: Micros, config: &GossipConfig) {
         let limit = expiry_limit(now, config);
         while self.opaque.earliest_birth().is_some_and(|born| born < limit) {
             self.forget_oldest_opaque();
@@ -213,7 +212,7 @@ impl<P: Copy + Ord> SeenSet<P> {
     }
 
     /// Returns whether a rumor of this birth may have been seen and forgotten. Births are known to within [`GossipConfig::transit`].
-    pub(crate) fn may_have_forgotten(&self, id: &Id<P>, born: Birth, config: &GossipConfig) -> bool {
+    pub(crate) fn may_have_forgotten(&self, id: &Id<P>, born: Micros, config: &GossipConfig) -> bool {
         let horizon = match id {
             Id::Numbered { origin, incarnation, .. } => {
                 self.lives.get(&(*origin, *incarnation)).map_or(self.horizon, |life| life.horizon)
@@ -224,7 +223,7 @@ impl<P: Copy + Ord> SeenSet<P> {
     }
 
     /// Iterates over the lives with a rumor that was born after some time, and gives the first id of each that is not marked.
-    pub(crate) fn first_unseen_of_lives_since(&self, since: Birth) -> impl Iterator<Item = Id<P>> {
+    pub(crate) fn first_unseen_of_lives_since(&self, since: Micros) -> impl Iterator<Item = Id<P>> {
         let lives = self.lives.iter().filter(move |(_, life)| life.youngest > since);
         lives.map(|(&(origin, incarnation), life)| Id::Numbered {
             origin,
@@ -238,7 +237,7 @@ impl<P: Copy + Ord> SeenSet<P> {
     pub(crate) fn lives_after(
         &self,
         after: Bound<(P, u64)>,
-        matters: impl Fn((P, u64), Birth) -> bool,
+        matters: impl Fn((P, u64), Micros) -> bool,
     ) -> impl Iterator<Item = ((P, u64), u64)> {
         let range =
             self.lives.range((after, Bound::Unbounded)).filter(move |(key, life)| matters(**key, life.youngest));
@@ -252,7 +251,7 @@ impl<P: Copy + Ord> SeenSet<P> {
 
     /// Marks all rumors that this node started in a former life. This ignores the bounds, because the node would
     /// otherwise perform its own rumors.
-    pub(crate) fn mark_own(&mut self, me: P, incarnation: u64, watermark: u64, now: Birth, config: &GossipConfig) {
+    pub(crate) fn mark_own(&mut self, me: P, incarnation: u64, watermark: u64, now: Micros, config: &GossipConfig) {
         if self.superseded(me, incarnation, config) {
             return;
         }
@@ -288,7 +287,7 @@ impl<P: Copy + Ord> SeenSet<P> {
     }
 
     /// Counts every rumor as seen that was born before `limit` and is not remembered.
-    pub(crate) fn refuse_before(&mut self, limit: Birth) {
+    pub(crate) fn refuse_before(&mut self, limit: Micros) {
         self.horizon = self.horizon.max(limit);
         self.opaque_horizon = self.opaque_horizon.max(limit);
         self.note_horizons();
@@ -308,8 +307,8 @@ impl<P: Copy + Ord> SeenSet<P> {
         &mut self,
         key: (P, u64),
         sequence: u64,
-        born: Birth,
-        now: Birth,
+        born: Micros,
+        now: Micros,
         config: &GossipConfig,
     ) -> MarkOutcome {
         if let Some(life) = self.lives.get_mut(&key) {
@@ -324,7 +323,7 @@ impl<P: Copy + Ord> SeenSet<P> {
         }
         // The age of a restored life rests on a clock that may have been set ahead, so this process waits out the retention itself.
         let expired = expiry_limit(now, config);
-        if self.lives.len() >= config.past_origins && expired > 0 {
+        if self.lives.len() >= config.past_origins && expired > Micros::ZERO {
             self.forget_origins(expired);
         }
         if self.lives.len() >= config.origins.max(1) && !self.make_room(now, config) {
@@ -341,7 +340,7 @@ impl<P: Copy + Ord> SeenSet<P> {
     }
 
     /// Drops the oldest lives of an origin that has too many. Rumors that were born before `expiry_limit` have expired.
-    fn supersede(&mut self, origin: P, expiry_limit: Birth, config: &GossipConfig) {
+    fn supersede(&mut self, origin: P, expiry_limit: Micros, config: &GossipConfig) {
         loop {
             let count = self.lives_of(origin).count();
             let Some((oldest, oldest_life)) = self.lives_of(origin).next() else { return };
@@ -365,14 +364,14 @@ impl<P: Copy + Ord> SeenSet<P> {
     }
 
     /// Forgets some origins. Recent ones stay, because copies of their rumors may be under way.
-    fn make_room(&mut self, now: Birth, config: &GossipConfig) -> bool {
-        self.forget_origins(now - 2 * micros(config.transit))
+    fn make_room(&mut self, now: Micros, config: &GossipConfig) -> bool {
+        self.forget_origins(now - micros(config.transit).times(2))
     }
 
     /// Forgets the origins that have been silent longest, and since before `limit`: an eighth of all at once, so that the search is rare.
     /// All lives of an origin are dropped together, because they decide which of them is superseded.
-    fn forget_origins(&mut self, limit: Birth) -> bool {
-        let mut origins: Vec<(Birth, P)> = Vec::new();
+    fn forget_origins(&mut self, limit: Micros) -> bool {
+        let mut origins: Vec<(Micros, P)> = Vec::new();
         for ((origin, _), life) in &self.lives {
             match origins.last_mut() {
                 Some((youngest, last)) if last == origin => *youngest = (*youngest).max(life.youngest),
@@ -395,12 +394,12 @@ impl<P: Copy + Ord> SeenSet<P> {
         self.lives.len() < before
     }
 
-    fn mark_opaque(&mut self, text: &Arc<str>, born: Birth, now: Birth, config: &GossipConfig) -> MarkOutcome {
+    fn mark_opaque(&mut self, text: &Arc<str>, born: Micros, now: Micros, config: &GossipConfig) -> MarkOutcome {
         if self.opaque.contains(text) {
             return MarkOutcome::Seen;
         }
         if self.opaque.len() >= config.opaque_ids.max(1) {
-            let limit = now - 2 * micros(config.transit);
+            let limit = now - micros(config.transit).times(2);
             match self.opaque.earliest_birth() {
                 Some(oldest) if oldest < limit => {
                     self.opaque_horizon = self.opaque_horizon.max(oldest);
@@ -458,7 +457,7 @@ impl Life {
         sequence <= self.watermark || self.stretches.get(at).is_some_and(|stretch| stretch.first <= sequence)
     }
 
-    fn mark(&mut self, sequence: u64, born: Birth, now: Birth, config: &GossipConfig) -> MarkOutcome {
+    fn mark(&mut self, sequence: u64, born: Micros, now: Micros, config: &GossipConfig) -> MarkOutcome {
         self.close_gaps_before(now - micros(config.retained_age) - micros(config.transit));
         loop {
             if self.contains(sequence) {
@@ -499,7 +498,7 @@ impl Life {
         }
     }
 
-    fn close_gaps_before(&mut self, limit: Birth) {
+    fn close_gaps_before(&mut self, limit: Micros) {
         while self.stretches.first().is_some_and(|lowest| lowest.arrived < limit) {
             self.close_lowest_gap();
         }
@@ -515,6 +514,6 @@ impl Life {
 }
 
 /// Returns the birth before which rumors are rejected for their age, even if their stated age omits time in transit.
-fn expiry_limit(now: Birth, config: &GossipConfig) -> Birth {
-    now - micros(config.retained_age) - 2 * micros(config.transit)
+fn expiry_limit(now: Micros, config: &GossipConfig) -> Micros {
+    now - micros(config.retained_age) - micros(config.transit).times(2)
 }

@@ -1,11 +1,11 @@
 //! [`HistoryInquiry`]: how far a newcomer has come with asking members for the history of its group.
 
-use super::{cursors::Cursors, seen::Birth};
-use crate::rumor::message::Id;
+use super::cursors::Cursors;
+use crate::{rumor::message::Id, time::Micros};
 
 #[derive(Clone, Debug)]
 pub(crate) struct HistoryInquiry<P> {
-    pub(crate) begun: Birth,
+    pub(crate) begun: Micros,
     /// Whether a peer with a history is known to be alive, so that it is worth waiting for it.
     pub(crate) alive: bool,
     /// The peers to ask, in this order.

@@ -22,19 +22,20 @@
 
 use std::time::Duration;
 
-use super::{cursors::Cursors, seen::Birth};
+use super::cursors::Cursors;
 use crate::{
     pause::PAUSED,
-    rumor::{config::GossipConfig, message::Id, micros},
+    rumor::{config::GossipConfig, message::Id},
     tenure::Tenure,
+    time::{Micros, micros},
 };
 
 /// The wire has some ages in whole milliseconds.
-const AGE_RESOLUTION: Birth = 1_000;
+const AGE_RESOLUTION: Micros = Micros::new(1_000);
 
 /// By how many microseconds the time of day may move against the node's own clock until the stay is stored again. A guess: more than
 /// lies between the readings of the two clocks.
-const MAX_CLOCK_STEP: u64 = 10_000;
+const MAX_CLOCK_STEP_MICROS: u64 = 10_000;
 
 /// What a rumor is to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,26 +73,26 @@ pub(crate) struct Stay<P> {
 
 #[derive(Clone, Debug)]
 struct Beginning<P> {
-    at: Birth,
+    at: Micros,
     /// The `since` of the [`Tenure`] that the stay belongs to.
-    since: Birth,
-    /// When the node entered, or [`Birth::MAX`] until then.
-    entered: Birth,
-    /// The time of day at which the node's own clock was zero: as it was first read, and as it was last read.
-    epochs: Option<(i64, i64)>,
+    since: Micros,
+    /// When the node entered, or [`Micros::MAX`] until then.
+    entered: Micros,
+    /// The time since 1970 at which the node's own clock was zero: as it was first read, and as it was last read.
+    epochs: Option<(Micros, Micros)>,
     /// The last of these when the stay was stored.
-    stored_epoch: Option<i64>,
+    stored_epoch: Option<Micros>,
     cursors: Cursors<P>,
     /// When the cursors were last thinned out, or else when the stay began.
-    thinned: Birth,
+    thinned: Micros,
 }
 
 impl<P> Beginning<P> {
-    fn at(at: Birth, since: Birth) -> Box<Beginning<P>> {
+    fn at(at: Micros, since: Micros) -> Box<Beginning<P>> {
         Box::new(Beginning {
             at,
             since,
-            entered: Birth::MAX,
+            entered: Micros::MAX,
             epochs: None,
             stored_epoch: None,
             cursors: Cursors::default(),
@@ -101,8 +102,8 @@ impl<P> Beginning<P> {
 
     /// Returns the beginning by the time of day, if that has advanced more than the node's own clock. The clock of a virtual machine stands
     /// still while its host sleeps.
-    fn earliest(&self) -> Birth {
-        let lead = self.epochs.map_or(0, |(first, last)| last.saturating_sub(first));
+    fn earliest(&self) -> Micros {
+        let lead = self.epochs.map_or(Micros::ZERO, |(first, last)| last.saturating_sub(first));
         if lead > micros(PAUSED) { self.at.saturating_sub(lead) } else { self.at }
     }
 }
@@ -114,12 +115,12 @@ impl<P: Copy + Ord> Stay<P> {
     }
 
     /// Returns a stay that begins at this time.
-    pub(crate) fn of_newcomer(at: Birth) -> Stay<P> {
+    pub(crate) fn of_newcomer(at: Micros) -> Stay<P> {
         Stay {
             standing: StayState::Entering,
             is_guest: false,
             has_tenure: false,
-            beginning: Some(Beginning::at(at, 0)),
+            beginning: Some(Beginning::at(at, Micros::ZERO)),
         }
     }
 
@@ -163,13 +164,13 @@ impl<P: Copy + Ord> Stay<P> {
     }
 
     /// Returns the `since` of the tenure that the stay belongs to. One from before this process belongs to that with which it has started.
-    fn since(&self) -> Option<Birth> {
-        let since = self.beginning.as_ref().map_or(0, |beginning| beginning.since);
+    fn since(&self) -> Option<Micros> {
+        let since = self.beginning.as_ref().map_or(Micros::ZERO, |beginning| beginning.since);
         (self.standing != StayState::Removed).then_some(since)
     }
 
     /// Ends the stay, unless it belongs to the tenure since this time.
-    fn belong_to(&mut self, since: Birth) {
+    fn belong_to(&mut self, since: Micros) {
         if self.since() != Some(since) {
             self.standing = StayState::Unlisted;
             self.beginning = Some(Beginning::at(since, since));
@@ -188,7 +189,7 @@ impl<P: Copy + Ord> Stay<P> {
 
     /// Notes that a peer treats this node as a member, and sends it a rumor of this birth. A stay that begins thus needs no sponsor, which
     /// would hide that very rumor.
-    pub(crate) fn note_addressed(&mut self, now: Birth, born: Birth) {
+    pub(crate) fn note_addressed(&mut self, now: Micros, born: Micros) {
         if self.standing != StayState::Unlisted {
             return;
         }
@@ -200,7 +201,7 @@ impl<P: Copy + Ord> Stay<P> {
     }
 
     /// Ends the time in which a sponsor can move the cursors.
-    pub(crate) fn enter(&mut self, now: Birth) {
+    pub(crate) fn enter(&mut self, now: Micros) {
         if self.standing == StayState::Entering {
             self.standing = StayState::Inside;
             if let Some(beginning) = &mut self.beginning {
@@ -210,9 +211,9 @@ impl<P: Copy + Ord> Stay<P> {
     }
 
     /// Notes the time of day, in microseconds since 1970.
-    pub(crate) fn note_time_of_day(&mut self, now: Birth, time_of_day: impl FnOnce() -> i64) {
+    pub(crate) fn note_time_of_day(&mut self, now: Micros, time_of_day: impl FnOnce() -> i64) {
         if let Some(beginning) = &mut self.beginning {
-            let epoch = time_of_day().saturating_sub(now);
+            let epoch = Micros::new(time_of_day()).saturating_sub(now);
             let (_, last) = beginning.epochs.get_or_insert((epoch, epoch));
             *last = epoch;
         }
@@ -228,23 +229,23 @@ impl<P: Copy + Ord> Stay<P> {
     /// Returns whether the clock was set since then. If it was set back, the next process would take rumors of the stay for earlier ones.
     pub(crate) fn is_stored_by_another_clock(&self) -> bool {
         let epochs = self.beginning.as_ref().and_then(|beginning| beginning.stored_epoch.zip(beginning.epochs));
-        epochs.is_some_and(|(stored, (_, last))| stored.abs_diff(last) > MAX_CLOCK_STEP)
+        epochs.is_some_and(|(stored, (_, last))| stored.get().abs_diff(last.get()) > MAX_CLOCK_STEP_MICROS)
     }
 
     /// Returns the earliest time at which the stay can have begun, or `None` if it began before every rumor.
-    pub(crate) fn beginning(&self) -> Option<Birth> {
+    pub(crate) fn beginning(&self) -> Option<Micros> {
         self.beginning.as_deref().map(Beginning::earliest)
     }
 
-    /// Returns the same as a time of day, for the next process.
+    /// Returns the beginning in microseconds since 1970, for the next process.
     pub(crate) fn beginning_since_1970(&self) -> Option<i64> {
         let beginning = self.beginning.as_deref().filter(|_| self.has_begun())?;
         let (_, epoch) = beginning.epochs?;
-        Some(beginning.earliest().saturating_add(epoch))
+        Some(beginning.earliest().saturating_add(epoch).get())
     }
 
     /// Judges a rumor that was born at this time or earlier. `slack` is how much too young a rumor from before the entry can look.
-    pub(crate) fn claim(&self, id: &Id<P>, born: Birth, slack: impl FnOnce() -> Duration) -> StayClaim {
+    pub(crate) fn claim(&self, id: &Id<P>, born: Micros, slack: impl FnOnce() -> Duration) -> StayClaim {
         let Some(beginning) = &self.beginning else { return StayClaim::Owed };
         // the bound on its birth keeps a sponsor from silencing an origin by a lie
         let is_skipped = beginning.cursors.is_skipped(id) && born <= beginning.entered.saturating_add(micros(slack()));
@@ -257,7 +258,7 @@ impl<P: Copy + Ord> Stay<P> {
         }
     }
 
-    pub(crate) fn claim_by_age(&self, born: Birth) -> StayClaim {
+    pub(crate) fn claim_by_age(&self, born: Micros) -> StayClaim {
         let Some(beginning) = &self.beginning else { return StayClaim::Owed };
         let born = born.saturating_add(AGE_RESOLUTION);
         if born >= beginning.at {
@@ -290,7 +291,7 @@ impl<P: Copy + Ord> Stay<P> {
     }
 
     /// Keeps only some cursors, once rumors have had the time `lasts` to expire.
-    pub(crate) fn thin_out(&mut self, now: Birth, lasts: Birth, keeps: impl Fn((P, u64), u64) -> bool) {
+    pub(crate) fn thin_out(&mut self, now: Micros, lasts: Micros, keeps: impl Fn((P, u64), u64) -> bool) {
         if let Some(beginning) = &mut self.beginning
             && now > beginning.thinned.max(beginning.entered).saturating_add(lasts)
         {

@@ -2,19 +2,16 @@
 
 use std::time::Duration;
 
-use super::{
-    seen::Birth,
-    stay::{Stay, StayClaim},
-};
+use super::stay::{Stay, StayClaim};
 use crate::{
     peer_id::PeerId,
     rumor::{
         gossip::Gossip,
         message::{Content, Id, Request, Rumor},
-        micros,
         turn::Turn,
     },
     tenure::Tenure,
+    time::{Micros, micros},
 };
 
 impl<P: PeerId, M: Content> Gossip<P, M> {
@@ -85,17 +82,17 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Returns the most time for which the stay has lasted, or `None` if it began before every rumor.
     pub(crate) fn length_of_stay(&self, now: Duration) -> Option<Duration> {
         let length = micros(now).saturating_sub(self.stay.beginning()?);
-        Some(Duration::from_micros(length.try_into().ok()?))
+        Some(Duration::from_micros(length.get().try_into().ok()?))
     }
 
     /// Judges a rumor that was born at this time or earlier.
-    pub(crate) fn claim(&self, id: &Id<P>, born: Birth) -> StayClaim {
+    pub(crate) fn claim(&self, id: &Id<P>, born: Micros) -> StayClaim {
         if self.is_of_forgotten_process(id) {
             return StayClaim::Earlier;
         }
         self.stay.claim(id, born, || {
-            let began = self.stay.beginning().and_then(|began| u64::try_from(began).ok()).unwrap_or(0);
-            2 * self.config.transit + self.paths().paused_since(Duration::from_micros(began))
+            let began = self.stay.beginning().map_or(Duration::ZERO, Micros::to_duration);
+            2 * self.config.transit + self.paths().paused_since(began)
         })
     }
 
@@ -109,7 +106,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Judges a rumor that has come. One that its origin has started again is as old as it was under its former id.
-    pub(crate) fn claim_of(&self, rumor: &Rumor<P, M>, born: Birth) -> StayClaim {
+    pub(crate) fn claim_of(&self, rumor: &Rumor<P, M>, born: Micros) -> StayClaim {
         let former = rumor.id.formerly(rumor.former);
         let is_skipped = |id: &Id<P>| self.stay.has_skipped(id) && self.claim(id, born) == StayClaim::Earlier;
         if former.as_ref().is_some_and(is_skipped) { StayClaim::Earlier } else { self.claim(&rumor.id, born) }

@@ -5,13 +5,13 @@ use std::ops::{Bound, RangeInclusive};
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use super::seen::Birth;
 use crate::{
     peer_id::PeerId,
     rumor::{
         config::GossipConfig,
         message::{Content, Id, Page, Rumor, Size, Stretch, Urgency, stable_hash},
     },
+    time::Micros,
 };
 
 /// How many rumors can wait for their hashes, so that these delay no delivery. A guess.
@@ -21,7 +21,7 @@ const MAX_UNHASHED: u32 = 32;
 pub(crate) struct HeldRumor<P, M> {
     pub(crate) message: M,
     pub(crate) hop: u32,
-    pub(crate) born: Birth,
+    pub(crate) born: Micros,
     pub(crate) urgency: Urgency,
     pub(crate) replay: bool,
     pub(crate) former: Option<(u64, u64)>,
@@ -46,16 +46,16 @@ pub(crate) struct Served {
     /// Whether no node on the way from the origin has handed it over twice.
     pub(crate) is_first: bool,
     /// Until when the pushes of a long rumor may be under way on slow lines.
-    pub(crate) slow_until: Birth,
+    pub(crate) slow_until: Micros,
 }
 
 /// The earliest births of the rumors that a store retains.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BirthLimits {
     /// The limit for every rumor.
-    pub(crate) all: Birth,
+    pub(crate) all: Micros,
     /// A further limit for calm rumors.
-    pub(crate) calm: Birth,
+    pub(crate) calm: Micros,
 }
 
 /// Where a held rumor comes from.
@@ -75,7 +75,7 @@ pub(crate) enum RumorSource {
 pub(crate) struct Store<P, M> {
     /// The values are boxed, because a map of one rumor has room for eleven.
     held: BTreeMap<Id<P>, Box<HeldRumor<P, M>>>,
-    by_birth: BTreeSet<(Birth, Id<P>)>,
+    by_birth: BTreeSet<(Micros, Id<P>)>,
     /// The memory that the messages take.
     bytes: usize,
     /// The number of calm rumors.
@@ -184,7 +184,7 @@ impl<P: PeerId, M: Content> Store<P, M> {
     }
 
     fn born_before(&self, limits: BirthLimits) -> impl Iterator<Item = &Id<P>> {
-        let too_old = move |(born, id): &&(Birth, Id<P>)| {
+        let too_old = move |(born, id): &&(Micros, Id<P>)| {
             *born < limits.all || self.held.get(id).is_some_and(|held| held.urgency.is_calm() && *born < limits.calm)
         };
         // without calm rumors, the search ends at the first limit
@@ -207,12 +207,12 @@ impl<P: PeerId, M: Content> Store<P, M> {
     }
 
     /// Returns whether a rumor spreads by arcs and was born or pushed after `since`. Its arcs may still bring it to the peers that lack it.
-    pub(crate) fn is_arriving(&self, id: &Id<P>, since: Birth) -> bool {
+    pub(crate) fn is_arriving(&self, id: &Id<P>, since: Micros) -> bool {
         self.get(id).is_some_and(|held| held.served.is_some_and(|served| held.born.max(served.slow_until) > since))
     }
 
     /// Returns what is held after an id, in at most `limit` stretches, except what [is arriving](Self::is_arriving).
-    pub(crate) fn page(&self, after: Option<Id<P>>, limit: usize, since: Birth) -> Page<P> {
+    pub(crate) fn page(&self, after: Option<Id<P>>, limit: usize, since: Micros) -> Page<P> {
         let mut held: Vec<Stretch<P>> = Vec::new();
         let mut end: Option<&Id<P>> = None;
         let mut next = None;
@@ -288,7 +288,7 @@ impl<P: PeerId, M: Content> HeldRumor<P, M> {
     }
 
     /// Holds a rumor that does not have to be spread.
-    pub(crate) fn new(rumor: Rumor<P, M>, born: Birth, source: RumorSource) -> Self {
+    pub(crate) fn new(rumor: Rumor<P, M>, born: Micros, source: RumorSource) -> Self {
         let Rumor { id: _, hop, age: _, urgency, replay, former, size, message } = rumor;
         let hash = OnceLock::new();
         HeldRumor {
@@ -309,7 +309,7 @@ impl<P: PeerId, M: Content> HeldRumor<P, M> {
 }
 
 impl<P, M> HeldRumor<P, M> {
-    pub(crate) fn age(&self, now: Birth) -> Duration {
-        Duration::from_micros(now.saturating_sub(self.born).max(0).unsigned_abs())
+    pub(crate) fn age(&self, now: Micros) -> Duration {
+        now.saturating_sub(self.born).to_duration()
     }
 }

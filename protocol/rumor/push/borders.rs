@@ -11,9 +11,9 @@ use crate::{
     rumor::{
         gossip::Gossip,
         message::{Content, Id},
-        micros,
         turn::Turn,
     },
+    time::micros,
 };
 
 /// How many members of its own zone a node asks first. A guess: one of them may be as new as the node.

@@ -6,9 +6,9 @@ use crate::{
     rumor::{
         gossip::Gossip,
         message::{Content, Id, Size},
-        micros,
         turn::Turn,
     },
+    time::micros,
 };
 
 /// In how many rounds a node pushes each rumor. A guess; comparisons bring a rumor to the members that these miss.

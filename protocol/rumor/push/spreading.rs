@@ -12,14 +12,11 @@ use crate::{
     rumor::{
         Output, RingView, Token,
         gossip::Gossip,
-        history::{
-            seen::Birth,
-            store::{HeldRumor, RumorSource},
-        },
+        history::store::{HeldRumor, RumorSource},
         message::{Content, Id, Request, Rumor, Size},
-        micros,
         turn::Turn,
     },
+    time::{Micros, micros},
 };
 
 /// How many times a push or an offer that failed is replaced by an offer to another peer.
@@ -155,7 +152,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let mut peers = choose_around(turn.view, self.me, neighbours_among(count), count, from, turn.chance);
         if let Some(ring) = turn.view.ring().filter(|ring| ring.linked.is_some() && ring.members.len() > count + 1) {
             // a point on the ring keeps its member while others come and go
-            let period = now / micros(self.config.calm_interval * CALM_TURNS).max(1);
+            let period = now.get() / micros(self.config.calm_interval * CALM_TURNS).get().max(1);
             let point = mix(self.me.bits().wrapping_add_signed(period));
             let members = ring.members.plain();
             let peer = members.at(members.places(point, point).start);
@@ -177,15 +174,15 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if let Some(due) = self.traffic.as_deref_mut().and_then(|traffic| traffic.timer.take()) {
             let late = micros(turn.now) - due;
             self.note_timer(turn.now, late);
-            self.traffic_mut().excuse(turn.now, Duration::from_micros(late.max(0).unsigned_abs()));
+            self.traffic_mut().excuse(turn.now, late.to_duration());
         }
         self.check_receipts(turn);
         self.offer_far(turn);
     }
 
-    pub(crate) fn note_timer(&self, now: Duration, late: Birth) {
-        if late > 0 {
-            self.paths().note_timer(now, Duration::from_micros(late.unsigned_abs()));
+    pub(crate) fn note_timer(&self, now: Duration, late: Micros) {
+        if late > Micros::ZERO {
+            self.paths().note_timer(now, late.to_duration());
         }
     }
 
@@ -389,7 +386,7 @@ fn neighbours_among(count: usize) -> usize {
 }
 
 /// Returns a rumor that is held, as it is passed on.
-pub(crate) fn outgoing_rumor<P: Clone, M: Clone>(id: &Id<P>, held: &HeldRumor<P, M>, now: Birth) -> Rumor<P, M> {
+pub(crate) fn outgoing_rumor<P: Clone, M: Clone>(id: &Id<P>, held: &HeldRumor<P, M>, now: Micros) -> Rumor<P, M> {
     Rumor {
         id: id.clone(),
         hop: held.hop.saturating_add(1),

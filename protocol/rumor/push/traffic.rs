@@ -8,17 +8,18 @@ use std::{
 };
 
 use super::arcs::Handover;
-use crate::rumor::{
-    Output, Timer, Token,
-    doubts::Doubts,
-    history::seen::Birth,
-    message::{Extent, Id, Size},
-    micros,
-    repair::wants::Wants,
+use crate::{
+    rumor::{
+        Output, Timer, Token,
+        doubts::Doubts,
+        message::{Extent, Id, Size},
+        repair::wants::Wants,
+    },
+    time::{Micros, micros},
 };
 
 /// An offer for a peer in another zone: its time, the peer, and the rumors.
-type FarOffer<P> = (Birth, P, Arc<[Id<P>]>);
+type FarOffer<P> = (Micros, P, Arc<[Id<P>]>);
 
 /// How many times the limit on requests can be under way beside it, to late peers. A guess: two seconds of a quick stream.
 pub(crate) const LATE_SHARE: usize = 2;
@@ -43,13 +44,13 @@ pub(crate) struct Traffic<P> {
     pub(crate) calm: VecDeque<QueuedRumor<P>>,
     /// The small rumors of the next round, each with the number of rounds that it has left, and when that round may begin.
     pub(crate) young: Vec<(Id<P>, u8)>,
-    pub(crate) next_round: Birth,
+    pub(crate) next_round: Micros,
     /// The offers into other zones that wait, each with its time.
     pub(crate) far_offers: Vec<FarOffer<P>>,
     /// The memory that the messages in both queues take.
     pub(crate) queue_bytes: usize,
     /// When the timer for the rumors and receipts that are awaited expires, if it is running.
-    pub(crate) timer: Option<Birth>,
+    pub(crate) timer: Option<Micros>,
     /// The requests that last sent calm rumors, while none of them has been answered, and the time at which they were
     /// sent.
     pub(crate) calm_turn: Option<(RangeInclusive<u64>, Duration)>,
@@ -167,7 +168,7 @@ impl<P> Default for Traffic<P> {
             queue: VecDeque::new(),
             calm: VecDeque::new(),
             young: Vec::new(),
-            next_round: Birth::MIN,
+            next_round: Micros::MIN,
             far_offers: Vec::new(),
             queue_bytes: 0,
             timer: None,
@@ -246,14 +247,17 @@ impl<P: Copy + Ord> Traffic<P> {
 
     /// Sets the timer for awaited rumors and receipts, with times since the node started. The timer is never early.
     pub(crate) fn wake_in<M>(&mut self, now: Duration, due: Duration, out: &mut Vec<Output<P, M>>) {
-        self.wake_at(micros(now), micros(due + Duration::from_nanos(999)).max(micros(now) + 1), out);
+        self.wake_at(micros(now), micros(due + Duration::from_nanos(999)).max(micros(now) + Micros::new(1)), out);
     }
 
     /// Sets the timer for the rumors and receipts that are awaited, unless it expires by then.
-    pub(crate) fn wake_at<M>(&mut self, now: Birth, due: Birth, out: &mut Vec<Output<P, M>>) {
+    pub(crate) fn wake_at<M>(&mut self, now: Micros, due: Micros, out: &mut Vec<Output<P, M>>) {
         if self.timer.is_none_or(|timer| due < timer) {
             self.timer = Some(due);
-            out.push(Output::Timer { after: Duration::from_micros((due - now).unsigned_abs()), timer: Timer::Calm });
+            out.push(Output::Timer {
+                after: Duration::from_micros((due - now).get().unsigned_abs()),
+                timer: Timer::Calm,
+            });
         }
     }
 

@@ -6,12 +6,12 @@ use crate::{
     peer_id::PeerId,
     rumor::{
         gossip::Gossip,
-        history::{seen::Birth, store::Served},
+        history::store::Served,
         message::{Content, Id, Size},
-        micros,
         push::{arcs::Handover, traffic::SentRequest},
         turn::Turn,
     },
+    time::{Micros, micros},
 };
 
 /// The size from which on a push takes several frames, so that a small request can overtake it.
@@ -39,7 +39,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Returns the time since which the arcs of a rumor may still bring it to members.
-    pub(crate) fn arriving_since(&self, now: Duration) -> Birth {
+    pub(crate) fn arriving_since(&self, now: Duration) -> Micros {
         micros(now) - micros(self.arrival_time())
     }
 
@@ -60,7 +60,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.schedule.note_arc(now);
         let crossing = self.crossing_time(turn, id);
         let Some((held, arc)) = self.store.get_mut(id).zip(own) else { return };
-        let slow_until = crossing.map_or(Birth::MIN, |time| micros(now + time));
+        let slow_until = crossing.map_or(Micros::MIN, |time| micros(now + time));
         held.served = Some(Served { arc_start: arc.first, arc_end: arc.last, is_first, slow_until });
         let age = held.age(micros(now));
         self.note_hop(now, id, age);

@@ -11,12 +11,11 @@ use crate::{
     rumor::{
         Output, Timer, Token,
         gossip::Gossip,
-        history::seen::Birth,
         message::{Answer, Content, Id, Page, Request, Stretch},
-        micros,
         push::{choice::choose, traffic::RequestKind},
         turn::Turn,
     },
+    time::{Micros, micros},
 };
 
 /// The number of the youngest rumors that a reference node may be sent in a tick. It remembers its last ten ids. If
@@ -162,7 +161,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 }
             }
             Answer::Same => {
-                let sent = Duration::from_micros(self.schedule.compared.max(0).unsigned_abs());
+                let sent = self.schedule.compared.to_duration();
                 let paths = self.paths();
                 // the peer was drawn from all, and may have had no link
                 let has_links = turn.has_links();
@@ -286,7 +285,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Pushes the youngest rumors to a reference node, which ignores those that it remembers. Returns whether there are
     /// such young rumors.
     pub(crate) fn push_missed(&mut self, turn: &mut Turn<'_, P, M>, peer: P) -> bool {
-        let oldest: Birth = micros(turn.now) - micros(self.tick_length() * REFERENCE_TICKS);
+        let oldest: Micros = micros(turn.now) - micros(self.tick_length() * REFERENCE_TICKS);
         let ids: Vec<_> = self.store.youngest().take(REFERENCE_YOUNGEST).cloned().collect();
         let mut young = false;
         for id in ids {

@@ -2,10 +2,7 @@
 
 use std::{num::NonZeroU32, time::Duration};
 
-use crate::{
-    pause,
-    rumor::{config::GossipConfig, history::seen::Birth},
-};
+use crate::{pause, rumor::config::GossipConfig, time::Micros};
 
 /// The weights of a comparison without a difference and of one that failed. Failures count, so that a group of dead
 /// nodes does not keep this node busy, but less, because loss is no reason to slow down.
@@ -33,9 +30,9 @@ const DIFFERENCES_PER_OFFER: u8 = 4;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ComparisonSchedule {
     /// The end of the present tick.
-    due: Birth,
+    due: Micros,
     /// The beginning of the last comparison.
-    pub(crate) compared: Birth,
+    pub(crate) compared: Micros,
     /// The millisecond in which the node has last taken an arc, if it has. It wraps around.
     last_arc: Option<NonZeroU32>,
     /// The sum of the weights of the comparisons since the last news.
@@ -51,8 +48,8 @@ pub(crate) struct ComparisonSchedule {
 impl Default for ComparisonSchedule {
     fn default() -> Self {
         ComparisonSchedule {
-            due: Birth::MIN,
-            compared: Birth::MIN,
+            due: Micros::MIN,
+            compared: Micros::MIN,
             last_arc: None,
             quiet: 0,
             stated: 0,
@@ -117,25 +114,24 @@ impl ComparisonSchedule {
 
     /// Returns the least time until the next comparison, if a tick ends now. A late timer shows an overloaded machine, which comparisons at
     /// their usual pace would keep so. The time is at most that of a node at rest.
-    pub(crate) fn relief(&self, now: Birth, members: usize, config: &GossipConfig) -> Duration {
-        let late = if self.due == Birth::MIN { 0 } else { now.saturating_sub(self.due).max(0) };
-        let late = Duration::from_micros(late.unsigned_abs());
+    pub(crate) fn relief(&self, now: Micros, members: usize, config: &GossipConfig) -> Duration {
+        let late = self.overdue(now).to_duration();
         pause::for_late_timer(late).min(config.tick * most_ticks(members, config))
     }
 
     /// Sets the end of the present tick.
-    pub(crate) fn set(&mut self, due: Birth) {
+    pub(crate) fn set(&mut self, due: Micros) {
         self.due = due;
     }
 
     /// Returns whether the present tick ends after `latest`.
-    pub(crate) fn is_late(&self, latest: Birth) -> bool {
+    pub(crate) fn is_late(&self, latest: Micros) -> bool {
         self.due > latest
     }
 
     /// Returns for how long the present tick has been over.
-    pub(crate) fn overdue(&self, now: Birth) -> Birth {
-        if self.due == Birth::MIN { 0 } else { now.saturating_sub(self.due).max(0) }
+    pub(crate) fn overdue(&self, now: Micros) -> Micros {
+        if self.due == Micros::MIN { Micros::ZERO } else { now.saturating_sub(self.due).max(Micros::ZERO) }
     }
 
     /// Notes that the node has taken an arc.
@@ -192,8 +188,9 @@ mod tests {
     fn a_late_timer_delays_the_next_comparison_up_to_the_interval_at_rest() {
         let mut schedule = ComparisonSchedule::default();
         let config = GossipConfig::default();
-        schedule.set(1_000_000);
-        let relief = [900, 1_000, 1_102, 60_000].map(|ms| schedule.relief(1_000 * ms, 100, &config).as_millis());
+        schedule.set(Micros::new(1_000_000));
+        let relief =
+            [900, 1_000, 1_102, 60_000].map(|ms| schedule.relief(Micros::new(1_000 * ms), 100, &config).as_millis());
         assert_eq!(relief, [0, 0, 1_600, 3_200]);
     }
 }

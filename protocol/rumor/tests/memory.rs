@@ -14,6 +14,7 @@ use crate::{
         GossipConfig, Id,
         history::seen::{MarkOutcome, SeenSet},
     },
+    time::Micros,
 };
 
 const SECOND: i64 = 1_000_000;
@@ -37,7 +38,7 @@ fn a_million_messages_of_ten_thousand_origins_are_remembered_in_bounded_memory()
             (*incarnation, *sequence) = (*incarnation + 1, 1);
         }
         let id = numbered(origin, *incarnation, *sequence);
-        taken += u32::from(seen.mark(&id, now, now, &config) == MarkOutcome::New);
+        taken += u32::from(seen.mark(&id, Micros::new(now), Micros::new(now), &config) == MarkOutcome::New);
         recent.push_back((id, now));
         if recent.len() > 5_000 {
             recent.pop_front();
@@ -45,7 +46,7 @@ fn a_million_messages_of_ten_thousand_origins_are_remembered_in_bounded_memory()
         // A repeated rumor is not new, however late.
         if message % 5 == 0 {
             let (again, born) = &recent[chance.random_range(0..recent.len())];
-            assert_ne!(seen.mark(again, *born, now, &config), MarkOutcome::New, "{again:?}");
+            assert_ne!(seen.mark(again, Micros::new(*born), Micros::new(now), &config), MarkOutcome::New, "{again:?}");
         }
         if message % 10_000 == 0 {
             let size = seen.size();
@@ -61,16 +62,19 @@ fn only_long_silent_origins_are_forgotten() {
     let config = GossipConfig { origins: 8, ..GossipConfig::default() };
     let mut seen = SeenSet::<u32>::default();
     for origin in 0..8 {
-        assert_eq!(seen.mark(&numbered(origin, 1, 1), i64::from(origin), 8, &config), MarkOutcome::New);
+        assert_eq!(
+            seen.mark(&numbered(origin, 1, 1), Micros::new(i64::from(origin)), Micros::new(8), &config),
+            MarkOutcome::New
+        );
     }
     // All origins are recent and copies may be under way, so the ninth has to wait.
-    assert_eq!(seen.mark(&numbered(8, 1, 1), SECOND, SECOND, &config), MarkOutcome::Full);
+    assert_eq!(seen.mark(&numbered(8, 1, 1), Micros::new(SECOND), Micros::new(SECOND), &config), MarkOutcome::Full);
     let later = 60 * SECOND;
-    assert_eq!(seen.mark(&numbered(8, 1, 1), later, later, &config), MarkOutcome::New);
+    assert_eq!(seen.mark(&numbered(8, 1, 1), Micros::new(later), Micros::new(later), &config), MarkOutcome::New);
     assert_eq!(seen.size().0, 8);
     // The rumor of the forgotten origin is rejected for its age, and its next one is accepted.
-    assert_eq!(seen.mark(&numbered(0, 1, 1), 0, later, &config), MarkOutcome::Seen);
-    assert_eq!(seen.mark(&numbered(0, 1, 2), later, later, &config), MarkOutcome::New);
+    assert_eq!(seen.mark(&numbered(0, 1, 1), Micros::ZERO, Micros::new(later), &config), MarkOutcome::Seen);
+    assert_eq!(seen.mark(&numbered(0, 1, 2), Micros::new(later), Micros::new(later), &config), MarkOutcome::New);
 }
 
 #[test]
@@ -78,20 +82,22 @@ fn the_oldest_life_is_superseded_for_good() {
     let config = GossipConfig { lives: 2, ..GossipConfig::default() };
     let mut seen = SeenSet::<u32>::default();
     for incarnation in [5, 7, 6] {
-        assert_eq!(seen.mark(&numbered(1, incarnation, 1), 0, 0, &config), MarkOutcome::New);
+        assert_eq!(seen.mark(&numbered(1, incarnation, 1), Micros::ZERO, Micros::ZERO, &config), MarkOutcome::New);
     }
     assert_eq!(seen.size().0, 2);
     assert!(seen.contains(&numbered(1, 5, 2), &config) && !seen.contains(&numbered(1, 6, 2), &config));
-    assert_eq!(seen.mark(&numbered(1, 5, 2), 0, 0, &config), MarkOutcome::Seen);
-    assert_eq!(seen.mark(&numbered(1, 6, 2), 0, 0, &config), MarkOutcome::New);
-    assert_eq!(seen.mark(&numbered(2, 1, 1), 0, 0, &config), MarkOutcome::New);
+    assert_eq!(seen.mark(&numbered(1, 5, 2), Micros::ZERO, Micros::ZERO, &config), MarkOutcome::Seen);
+    assert_eq!(seen.mark(&numbered(1, 6, 2), Micros::ZERO, Micros::ZERO, &config), MarkOutcome::New);
+    assert_eq!(seen.mark(&numbered(2, 1, 1), Micros::ZERO, Micros::ZERO, &config), MarkOutcome::New);
 }
 
 #[test]
 fn gaps_close_when_they_expire_or_are_too_many() {
     let config = GossipConfig { gaps: 3, ..GossipConfig::default() };
     let mut seen = SeenSet::<u32>::default();
-    let mut mark = |sequence, at: i64| seen.mark(&numbered(1, 1, sequence), at * SECOND, at * SECOND, &config);
+    let mut mark = |sequence, at: i64| {
+        seen.mark(&numbered(1, 1, sequence), Micros::new(at * SECOND), Micros::new(at * SECOND), &config)
+    };
     for sequence in [2, 4, 6] {
         assert_eq!(mark(sequence, 0), MarkOutcome::New);
     }
@@ -113,13 +119,13 @@ fn opaque_ids_expire_and_make_room() {
     let mut seen = SeenSet::<u32>::default();
     let id = |number: i64| Id::Opaque(number.to_string().into());
     for number in 0..4 {
-        assert_eq!(seen.mark(&id(number), 0, 0, &config), MarkOutcome::New);
+        assert_eq!(seen.mark(&id(number), Micros::ZERO, Micros::ZERO, &config), MarkOutcome::New);
     }
-    assert_eq!(seen.mark(&id(4), SECOND, SECOND, &config), MarkOutcome::Full);
-    assert_eq!(seen.mark(&id(4), 20 * SECOND, 20 * SECOND, &config), MarkOutcome::New);
-    assert_eq!(seen.mark(&id(0), 0, 20 * SECOND, &config), MarkOutcome::Seen);
+    assert_eq!(seen.mark(&id(4), Micros::new(SECOND), Micros::new(SECOND), &config), MarkOutcome::Full);
+    assert_eq!(seen.mark(&id(4), Micros::new(20 * SECOND), Micros::new(20 * SECOND), &config), MarkOutcome::New);
+    assert_eq!(seen.mark(&id(0), Micros::ZERO, Micros::new(20 * SECOND), &config), MarkOutcome::Seen);
     assert_eq!(seen.size().2, 4);
-    seen.expire(700 * SECOND, &config);
+    seen.expire(Micros::new(700 * SECOND), &config);
     assert_eq!(seen.size().2, 0);
 }
 
@@ -137,7 +143,7 @@ proptest! {
         for (origin, incarnation, sequence) in arrivals {
             let id = numbered(origin, incarnation, sequence);
             let new = sequence > 0 && plain.insert(id.clone());
-            prop_assert_eq!(seen.mark(&id, 0, 0, &config) == MarkOutcome::New, new, "{:?}", id);
+            prop_assert_eq!(seen.mark(&id, Micros::ZERO, Micros::ZERO, &config) == MarkOutcome::New, new, "{:?}", id);
             prop_assert!(seen.contains(&id, &config));
         }
     }
@@ -157,7 +163,7 @@ proptest! {
             now += pause * SECOND;
             let id = numbered(origin, incarnation, sequence);
             let born = *born.entry(id.clone()).or_insert(now);
-            if seen.mark(&id, born, now, &config) == MarkOutcome::New {
+            if seen.mark(&id, Micros::new(born), Micros::new(now), &config) == MarkOutcome::New {
                 prop_assert!(performed.insert(id.clone()), "{:?} twice", id);
             }
             let (remembered, stretches, _) = seen.size();

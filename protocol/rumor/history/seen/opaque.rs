@@ -8,20 +8,20 @@ use std::{
 
 /// Ids with the births of their rumors. Most nodes never see one, so an empty set takes only a pointer.
 #[derive(Clone, Debug, Default)]
-pub(super) struct OpaqueIds<Birth>(Option<Box<Indexes<Birth>>>);
+pub(super) struct OpaqueIds<Time>(Option<Box<Indexes<Time>>>);
 
 #[derive(Clone, Debug, Default)]
-struct Indexes<Birth> {
-    by_id: BTreeMap<Arc<str>, Birth>,
-    by_birth: BTreeSet<(Birth, Arc<str>)>,
+struct Indexes<Time> {
+    by_id: BTreeMap<Arc<str>, Time>,
+    by_birth: BTreeSet<(Time, Arc<str>)>,
 }
 
-impl<Birth: Copy + Default + Ord> OpaqueIds<Birth> {
+impl<Time: Copy + Default + Ord> OpaqueIds<Time> {
     pub(super) fn len(&self) -> usize {
         self.0.as_ref().map_or(0, |indexes| indexes.by_id.len())
     }
 
-    pub(super) fn birth(&self, id: &str) -> Option<Birth> {
+    pub(super) fn birth(&self, id: &str) -> Option<Time> {
         self.0.as_ref()?.by_id.get(id).copied()
     }
 
@@ -29,7 +29,7 @@ impl<Birth: Copy + Default + Ord> OpaqueIds<Birth> {
         self.birth(id).is_some()
     }
 
-    pub(super) fn earliest_birth(&self) -> Option<Birth> {
+    pub(super) fn earliest_birth(&self) -> Option<Time> {
         self.0.as_ref()?.by_birth.first().map(|(born, _)| *born)
     }
 
@@ -39,7 +39,7 @@ impl<Birth: Copy + Default + Ord> OpaqueIds<Birth> {
         range.into_iter().flatten().map(|(id, _)| id)
     }
 
-    pub(super) fn insert(&mut self, id: Arc<str>, born: Birth) {
+    pub(super) fn insert(&mut self, id: Arc<str>, born: Time) {
         self.remove(&id);
         let indexes = self.0.get_or_insert_default();
         indexes.by_id.insert(id.clone(), born);

@@ -3,11 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::{Birth, ChangedParts, Life, MarkedStretch, SeenSet, USUAL_LIVES, expiry_limit};
-use crate::rumor::{
-    config::GossipConfig,
-    history::stored::{Prehistory, SeenChange, SeenChanges, SeenLife, SeenStretch},
-    message::Id,
+use super::{ChangedParts, Life, MarkedStretch, SeenSet, USUAL_LIVES, expiry_limit};
+use crate::{
+    rumor::{
+        config::GossipConfig,
+        history::stored::{Prehistory, SeenChange, SeenChanges, SeenLife, SeenStretch},
+        message::Id,
+    },
+    time::Micros,
 };
 
 impl<P: Copy + Ord> SeenSet<P> {
@@ -24,7 +27,7 @@ impl<P: Copy + Ord> SeenSet<P> {
     }
 
     /// Notes that the opaque ids from before this node's stay count as seen when they are stored.
-    pub(crate) fn note_earlier(&mut self, now: Birth, opaque: &BTreeSet<Arc<str>>) {
+    pub(crate) fn note_earlier(&mut self, now: Micros, opaque: &BTreeSet<Arc<str>>) {
         let Some(changed) = &mut self.changed else { return };
         for id in opaque {
             changed.opaque.entry(id.clone()).or_insert(Some(now));
@@ -61,8 +64,8 @@ impl<P: Copy + Ord> SeenSet<P> {
     /// `began` at that time.
     pub(crate) fn take_changes(
         &mut self,
-        epoch: i64,
-        began: Birth,
+        epoch: Micros,
+        began: Micros,
         earlier: impl Fn(&(P, u64)) -> u64,
     ) -> SeenChanges<P> {
         let mut changes = Vec::new();
@@ -108,14 +111,14 @@ impl<P: Copy + Ord> SeenSet<P> {
     ///
     /// What was seen counts as born at the start of this process. How long ago that was is known only from a clock that may have
     /// been set ahead meanwhile: gaps would then close, and opaque ids be forgotten, while peers can still send the rumors.
-    pub(crate) fn restore(&mut self, change: SeenChange<P>, epoch: i64) {
-        let since = epoch.saturating_neg();
+    pub(crate) fn restore(&mut self, change: SeenChange<P>, epoch: Micros) {
+        let since = Micros::ZERO.saturating_sub(epoch);
         match change {
             SeenChange::Life { origin, incarnation, seen: Some(seen) } => {
                 self.lives.insert((origin, incarnation), Box::new(Life::restored(seen, since)));
             }
             SeenChange::Life { origin, incarnation, seen: None } => drop(self.lives.remove(&(origin, incarnation))),
-            SeenChange::Opaque { id, born: Some(_) } => self.opaque.insert(id, 0),
+            SeenChange::Opaque { id, born: Some(_) } => self.opaque.insert(id, Micros::ZERO),
             SeenChange::Opaque { id, born: None } => self.opaque.remove(&id),
             SeenChange::Horizons { numbered, opaque } => {
                 self.horizon = self.horizon.max(restored(numbered, since));
@@ -127,12 +130,12 @@ impl<P: Copy + Ord> SeenSet<P> {
     /// Concludes from all restored lives which origins may have had earlier ones, because that is not stored. Drops the lives
     /// beyond the bound, which the file can have because it also holds those from before the stay.
     pub(crate) fn finish_restoring(&mut self, is_of_earlier_release: bool, config: &GossipConfig) {
-        while self.lives.len() > config.origins.max(1) && self.forget_origins(Birth::MAX) {}
+        while self.lives.len() > config.origins.max(1) && self.forget_origins(Micros::MAX) {}
         let origins = BTreeSet::from_iter(self.lives.keys().map(|(origin, _)| *origin));
         for origin in origins {
             let count = self.lives_of(origin).count();
             if let Some((_, oldest)) = self.lives.range_mut((origin, 0)..).next() {
-                let has_expired = oldest.youngest < expiry_limit(0, config) && oldest.has_rumors();
+                let has_expired = oldest.youngest < expiry_limit(Micros::ZERO, config) && oldest.has_rumors();
                 // an earlier release may have dropped a life of any age
                 oldest.supersedes_earlier =
                     (count == USUAL_LIVES && is_of_earlier_release) || (count >= USUAL_LIVES && has_expired);
@@ -145,7 +148,7 @@ impl<P: Copy + Ord> SeenSet<P> {
         let has_room = self.changed.is_some() && self.lives.len() < config.origins;
         if has_room && !self.lives.contains_key(&key) && !self.superseded(key.0, key.1, config) {
             self.lives.insert(key, Box::new(Life { youngest: self.horizon, horizon: self.horizon, ..Life::default() }));
-            self.supersede(key.0, Birth::MIN, config);
+            self.supersede(key.0, Micros::MIN, config);
         }
         if let Some(changed) = self.changed.as_mut()
             && self.lives.contains_key(&key)
@@ -200,7 +203,7 @@ impl Life {
         self.stretches.splice(at..at, parts.into_iter().filter(|part| part.first <= part.last));
     }
 
-    fn stored(self, epoch: i64) -> SeenLife {
+    fn stored(self, epoch: Micros) -> SeenLife {
         let Life { watermark, stretches, youngest, horizon, supersedes_earlier: _ } = self;
         let stored =
             |MarkedStretch { first, last, arrived }| SeenStretch { first, last, born: shifted(arrived, epoch) };
@@ -212,8 +215,8 @@ impl Life {
         }
     }
 
-    fn restored(SeenLife { watermark, stretches, youngest, horizon }: SeenLife, since: i64) -> Life {
-        let stretch = |SeenStretch { first, last, .. }| MarkedStretch { first, last, arrived: 0 };
+    fn restored(SeenLife { watermark, stretches, youngest, horizon }: SeenLife, since: Micros) -> Life {
+        let stretch = |SeenStretch { first, last, .. }| MarkedStretch { first, last, arrived: Micros::ZERO };
         Life {
             watermark,
             stretches: stretches.into_iter().map(stretch).collect(),
@@ -225,12 +228,12 @@ impl Life {
 }
 
 /// Returns a time on another clock, on which this one began at `epoch`. The earliest time means *never*.
-fn shifted(time: Birth, epoch: i64) -> i64 {
-    if time == Birth::MIN { time } else { time.saturating_add(epoch) }
+fn shifted(time: Micros, epoch: Micros) -> i64 {
+    if time == Micros::MIN { time.get() } else { time.saturating_add(epoch).get() }
 }
 
 /// Returns a stored time on this node's clock. It lies before the start of the process, even if the clock of the stored times
 /// was set back meanwhile.
-fn restored(time: i64, since: i64) -> Birth {
-    shifted(time, since).min(0)
+fn restored(time: i64, since: Micros) -> Micros {
+    Micros::new(shifted(Micros::new(time), since).min(0))
 }
