@@ -4,8 +4,8 @@ use crate::call::{CallError, ErrorKind, Rights};
 use crate::identity::{Gid, NameError};
 use crate::value::{Object, Value};
 
-/// The option that holds the rights of the author of the functions among the options, if they are fewer than a tool's. As an option,
-/// it passes through disks and earlier releases.
+/// Options can be functions. This option holds the rights of the caller that gave them, if it has fewer than [`Rights::TOOL`]. The rights
+/// are an option themselves, so that the state file and earlier releases keep them.
 const AUTHOR_RIGHTS: &str = "$rights";
 
 /// The name of a group, and options for its services, such as the fan-out.

@@ -77,7 +77,7 @@ pub struct Groups {
     bounds: Bounds,
 }
 
-/// What sets have in common with others.
+/// The memory that this node's sets share with each other, and with those of other nodes of the program.
 #[derive(Debug, Default)]
 struct SharedStorage {
     table: SharedMembers,
@@ -213,15 +213,18 @@ impl Groups {
     /// Adds the members of a set to `all`. Nodes that share their sets do that once for the same text.
     pub(crate) fn meet_set(&mut self, set: &Group, text: Option<&Text>) {
         let nodes = set.iter().map(|(_, member)| member.node.clone());
-        match self.entries.get_mut("all").zip(text) {
-            Some((all, text)) if set.extra_bytes() == 0 && all.members.len() + set.len() <= MAX_MEMBERS => {
-                edit(&self.storage, &mut all.members, SetChange::Meet(text.clone()), |all| {
-                    for node in nodes {
-                        all.add(node);
-                    }
-                });
-            }
-            _ => self.meet(nodes),
+        if let Some(text) = text
+            && let Some(all) = self.entries.get_mut("all")
+            && set.extra_bytes() == 0
+            && all.members.len() + set.len() <= MAX_MEMBERS
+        {
+            edit(&self.storage, &mut all.members, SetChange::Meet(text.clone()), |all| {
+                for node in nodes {
+                    all.add(node);
+                }
+            });
+        } else {
+            self.meet(nodes);
         }
     }
 
@@ -235,17 +238,22 @@ impl Groups {
     /// Gives a node a seat in one group. Returns whether that has changed it.
     pub(crate) fn seat(&mut self, gid: &Gid, seat: &Seat) -> bool {
         let Some(Entry { members, .. }) = self.entries.get_mut(gid) else { return false };
-        let changes =
-            members.seat_of(&seat.node.key()).map_or(members.len() < MAX_MEMBERS, |held| held != members.resolve(seat));
-        if changes {
+        let is_change = match members.seat_of(&seat.node.key()) {
+            Some(held) => held != members.resolve(seat),
+            None => members.len() < MAX_MEMBERS,
+        };
+        if is_change {
             edit(&self.storage, members, SetChange::Seat(seat.clone()), |members| members.seat(seat));
         }
-        changes
+        is_change
     }
 
     /// Takes a node out of one group. Returns whether it was in it.
     pub(crate) fn unseat(&mut self, gid: &Gid, nid: &Nid) -> bool {
-        let Some(entry) = self.entries.get_mut(gid).filter(|entry| entry.members.contains(nid)) else { return false };
+        let Some(entry) = self.entries.get_mut(gid) else { return false };
+        if !entry.members.contains(nid) {
+            return false;
+        }
         edit(&self.storage, &mut entry.members, SetChange::Forget(*nid), |members| members.unseat(nid));
         true
     }
@@ -315,9 +323,9 @@ impl Groups {
             return self.put((*config).clone(), (*members).clone()).map(drop);
         }
         self.check_name(&config.gid)?;
-        let whole = self.entries.get("all").is_some_and(|all| all.members.len() <= 1);
+        let has_met_nobody = self.entries.get("all").is_some_and(|all| all.members.len() <= 1);
         match self.entries.get_mut("all") {
-            Some(all) if whole && members.contains(&self.me.key()) => all.members = members.clone(),
+            Some(all) if has_met_nobody && members.contains(&self.me.key()) => all.members = members.clone(),
             _ => self.meet(members.iter().map(|(_, member)| member.node.clone())),
         }
         self.entries.insert(config.gid.clone(), Entry { members, config });
@@ -333,8 +341,8 @@ impl Groups {
     pub fn add(&mut self, gid: &Gid, node: NodeAddr) -> Result<Arc<Group>, CallError> {
         self.add_with(gid, node, |_, members, node| {
             let nid = node.nid();
-            let here = members.sid_of(&nid).is_some_and(|sid| is_sid_of(sid, &nid));
-            if !here || members.by_nid(&nid).is_none_or(|held| held.node != node) {
+            let is_under_own_sid = members.sid_of(&nid).is_some_and(|sid| is_sid_of(sid, &nid));
+            if !is_under_own_sid || members.by_nid(&nid).is_none_or(|held| held.node != node) {
                 Arc::make_mut(members).add_under_sid(node);
             }
         })
@@ -379,11 +387,14 @@ impl Groups {
     /// [`ErrorKind::UnknownGroup`], and [`ErrorKind::Reserved`] for `local`.
     pub fn rem(&mut self, gid: &Gid, sid: &str) -> Result<Arc<Group>, CallError> {
         self.check_writable(gid)?;
-        let mine = self.me.key();
+        let own_key = self.me.key();
         let entry = self.entries.get_mut(gid).ok_or_else(|| unknown(gid))?;
         while let Some(key) = entry.members.key_for(sid).cloned()
-            && entry.members.get(key.as_str()).is_some_and(|member| !(gid.is_all() && member.nid == mine))
+            && let Some(member) = entry.members.get(key.as_str())
         {
+            if gid.is_all() && member.nid == own_key {
+                break;
+            }
             Arc::make_mut(&mut entry.members).remove(key.as_str());
         }
         Ok(entry.members.clone())
@@ -424,10 +435,8 @@ impl Groups {
     pub fn stated(&mut self, node: &NodeAddr) -> bool {
         let Some(all) = self.entries.get_mut("all") else { return false };
         let key = node.key();
-        let Some((sid, held)) = all.members.sid_of(&key).and_then(|sid| Some((sid, all.members.get(sid.as_str())?)))
-        else {
-            return false;
-        };
+        let Some(sid) = all.members.sid_of(&key) else { return false };
+        let Some(held) = all.members.get(sid.as_str()) else { return false };
         let is_known = held.node.is_spelled_like(node) && held.node.prefix() == node.prefix();
         if is_known || key == self.me.key() {
             return false;
@@ -447,17 +456,17 @@ impl Groups {
     /// Removes the node with this [`key`](NodeAddr::key) from every group, under all its SIDs. Returns the groups that
     /// it was in, each with the SID under which it was found.
     pub fn forget(&mut self, nid: &Nid) -> Vec<(Gid, Sid)> {
-        let mut left = Vec::new();
+        let mut removed_from = Vec::new();
         if *nid == self.me.key() {
-            return left;
+            return removed_from;
         }
         for (gid, entry) in &mut self.entries {
             if let Some(sid) = entry.members.sid_of(nid).cloned() {
                 edit(&self.storage, &mut entry.members, SetChange::Forget(*nid), |members| members.unseat(nid));
-                left.push((gid.clone(), sid));
+                removed_from.push((gid.clone(), sid));
             }
         }
-        left
+        removed_from
     }
 
     /// Adds a node again to a group that it was removed from, under its former SID unless another node has that now.
@@ -536,7 +545,12 @@ fn option_bytes(config: &GroupConfig) -> usize {
 
 /// Adds a node, and copies a shared set only if that changes it.
 fn insert(storage: &SharedStorage, members: &mut Arc<Group>, node: NodeAddr) {
-    if members.by_nid(&node.key()).is_none_or(|held| held.node.is_spelled_like(&node) && held.node != node) {
+    let is_change = match members.by_nid(&node.key()) {
+        None => true,
+        // A member keeps its spelling, so only its further keys can change.
+        Some(held) => held.node.is_spelled_like(&node) && held.node != node,
+    };
+    if is_change {
         edit(storage, members, SetChange::Add(node.clone()), |members| {
             members.add(node);
         });

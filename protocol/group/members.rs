@@ -87,10 +87,12 @@ impl Group {
     }
 
     fn find_by_sid(&self, sid: &str) -> Option<&SharedRecord<NamedMember>> {
-        self.by_sid.get(sid).or_else(|| {
-            let candidates = self.by_key.range(Nid::first_with(sid)?..);
-            candidates.take_while(|named| named.member.nid.begins_with(sid)).find(|named| named.sid.as_str() == sid)
-        })
+        if let Some(named) = self.by_sid.get(sid) {
+            return Some(named);
+        }
+        // Any other SID is the beginning of its node's key.
+        let candidates = self.by_key.range(Nid::first_with(sid)?..);
+        candidates.take_while(|named| named.member.nid.begins_with(sid)).find(|named| named.sid.as_str() == sid)
     }
 
     fn find_by_node(&self, nid: &Nid) -> Option<&SharedRecord<NamedMember>> {
@@ -99,8 +101,11 @@ impl Group {
 
     /// Returns the key of the member that a caller means by a SID. A group that was put as an array has an index in its place.
     pub(crate) fn key_for(&self, sid: &str) -> Option<&Sid> {
-        let is_meant = |named: &&SharedRecord<NamedMember>| is_named_by(sid, &named.sid, &named.member.node);
-        self.find_by_sid(sid).or_else(|| self.by_sid.values().find(is_meant)).map(|named| &named.sid)
+        if let Some(named) = self.find_by_sid(sid) {
+            return Some(&named.sid);
+        }
+        let named = self.by_sid.values().find(|named| is_named_by(sid, &named.sid, &named.member.node))?;
+        Some(&named.sid)
     }
 
     /// Returns the member at `index`, counted from 0, and its SID.
@@ -253,26 +258,36 @@ impl Group {
     /// Returns a seat with the keys that it gets here. The node's SID stands in for a key that another node has.
     pub(super) fn resolve(&self, Seat { node, keys }: &Seat) -> Seat {
         let nid = node.key();
-        let own = || {
-            self.sid_of(&nid)
-                .filter(|sid| is_sid_of(sid, &node.nid()))
-                .cloned()
-                .unwrap_or_else(|| self.own_sid(&node.nid()))
-        };
-        let is_free = |key: &Sid| self.get(key.as_str()).is_none_or(|member| member.nid == nid);
-        let mut keys: Vec<Sid> = keys.iter().map(|key| if is_free(key) { key.clone() } else { own() }).collect();
-        if keys.is_empty() {
-            keys.push(own());
+        let mut resolved = Vec::with_capacity(keys.len());
+        for key in keys {
+            match self.get(key.as_str()) {
+                Some(holder) if holder.nid != nid => resolved.push(self.derived_sid(node)),
+                _ => resolved.push(key.clone()),
+            }
         }
-        Seat { node: node.clone(), keys }
+        if resolved.is_empty() {
+            resolved.push(self.derived_sid(node));
+        }
+        Seat { node: node.clone(), keys: resolved }
+    }
+
+    /// Returns the SID of a node that is derived from its NID: the one that it has here, or else the one that it would get.
+    fn derived_sid(&self, node: &NodeAddr) -> Sid {
+        match self.sid_of(&node.key()) {
+            Some(sid) if is_sid_of(sid, &node.nid()) => sid.clone(),
+            _ => self.own_sid(&node.nid()),
+        }
     }
 
     /// Gives a node these keys and no others. Those that it has keep their places.
     pub(crate) fn seat(&mut self, seat: &Seat) {
         let Seat { node, keys } = self.resolve(seat);
-        for former in self.seat_of(&node.key()).into_iter().flat_map(|seat| seat.keys).filter(|key| !keys.contains(key))
-        {
-            self.remove(former.as_str());
+        if let Some(before) = self.seat_of(&node.key()) {
+            for former in before.keys {
+                if !keys.contains(&former) {
+                    self.remove(former.as_str());
+                }
+            }
         }
         for key in keys {
             self.insert(key, node.clone());
@@ -312,8 +327,10 @@ impl Group {
 
     /// Lists a member in the place of the one that has its SID, or else last. The caller must index it.
     fn add_to_list(&mut self, named: SharedRecord<NamedMember>) {
-        let place =
-            self.find_by_sid(named.sid.as_str()).cloned().map_or(self.len(), |replaced| self.take_out(&replaced));
+        let place = match self.find_by_sid(named.sid.as_str()).cloned() {
+            Some(replaced) => self.take_out(&replaced),
+            None => self.len(),
+        };
         self.extra_bytes += named.member.node.extra_bytes();
         self.members.insert(place, named);
     }
@@ -327,9 +344,12 @@ impl Group {
         if !node.is_canonical() {
             self.key_by_nid.insert(node.nid(), *nid);
         }
-        match self.by_key.replace(named.clone()) {
-            Some(former) => drop(self.by_sid.insert(former.sid.clone(), former)),
-            None => (self.digest, self.ring) = (self.digest.wrapping_add(nid.bits()), OnceLock::new()),
+        if let Some(former) = self.by_key.replace(named.clone()) {
+            // The node's former entry becomes an alias.
+            self.by_sid.insert(former.sid.clone(), former);
+        } else {
+            self.digest = self.digest.wrapping_add(nid.bits());
+            self.ring = OnceLock::new();
         }
     }
 
@@ -345,25 +365,31 @@ impl Group {
             self.key_by_nid.remove(&node.nid());
             self.digest = self.digest.wrapping_sub(nid.bits());
             self.ring = OnceLock::new();
-            let aliases = if self.by_key.len() < self.len() { &self.members[..] } else { &[] };
-            if let Some(alias) = aliases.iter().find(|other| other.member.nid == *nid).cloned() {
+            if self.has_aliases()
+                && let Some(alias) = self.members.iter().find(|other| other.member.nid == *nid).cloned()
+            {
                 self.add_to_indexes(&alias);
             }
         }
         place
     }
 
-    /// Takes further members and the ring from a table.
+    /// Returns whether some node is listed under several SIDs.
+    fn has_aliases(&self) -> bool {
+        self.by_key.len() < self.len()
+    }
+
+    /// Shares the members that are added from now on, and the ring, with the other groups that use this table.
     pub(super) fn use_table(&mut self, table: &SharedMembers) {
         self.table.get_or_insert_with(|| table.clone());
     }
 
-    /// Returns the same group with the members of a table.
+    /// Returns an equal group that shares its members with the other groups that use this table.
     pub(super) fn in_table(&self, table: &SharedMembers) -> Group {
         let mut group =
             Group { table: Some(table.clone()), members: Vec::with_capacity(self.len()), ..Group::default() };
         for named in &self.members {
-            let is_alias = self.by_key.len() < self.len() && self.sid_of(&named.member.nid) != Some(&named.sid);
+            let is_alias = self.has_aliases() && self.sid_of(&named.member.nid) != Some(&named.sid);
             group.store(group.shared_record(NamedMember::clone(named)), is_alias);
         }
         group
@@ -416,13 +442,12 @@ impl Group {
         for (sid, place, entry) in Group::entries(value)? {
             let sid = sid.map_err(|why| bad(why.to_string()))?;
             let node = match entry {
-                // the object is also under another key
-                Value::Reference(_) => NodeAddr::from_value(
-                    &parts
-                        .get_or_insert_with(|| value.parts())
-                        .extract(&[place])
-                        .map_err(|why| bad(format!("node {sid}: {why}")))?,
-                ),
+                // The same object is also under another key, so this entry only refers to it.
+                Value::Reference(_) => {
+                    let parts = parts.get_or_insert_with(|| value.parts());
+                    let object = parts.extract(&[place]).map_err(|why| bad(format!("node {sid}: {why}")))?;
+                    NodeAddr::from_value(&object)
+                }
                 entry => NodeAddr::from_value(entry),
             };
             let node = node.map_err(|why| bad(format!("node {sid}: {why}")))?;
@@ -440,7 +465,8 @@ impl Group {
     #[doc(hidden)]
     pub fn to_text(&self) -> Option<Text> {
         let text = wire::encode_plain_within(&self.to_value(), Limits::default().written).ok()?;
-        Group::from_text(&text).is_ok_and(|read| read == *self).then(|| text.into())
+        let read = Group::from_text(&text).ok()?;
+        if read == *self { Some(text.into()) } else { None }
     }
 
     pub(super) fn from_text(text: &str) -> Result<Group, CallError> {

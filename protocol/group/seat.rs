@@ -9,7 +9,7 @@ use crate::{
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Seat {
     pub node: NodeAddr,
-    /// Without any, the node is under its SID, which is as long as each set needs it.
+    /// The SIDs under which the node is listed. If there are none, each set lists it under its own SID, with as many digits as needed.
     pub keys: Vec<Sid>,
 }
 
@@ -27,7 +27,7 @@ impl Seat {
             return Seat { node: held, keys };
         }
         if keys.iter().all(|key| is_sid_of(key, &node.nid())) {
-            // equal on the members that had the node and on those that did not
+            // A seat without keys is the same on the members that had the node and on those that did not.
             return node.into();
         }
         if !keys.iter().any(|key| is_sid_of(key, &node.nid()) || is_index(key)) {
@@ -40,7 +40,8 @@ impl Seat {
     pub(crate) fn without(mut self, sid: &str) -> Option<Seat> {
         let before = self.keys.len();
         self.keys.retain(|key| !is_named_by(sid, key, &self.node));
-        (1..before).contains(&self.keys.len()).then_some(self)
+        let has_removed_a_key = self.keys.len() < before;
+        if has_removed_a_key && !self.keys.is_empty() { Some(self) } else { None }
     }
 
     /// Returns whether a key is derived from the node's NID.
@@ -59,8 +60,12 @@ pub(super) fn is_index(key: &Sid) -> bool {
     key.as_str().len() < SID_DIGITS && array_index(key.as_str()).is_some()
 }
 
-/// Returns whether a SID names a node that has a key: it is that key, or the node's own SID and the key an index.
+/// Returns whether `sid` names the node that is listed under `key`. Either both are equal, or `key` is an index of an array and `sid`
+/// is the node's own SID.
 pub(crate) fn is_named_by(sid: &str, key: &Sid, node: &NodeAddr) -> bool {
-    let is_own = || sid.len() >= SID_DIGITS && node.nid().begins_with(sid);
-    key.as_str() == sid || array_index(key.as_str()).is_some() && is_own()
+    if key.as_str() == sid {
+        return true;
+    }
+    let is_listed_by_index = array_index(key.as_str()).is_some();
+    is_listed_by_index && sid.len() >= SID_DIGITS && node.nid().begins_with(sid)
 }

@@ -68,11 +68,14 @@ impl Sharing {
     /// Reads a set, unless another node has just done so.
     pub(super) fn read(&self, text: &Text) -> Result<Arc<Group>, CallError> {
         let last = &mut self.0.lock().unwrap_or_else(PoisonError::into_inner).read;
-        let set = match last {
-            Some((known, set)) if known == text => set,
-            _ => &last.insert((text.clone(), Arc::new(Group::from_text(text)?))).1,
-        };
-        Ok(set.clone())
+        if let Some((known, set)) = last
+            && known == text
+        {
+            return Ok(set.clone());
+        }
+        let set = Arc::new(Group::from_text(text)?);
+        *last = Some((text.clone(), set.clone()));
+        Ok(set)
     }
 
     /// Changes a set, in place if nobody else holds it.

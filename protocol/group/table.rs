@@ -8,7 +8,7 @@ use crate::{
     ring::Ring,
 };
 
-/// How many rings are found again. A guess: the views that the nodes of a simulation have at about the same time.
+/// The most rings that are remembered for sharing. A guess: the views that the nodes of a simulation have at about the same time.
 const MAX_RINGS: usize = 32;
 
 /// A member of a group, with the identifier that the protocols use.
@@ -40,29 +40,34 @@ impl OfNode for NamedMember {
     }
 }
 
-/// What the groups of a node have in common, or those of all nodes of a simulation. Clones share it.
+/// The table that stores each member and each ring once for all groups of a node, or of a whole simulation. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct SharedMembers(Arc<(Records<NamedMember>, Rings)>);
+pub(crate) struct SharedMembers(Arc<MembersAndRings>);
 
-type Rings = Mutex<Vec<Weak<Ring<Nid>>>>;
+#[derive(Debug, Default)]
+struct MembersAndRings {
+    members: Records<NamedMember>,
+    rings: Mutex<Vec<Weak<Ring<Nid>>>>,
+}
 
 impl SharedMembers {
     pub(super) fn member(&self, named: NamedMember) -> SharedRecord<NamedMember> {
-        self.0.0.share(named)
+        self.0.members.share(named)
     }
 
     /// Returns a ring that has this digest and length. It is made if no group has one.
     pub(super) fn ring(&self, wanted: (u64, usize), make: impl FnOnce() -> Ring<Nid>) -> Arc<Ring<Nid>> {
-        let mut rings = self.0.1.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut rings = self.0.rings.lock().unwrap_or_else(PoisonError::into_inner);
         let known = rings.iter().rev().filter_map(Weak::upgrade).find(|ring| (ring.digest(), ring.len()) == wanted);
-        known.unwrap_or_else(|| {
-            rings.retain(|ring| ring.strong_count() > 0);
-            if rings.len() >= MAX_RINGS {
-                rings.remove(0);
-            }
-            let ring = Arc::new(make());
-            rings.push(Arc::downgrade(&ring));
-            ring
-        })
+        if let Some(ring) = known {
+            return ring;
+        }
+        rings.retain(|ring| ring.strong_count() > 0);
+        if rings.len() >= MAX_RINGS {
+            rings.remove(0);
+        }
+        let ring = Arc::new(make());
+        rings.push(Arc::downgrade(&ring));
+        ring
     }
 }

@@ -10,7 +10,7 @@ use std::{
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
 use super::{
-    names::{Nid, Sid},
+    names::{Nid, Sid, excerpt},
     prefix::{self, is_prefix},
 };
 use crate::{
@@ -29,14 +29,21 @@ use crate::{
 #[derive(Clone)]
 pub struct NodeAddr(Arc<AddressFields>);
 
-/// Clones share these, so that an address is hashed once on its way through a node.
+/// Clones of an address share its fields, so that an address is hashed once on its way through a node.
 #[derive(Clone)]
 struct AddressFields {
     ip: Text,
     port: u16,
     extra: Option<Object>,
-    /// The key, and whether it is also the NID.
-    key: OnceLock<(Nid, bool)>,
+    key: OnceLock<HashedAddress>,
+}
+
+/// The hash of an address in its canonical form.
+#[derive(Clone)]
+struct HashedAddress {
+    key: Nid,
+    /// Whether the address is written in that form, so that the key is also its NID.
+    is_canonical: bool,
 }
 
 impl PartialEq for NodeAddr {
@@ -63,7 +70,7 @@ impl NodeAddr {
     pub fn with_extra(mut self, mut extra: Object) -> NodeAddr {
         extra.remove("ip");
         extra.remove("port");
-        Arc::make_mut(&mut self.0).extra = (!extra.is_empty()).then_some(extra);
+        Arc::make_mut(&mut self.0).extra = if extra.is_empty() { None } else { Some(extra) };
         self
     }
 
@@ -84,9 +91,10 @@ impl NodeAddr {
             return self;
         }
         let mut extra = self.0.extra.clone().unwrap_or_default();
-        match prefix {
-            "" => drop(extra.remove(prefix::KEY)),
-            prefix => drop(extra.insert(prefix::KEY, prefix)),
+        if prefix.is_empty() {
+            extra.remove(prefix::KEY);
+        } else {
+            extra.insert(prefix::KEY, prefix);
         }
         self.with_extra(extra)
     }
@@ -94,7 +102,10 @@ impl NodeAddr {
     /// Returns the path in front of the paths of the node's calls. It is empty unless an application serves the node under a
     /// prefix.
     pub fn prefix(&self) -> &str {
-        self.extra(prefix::KEY).and_then(Value::as_str).filter(|prefix| is_prefix(prefix)).unwrap_or_default()
+        match self.extra(prefix::KEY).and_then(Value::as_str) {
+            Some(prefix) if is_prefix(prefix) => prefix,
+            _ => "",
+        }
     }
 
     /// Returns what other nodes need to call the node: the address without further keys, except for the prefix.
@@ -157,13 +168,13 @@ impl NodeAddr {
     /// assert_eq!(one.key(), other.key());
     /// ```
     pub fn key(&self) -> Nid {
-        self.hashed().0
+        self.hashed().key
     }
 
-    fn hashed(&self) -> &(Nid, bool) {
+    fn hashed(&self) -> &HashedAddress {
         self.0.key.get_or_init(|| {
             let host = host::canonical(&self.0.ip);
-            (Nid::of_address(&host, self.0.port), host == self.0.ip.as_str())
+            HashedAddress { key: Nid::of_address(&host, self.0.port), is_canonical: host == self.0.ip.as_str() }
         })
     }
 
@@ -175,7 +186,7 @@ impl NodeAddr {
 
     /// Returns whether the address is written in its canonical form, so that its [`key`](NodeAddr::key) is its NID.
     pub fn is_canonical(&self) -> bool {
-        self.hashed().1
+        self.hashed().is_canonical
     }
 
     /// Returns the node with its address spelled as in `other`, and with the prefix of `other`.
@@ -201,18 +212,15 @@ impl NodeAddr {
     /// port 0 and for addresses that are not those of a node (`0.0.0.0`, `::`, multicast, broadcast).
     pub fn check(&self) -> Result<(), AddrError> {
         check_host(&self.0.ip)?;
-        if let Some(prefix) = self.extra(prefix::KEY).filter(|prefix| !prefix.as_str().is_some_and(is_prefix)) {
-            let shown = match prefix.as_str() {
-                Some(text) => text.chars().take(64).collect(),
-                None => prefix.type_name().to_owned(),
-            };
-            return Err(AddrError::Prefix(shown));
+        if let Some(prefix) = self.extra(prefix::KEY) {
+            check_prefix(prefix)?;
         }
-        let zero = (self.0.port == 0).then_some("port 0 stands for any free port");
-        match host::undialable(&self.0.ip).or(zero) {
-            None => Ok(()),
-            Some(why) => Err(AddrError::Undialable { address: self.authority(), why }),
-        }
+        let why = match host::undialable(&self.0.ip) {
+            Some(why) => why,
+            None if self.0.port == 0 => "port 0 stands for any free port",
+            None => return Ok(()),
+        };
+        Err(AddrError::Undialable { address: self.authority(), why })
     }
 
     /// Returns the first digits of the [`nid`](NodeAddr::nid).
@@ -260,7 +268,7 @@ impl NodeAddr {
         let port = match scheme.to_ascii_lowercase().as_str() {
             "http" => 80,
             "https" => 443,
-            _ => return Err(AddrError::Scheme(scheme.chars().take(64).collect())),
+            _ => return Err(AddrError::Scheme(excerpt(scheme))),
         };
         // the address of a dashboard can have a query
         let url = url.split(['?', '#']).next().unwrap_or_default().trim_end_matches('/');
@@ -272,8 +280,8 @@ impl NodeAddr {
         }
     }
 
-    /// Reads the configuration of a node that will be started. It can name what is of use to the node itself alone:
-    /// port 0, or every address of its machine.
+    /// Reads the configuration of a node that will be started. Unlike [`from_value`](NodeAddr::from_value), it accepts addresses
+    /// at which a node can listen but cannot be called, such as port 0 or `0.0.0.0`.
     ///
     /// # Errors
     /// If it is not an object, its `ip` is not the text of a host, or its `port` is not a whole number from 0 to 65535.
@@ -299,8 +307,16 @@ impl NodeAddr {
     }
 }
 
+fn check_prefix(prefix: &Value) -> Result<(), AddrError> {
+    match prefix.as_str() {
+        Some(text) if is_prefix(text) => Ok(()),
+        Some(text) => Err(AddrError::Prefix(excerpt(text))),
+        None => Err(AddrError::Prefix(prefix.type_name().to_owned())),
+    }
+}
+
 fn check_host(host: &str) -> Result<(), AddrError> {
-    if host::is_host(host) { Ok(()) } else { Err(AddrError::Ip(host.chars().take(64).collect())) }
+    if host::is_host(host) { Ok(()) } else { Err(AddrError::Ip(excerpt(host))) }
 }
 
 impl fmt::Display for NodeAddr {
@@ -315,20 +331,22 @@ impl FromStr for NodeAddr {
     type Err = AddrError;
 
     fn from_str(text: &str) -> Result<NodeAddr, AddrError> {
-        let shown = |text: &str| text.chars().take(64).collect();
         let (authority, prefix) = text.split_at(text.find('/').unwrap_or(text.len()));
         let (host, port) = authority.rsplit_once(':').ok_or(AddrError::Missing("port"))?;
         let number = match port.parse() {
             Ok(number) if host::is_port(port) => number,
-            _ => return Err(AddrError::Port(shown(port))),
+            _ => return Err(AddrError::Port(excerpt(port))),
         };
-        let bare = match host.strip_prefix('[') {
-            Some(inner) => inner.strip_suffix(']').filter(|inner| inner.contains(':')),
-            // it is unclear where the address ends
-            None if host.contains(':') => return Err(AddrError::Unbracketed(shown(text))),
-            None => Some(host),
+        let ip = match host.strip_prefix('[') {
+            Some(rest) => match rest.strip_suffix(']') {
+                Some(ipv6) if ipv6.contains(':') => ipv6,
+                _ => return Err(AddrError::Ip(excerpt(host))),
+            },
+            // Without brackets, it is unclear where an IPv6 address ends and the port begins.
+            None if host.contains(':') => return Err(AddrError::Unbracketed(excerpt(text))),
+            None => host,
         };
-        let node = NodeAddr::new(bare.ok_or_else(|| AddrError::Ip(shown(host)))?, number).with_prefix(prefix);
+        let node = NodeAddr::new(ip, number).with_prefix(prefix);
         node.check()?;
         Ok(node)
     }

@@ -30,7 +30,8 @@ pub const MAX_NAME_BYTES: usize = 256;
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Nid([u8; 32]);
 
-/// The order of the bytes. Every request looks up several NIDs, and the derived order would call the C library for each step.
+/// NIDs are ordered by their bytes. The first eight are compared as one number, because every request looks up several NIDs, and the
+/// derived order would call `memcmp` for each comparison.
 impl Ord for Nid {
     #[inline]
     fn cmp(&self, other: &Nid) -> std::cmp::Ordering {
@@ -66,16 +67,23 @@ impl Nid {
     pub(crate) fn first_with(digits: &str) -> Option<Nid> {
         let mut bytes = [0; 32];
         for (place, digit) in digits.chars().enumerate() {
-            *bytes.get_mut(place / 2)? |= (digit.to_digit(16)? as u8) << (4 * (1 - place % 2));
+            let value = digit.to_digit(16)? as u8;
+            let byte = bytes.get_mut(place / 2)?;
+            *byte |= if place.is_multiple_of(2) { value << 4 } else { value };
         }
         Some(Nid(bytes))
     }
 
     /// Returns whether the text of the NID begins with these digits.
     pub(crate) fn begins_with(&self, digits: &str) -> bool {
-        let digit =
-            |place: usize| Some(b"0123456789abcdef"[usize::from(self.0.get(place / 2)? >> (4 * (1 - place % 2)) & 15)]);
-        digits.bytes().enumerate().all(|(place, given)| digit(place) == Some(given))
+        digits.bytes().enumerate().all(|(place, given)| self.digit(place) == Some(given))
+    }
+
+    /// Returns the ASCII digit at this place of the NID's text, or `None` past its end.
+    fn digit(&self, place: usize) -> Option<u8> {
+        let byte = self.0.get(place / 2)?;
+        let value = if place.is_multiple_of(2) { byte >> 4 } else { byte & 0x0f };
+        Some(b"0123456789abcdef"[usize::from(value)])
     }
 
     fn of(json: &[u8]) -> Nid {
@@ -294,6 +302,11 @@ pub struct NameError {
 
 impl NameError {
     fn new(kind: &'static str, text: &str) -> NameError {
-        NameError { kind, text: text.chars().take(64).collect() }
+        NameError { kind, text: excerpt(text) }
     }
+}
+
+/// Returns the beginning of a text, for an error that quotes it.
+pub(super) fn excerpt(text: &str) -> String {
+    text.chars().take(64).collect()
 }

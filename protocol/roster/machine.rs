@@ -30,13 +30,13 @@ pub struct Rosters {
     pub(super) is_watching: bool,
     pub(super) rosters: BTreeMap<Gid, Box<Roster>>,
     pub(super) declarations: Declarations,
-    /// The lives that a former process has stored, of the peers whose whole declarations have yet to arrive.
+    /// The peers whose whole declarations have yet to arrive, each with the life that a former process of this node has stored for it.
     pub(super) undeclared: BTreeMap<Nid, u64>,
     /// The nodes that have failed or left. One that is neither here, nor `hidden`, nor in the view of `all` counts as gone, too.
     pub(super) absent: BTreeMap<Nid, Absence>,
     /// The nodes that the roster of `all` expels. They stay in their other groups.
     pub(super) expelled: BTreeSet<Nid>,
-    /// Those of them that `all` would list otherwise. The membership watches them like any member.
+    /// The expelled nodes that `all` would list otherwise. The membership watches them like any member.
     pub(super) hidden: BTreeMap<Nid, NodeAddr>,
     /// The nodes that edits may have taken out of their last group. See `strays.rs`.
     pub(super) unseated: BTreeSet<Nid>,
@@ -44,9 +44,9 @@ pub struct Rosters {
     pub(super) withdrawn: BTreeSet<Nid>,
     /// The last farewell of each node that has stopped without a data directory.
     pub(super) retired: BTreeMap<Nid, Stamp>,
-    /// How many records of the membership had expired when the rosters last followed that.
+    /// How many records of the membership had expired when the rosters were last pruned.
     pub(super) expired_at_last_prune: u64,
-    /// The age at which they expire.
+    /// The age at which the records of the membership expire.
     pub(super) forget_after: Duration,
     /// The time before which deletions are dormant. See `deletions.rs`.
     pub(super) horizon: UnixMicros,
@@ -105,11 +105,12 @@ pub struct RosterNews {
     pub changed: BTreeSet<Gid>,
     /// The nodes that `all` has come to [hide](Rosters::hidden).
     pub hidden: Vec<NodeAddr>,
-    /// The nodes that it takes back, and that this node has not met.
+    /// The nodes that `all` takes back, and that this node has not met.
     pub readmitted: Vec<NodeAddr>,
     /// The peers that may lack an edit.
     pub behind: BTreeSet<Nid>,
-    /// The newcomers that may lack a locally put set. No call brings it, and their own calls miss its members until they have it.
+    /// The newcomers that may lack a locally put set. Nobody sends them a local put, and their group calls miss its members until they
+    /// have the set.
     pub lacking_sets: BTreeSet<Nid>,
     /// The peers that need a welcome, although the membership has not seen them restart.
     pub unwelcomed: BTreeSet<Nid>,
@@ -118,20 +119,21 @@ pub struct RosterNews {
 impl Rosters {
     /// Creates the rosters of a node that starts with these groups.
     pub fn new(me: Nid, is_watching: bool, groups: &Groups, table: &MemberTable) -> Rosters {
-        let given = groups.names().filter(|gid| !gid.is_all()).filter_map(|gid| {
-            let entry = groups.entry(gid).ok()?;
+        let mut rosters = BTreeMap::new();
+        for gid in groups.names().filter(|gid| !gid.is_all()) {
+            let Ok(entry) = groups.entry(gid) else { continue };
             let mut roster = Box::new(Roster::new(gid.clone()));
             roster.private = Layer::of_base(Base::of(Stamp::GIVEN, entry.config.clone(), entry.members.clone()));
             roster.shown = Some(Stamp::GIVEN);
             roster.follows = false;
             let is_own_view = true;
             roster.tenure = Tenure::Removed.with_view(Duration::ZERO, entry.members.contains(&me), is_own_view);
-            Some((gid.clone(), roster))
-        });
+            rosters.insert(gid.clone(), roster);
+        }
         Rosters {
             me,
             is_watching,
-            rosters: given.collect(),
+            rosters,
             declarations: Declarations::in_table(table),
             undeclared: BTreeMap::new(),
             absent: BTreeMap::new(),
@@ -175,12 +177,12 @@ impl Rosters {
         self.version
     }
 
-    /// Takes what has changed since the last call.
+    /// Takes the changes since the last call that concern the services.
     pub fn take_service_changes(&mut self) -> ServiceChanges {
         std::mem::take(&mut self.services)
     }
 
-    /// Takes what has changed since the last call.
+    /// Takes the changes since the last call that concern the membership.
     pub fn take_news(&mut self) -> RosterNews {
         std::mem::take(&mut self.news)
     }
@@ -190,9 +192,12 @@ impl Rosters {
         self.expelled.contains(nid)
     }
 
-    /// Returns when that was, in milliseconds since 1970.
+    /// Returns when an operator has removed a peer from `all`, in milliseconds since 1970.
     pub fn expelled_at(&self, nid: &Nid) -> Option<u64> {
-        let mark = self.rosters.get("all")?.mark(nid).filter(|_| self.is_expelled(nid))?;
+        if !self.is_expelled(nid) {
+            return None;
+        }
+        let mark = self.rosters.get("all")?.mark(nid)?;
         Some(mark.stamp.time.as_millis())
     }
 
@@ -208,13 +213,15 @@ impl Rosters {
         let shared = roster.shared();
         let is_marked =
             shared.marks.get(nid).is_some_and(|mark| mark.seat.is_none()) || shared.last_overruled(nid).is_some();
-        if !(is_marked && roster.follows && !roster.shares(nid, &self.declarations) || roster.barred.contains(nid)) {
+        let is_removed_by_shared_edit = is_marked && roster.follows && !roster.shares(nid, &self.declarations);
+        if !is_removed_by_shared_edit && !roster.barred.contains(nid) {
             return false;
         }
         if gid.is_all() { roster.expels(nid, &self.declarations) } else { !roster.lists(nid, &self.declarations) }
     }
 
-    /// Returns the same for a peer that states a life. One that has started again may declare the group.
+    /// Like [`has_removed`](Self::has_removed), for a peer that states its life. A peer that has declared the group in an earlier life
+    /// gets its rumors, because it has started again and may declare the group again.
     pub fn withholds(&self, gid: &Gid, peer: &Nid, life: u64) -> bool {
         self.has_removed(gid, peer)
             && self.declarations.naming(gid, peer).is_none_or(|declaration| declaration.life >= life)
@@ -243,20 +250,25 @@ impl Rosters {
     /// Returns what the peer at an address has declared.
     pub fn known(&self, node: NodeAddr) -> Known {
         let known = Known::at(node);
-        let Some(said) = self.whole_declaration(&known.nid) else { return known };
-        Known { life: said.life, groups: Some(said.groups.clone()), remembered: said.remembered.clone(), ..known }
+        let Some(declared) = self.whole_declaration(&known.nid) else { return known };
+        Known {
+            life: declared.life,
+            groups: Some(declared.groups.clone()),
+            remembered: declared.remembered.clone(),
+            ..known
+        }
     }
 
     /// Returns whether a peer has said in this life which groups it was started in. A list that an earlier release may have shortened
     /// does not count.
     pub fn has_declared(&self, nid: &Nid, life: u64) -> bool {
         self.whole_declaration(nid)
-            .is_some_and(|said| said.life == life && said.groups.len() != peer::MAX_LISTED_GROUPS)
+            .is_some_and(|declared| declared.life == life && declared.groups.len() != peer::MAX_LISTED_GROUPS)
     }
 
     /// Returns whether a peer says that it continues an earlier life in this one.
     pub fn continues(&self, nid: &Nid, life: u64) -> bool {
-        self.whole_declaration(nid).is_some_and(|said| said.life == life && said.remembered.is_some())
+        self.whole_declaration(nid).is_some_and(|declared| declared.life == life && declared.remembered.is_some())
     }
 
     /// Returns whether what a peer declares could change a group.

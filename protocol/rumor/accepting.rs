@@ -1,8 +1,8 @@
-//! The way of a rumor into a node, whether it was pushed or pulled.
+//! The stages by which a node accepts a rumor, whether it was pushed or pulled.
 //!
 //! ```text
 //! check_origin -> check_novelty -> check_room -> judge -> deliver -> pass_on
-//! can it exist?   is it new?       can it wait?  whose?   perform    hold, and spread
+//! can it exist?   is it new?       can it wait?  owed?    run        hold, and spread
 //! ```
 //!
 //! Each of the first four stages can end it with an answer.
@@ -93,15 +93,19 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             return Break(Answer::Disbelieved(why));
         }
         if origin == self.me {
-            for (life, sequence) in [(incarnation, sequence)].into_iter().chain(rumor.former) {
-                self.note_own(turn, life, sequence);
+            self.note_own(turn, incarnation, sequence);
+            if let Some((former_life, former_sequence)) = rumor.former {
+                self.note_own(turn, former_life, former_sequence);
             }
         } else if let Some(stated) = turn.view.life(origin)
             && !self.seen.has_room_after(origin, stated, incarnation, &self.config)
         {
             return Break(Answer::Busy);
         }
-        self.superseding(&rumor.id).map_or(Continue(()), |incarnation| Break(Answer::Stale { incarnation }))
+        match self.superseding(&rumor.id) {
+            Some(incarnation) => Break(Answer::Stale { incarnation }),
+            None => Continue(()),
+        }
     }
 
     /// Answers for a rumor that this node has had, or has no use for.
@@ -114,9 +118,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         } else if !self.has_seen(id) {
             return Continue(());
         }
-        // An opaque id has no origin to ask, so its messages are not hashed.
-        let differs = |held: &HeldRumor<P, M>| held.message.digest() != rumor.message.digest();
-        if id.origin().is_some() && self.store.get(id).is_some_and(differs) {
+        // The rumor goes no further. If another message is held under its id, one of the two is forged. An opaque id has no origin
+        // to ask, so its messages are not hashed.
+        if id.origin().is_some()
+            && let Some(held) = self.store.get(id)
+            && held.message.digest() != rumor.message.digest()
+        {
             self.doubt_held(turn, id);
         }
         Break(Answer::Had)
@@ -126,7 +133,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     fn check_room(&mut self, turn: &mut Turn<'_, P, M>, rumor: &Rumor<P, M>) -> ControlFlow<Answer<P, M>> {
         let is_too_long = matches!(&rumor.id, Id::Opaque(text) if text.len() > MAX_OPAQUE_ID);
         let can_wait = rumor.is_ordered() && turn.view.can_hold_back();
-        if is_too_long || !self.has_room(rumor.size) || !can_wait && turn.view.is_over_share(&rumor.id) {
+        if is_too_long || !self.has_room(rumor.size) || (!can_wait && turn.view.is_over_share(&rumor.id)) {
             self.quicken_comparisons(turn);
             return Break(Answer::Busy);
         }
@@ -143,7 +150,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let mark = if !self.seen.may_have_forgotten(id, born, &self.config) {
             self.seen.insert(id, born, now, &self.config)
         } else if self.reports_gap_for(rumor) && self.store.get(id).is_none() {
-            // this node may have performed it
+            // This node may have run the rumor and forgotten that, so it reports a gap instead of running it.
             if runs {
                 claim = StayClaim::Doubtful;
             }
@@ -167,7 +174,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         rumor.is_ordered() && self.stay.has_tenure()
     }
 
-    /// Returns whether a rumor with this claim runs here. News is of use at any age, unless the sponsor has had it.
+    /// Returns whether a rumor with this claim runs here. A calm rumor is news, which also runs if it is from before the stay, unless
+    /// the history that this node got from its sponsor includes it.
     pub(super) fn should_run(&self, rumor: &Rumor<P, M>, claim: StayClaim) -> bool {
         // The process that started it has performed it, even if it ended before its disk had the life of that rumor.
         if rumor.id.origin() == Some(self.me) && self.former_process.is_some() {
@@ -180,13 +188,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Moves the cursor of the rumor's stream, and has the rumor performed or reported.
     fn deliver(&mut self, turn: &mut Turn<'_, P, M>, rumor: &Rumor<P, M>, &Judged { born, claim, runs }: &Judged) {
         let id = &rumor.id;
-        let is_known = self.has_run_under_former_id(turn, rumor, born);
-        self.doubt_if_unverifiable(turn, rumor, is_known);
+        let has_run_before = self.has_run_under_former_id(turn, rumor, born);
+        self.doubt_if_unverifiable(turn, rumor, has_run_before);
         if rumor.former.is_none() && !rumor.urgency.is_calm() {
             self.move_cursor(id, claim);
         }
         self.note_predecessor(turn.now, rumor);
-        if is_known {
+        if has_run_before {
             return;
         }
         if runs {
@@ -197,16 +205,24 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Plans to ask the origin about a rumor whose forgery no comparison would show.
-    fn doubt_if_unverifiable(&mut self, turn: &Turn<'_, P, M>, rumor: &Rumor<P, M>, is_known: bool) {
+    fn doubt_if_unverifiable(&mut self, turn: &Turn<'_, P, M>, rumor: &Rumor<P, M>, has_run_before: bool) {
         let id = &rumor.id;
-        // an age that only the sender vouches for can be forged
-        let was_skipped =
-            || self.stay.has_skipped(id) || id.formerly(rumor.former).is_some_and(|id| self.stay.has_skipped(&id));
-        if let Some(former) = rumor.former.filter(|_| is_known) {
+        if let Some(former) = rumor.former
+            && has_run_before
+        {
             self.doubt(turn, id, MarkedFor::Former(former));
-        } else if self.config.expires_soon(rumor.urgency, rumor.age) && !was_skipped() {
+        } else if self.config.expires_soon(rumor.urgency, rumor.age) && !self.was_skipped(rumor) {
+            // Only the sender vouches for the age, and may have forged it.
             self.doubt(turn, id, MarkedFor::Message(stable_hash(id, &rumor.message)));
         }
+    }
+
+    /// Returns whether a rumor was skipped as one from before the stay, under its id or under its former id.
+    fn was_skipped(&self, rumor: &Rumor<P, M>) -> bool {
+        if self.stay.has_skipped(&rumor.id) {
+            return true;
+        }
+        rumor.id.formerly(rumor.former).is_some_and(|former| self.stay.has_skipped(&former))
     }
 
     /// Holds a rumor for others, also one from before the stay, and spreads it by its arcs or as an epidemic.
@@ -224,7 +240,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let is_fresh = age < self.tick_length() * FRESH_TICKS && !self.has_arcs_under_way(turn.now);
         let spreads = !is_earlier && !is_covered && (!expected.compared || is_fresh);
         let id = rumor.id.clone();
-        let pushed_to = from.filter(|from| turn.view.is_reference(*from)).into_iter().collect();
+        // A reference node must not get the rumor back.
+        let pushed_to = match from {
+            Some(sender) if turn.view.is_reference(sender) => vec![sender],
+            _ => Vec::new(),
+        };
         self.hold(
             &id,
             HeldRumor { waiting: spreads, pushed_to, ..HeldRumor::new(rumor, judged.born, RumorSource::Relay) },
@@ -247,9 +267,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Serves an arc that came with the offer of a rumor of so many bytes.
     fn serve_offered_arc(&mut self, turn: &mut Turn<'_, P, M>, id: &Id<P>, bytes: usize, mut arc: Handover) {
-        // Links lose nothing, so the first relay has served neither this node nor the others. An offer would cost each level a round trip.
-        let has_links = || self.ring(turn).is_some_and(|ring| ring.linked.is_some());
-        if arc.repeats == 1 && bytes < LONG_PUSH && has_links() {
+        // The arc is handed over a second time, and this node lacked the rumor. Links lose nothing, so the first relay has probably
+        // served nobody. The rumor is therefore pushed, because offers would cost a round trip on each level of the tree.
+        if arc.repeats == 1 && bytes < LONG_PUSH && self.ring(turn).is_some_and(|ring| ring.linked.is_some()) {
             arc.repeats = 0;
         }
         self.take_arc(turn, id, arc);

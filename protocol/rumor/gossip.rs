@@ -53,7 +53,7 @@ pub struct Gossip<P, M> {
     pub(super) sequence: u64,
     /// The number of the last request that was sent.
     pub(super) last_request: u64,
-    /// The lower half of the number of the comparison under way. An older one does not go on to its next page.
+    /// The lower 32 bits of the token of the comparison under way. An older comparison does not go on to its next page.
     pub(super) comparison: u32,
     /// The id after which the next comparison begins, if the last one was interrupted. Otherwise, with many pages and
     /// some loss, no comparison would reach the end.
@@ -67,13 +67,14 @@ pub struct Gossip<P, M> {
     pub(super) inquiry: Option<Box<HistoryInquiry<P>>>,
     /// Whether the node has the history of the group, or needs none.
     pub(super) has_history: bool,
+    /// What the previous process of this node has stored, if the node was restarted from a disk.
     pub(super) former_process: Option<Box<FormerProcess<P>>>,
     pub(super) schedule: ComparisonSchedule,
     /// The time from which calm rumors of others may be spread again.
     pub(super) calm_due: Micros,
-    /// Those of the node, or else this machine's own from its first traffic on.
+    /// The round trips to the peers. The node can share its record; otherwise the machine creates one when it first has traffic.
     paths: Option<Arc<Paths<P>>>,
-    /// Whether the driver has as much to perform as it takes.
+    /// Whether the driver has no room for further messages to run.
     pub(super) is_full: bool,
 }
 
@@ -86,7 +87,8 @@ pub struct Memory<P> {
 impl<P: Copy + Ord> Memory<P> {
     /// Returns whether no rumor has been seen.
     pub fn is_empty(&self) -> bool {
-        self.seen.size() == (0, 0, 0)
+        let (lives, stretches, opaque_ids) = self.seen.size();
+        lives == 0 && stretches == 0 && opaque_ids == 0
     }
 
     /// Returns about how much memory it takes in bytes.
@@ -149,7 +151,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
-    /// Notes whether the driver has as much to perform as it takes. Peers then get [`Answer::Busy`], and keep the rumor for later.
+    /// Notes whether the driver has no room for further messages to run. Peers then get [`Answer::Busy`], and keep the rumor for later.
     pub const fn set_full(&mut self, is_full: bool) {
         self.is_full = is_full;
     }
@@ -230,7 +232,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             return Some(Disbelief::Life { life, latest });
         }
         let latest = self.seen.highest(origin, life).saturating_add(SEQUENCES_AHEAD);
-        (sequence > latest).then_some(Disbelief::Sequence { sequence, latest })
+        if sequence > latest { Some(Disbelief::Sequence { sequence, latest }) } else { None }
     }
 
     /// Returns a hash of the rumors that are held. Nodes that hold the same have the same hash.
@@ -239,7 +241,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.store.hash()
     }
 
-    /// Returns the same without dropping the rumors that have become too old.
+    /// Returns the [`hash`](Self::hash) without dropping the rumors that have become too old.
     pub fn hash_at(&self, now: Duration) -> u64 {
         self.store.hash_without(self.earliest_births(now))
     }
@@ -394,7 +396,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         request: Request<P, M>,
         out: &mut Vec<Output<P, M>>,
     ) -> Answer<P, M> {
-        self.answer(&mut context.turn(out), from, request, None).0
+        let (answer, _) = self.answer(&mut context.turn(out), from, request, None);
+        answer
     }
 
     /// Returns the answer to a request, and whether this node has taken its arc.
@@ -410,17 +413,19 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.note_addressed(turn.now, from, &request);
         if from.is_some_and(|from| from != self.me) {
             // The sender may be the first known member of the group. A newcomer has nothing to tell a node that has entered.
-            let is_newer = matches!(request, Request::Enter { .. }) && self.has_entered();
-            self.begin_inquiry(turn, from.filter(|_| !is_newer));
+            let is_from_newcomer = matches!(request, Request::Enter { .. }) && self.has_entered();
+            let sponsor = if is_from_newcomer { None } else { from };
+            self.begin_inquiry(turn, sponsor);
         }
-        let handed = arc.and_then(|arc| match &request {
-            Request::Push(rumor) => Some((rumor.id.clone(), arc)),
-            Request::Offer(ids) => ids.first().map(|id| (id.clone(), arc)),
-            Request::Pull(_) | Request::Compare { .. } | Request::Enter { .. } => None,
-        });
-        let is_covered = handed.as_ref().is_some_and(|(_, arc)| self.covers(turn, arc));
+        // An arc belongs to the rumor of a push, or to the first rumor of an offer.
+        let handover = match (&request, arc) {
+            (Request::Push(rumor), Some(arc)) => Some((rumor.id.clone(), arc)),
+            (Request::Offer(ids), Some(arc)) => ids.first().map(|id| (id.clone(), arc)),
+            _ => None,
+        };
+        let is_covered = handover.as_ref().is_some_and(|(_, arc)| self.covers(turn, arc));
         let answer = match request {
-            // a comparison brings it after the entry, if it is owed
+            // If this node is owed the rumor, a comparison brings it once the node has entered the group.
             Request::Push(rumor) if awaits_sponsor && rumor.is_ordered() && !self.has_seen(&rumor.id) => {
                 self.quicken_comparisons(turn);
                 Answer::Busy
@@ -430,17 +435,22 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             Request::Pull(ids) => self.supply(turn, from, &ids),
             Request::Compare { hash, .. } if hash == self.hash(turn.now) => Answer::Same,
             Request::Compare { after, .. } => {
-                if let Some(host) = from.filter(|_| self.stay.is_guest()) {
+                if let Some(host) = from
+                    && self.stay.is_guest()
+                {
                     self.differs(turn, host);
                 }
                 Answer::Differs(self.store.page(after, self.config.page, self.arriving_since(turn.now)))
             }
             Request::Enter { after } => Answer::Seen(self.history(turn, from, after.as_ref())),
         };
-        let is_here = matches!(answer, Answer::Fresh | Answer::Had | Answer::Noted);
-        let has_taken = is_here && handed.is_some_and(|(id, arc)| self.take_arc(turn, &id, arc));
+        let is_accepted = matches!(answer, Answer::Fresh | Answer::Had | Answer::Noted);
+        let has_taken_arc = match handover {
+            Some((id, arc)) if is_accepted => self.take_arc(turn, &id, arc),
+            _ => false,
+        };
         self.send_waiting(turn);
-        (answer, has_taken)
+        (answer, has_taken_arc)
     }
 
     /// Takes any other input.
@@ -472,7 +482,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             Input::Answer { token, from, mut answer } => {
                 if let Some(sent) = self.finish_request(token, turn.now, turn.out) {
                     self.answered(turn, token, sent, answer);
-                } else if token.number as u32 == self.comparison {
+                } else if self.is_current_comparison(token) {
                     self.compared(turn, from, answer);
                 } else if !self.entry_answer(turn, token, Some(&mut answer)) {
                     self.compared_late(turn, from, answer);
@@ -481,7 +491,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             Input::Failure { token } => {
                 if let Some(sent) = self.finish_request(token, turn.now, turn.out) {
                     self.failed(turn, token, sent);
-                } else if token.number as u32 == self.comparison {
+                } else if self.is_current_comparison(token) {
                     self.comparison_failed(turn);
                 } else {
                     self.entry_answer(turn, token, None);
@@ -491,8 +501,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.send_waiting(turn);
     }
 
-    /// Returns whether a request under way is a *notice*, as those of a [round](GossipConfig::round) are. The driver may report [`Answer::Noted`] for it as soon as a connection has taken
-    /// it that delivers it unless the peer ends.
+    fn is_current_comparison(&self, token: Token) -> bool {
+        token.number as u32 == self.comparison
+    }
+
+    /// Returns whether a request under way is a *notice*, as those of a [round](GossipConfig::round) are. A notice needs no answer:
+    /// the driver may report [`Answer::Noted`] as soon as it has passed the request to a connection that only loses it if the peer ends.
     pub fn is_notice(&self, token: Token) -> bool {
         self.traffic.as_deref().and_then(|traffic| traffic.find(token)).is_some_and(|sent| sent.is_notice)
     }

@@ -26,7 +26,7 @@
 //! 6. *A node performs a rumor once per life* (`history/seen.rs`). It marks the id first. The seen set forgets in order to stay bounded, and rejects
 //!    a rumor if it cannot tell. A node that [stores](Gossip::take_changes) the set [resumes](Gossip::resume) after a restart.
 //! 7. *A node performs the rumors of its stay in the group* (`history/stay.rs`). It tells earlier ones by their age and by the history of a
-//!    member, and only holds them for others, unless they ask for [replay](Manner::replay). `accepting.rs` has the way of each rumor.
+//!    member, and only holds them for others, unless they ask for [replay](Manner::replay). `accepting.rs` has the stages of each rumor.
 //! 8. *An id belongs to its origin* (`verifying.rs`). A node that finds [two messages](Content::digest) under one id asks the origin. An
 //!    origin whose numbers or life others know already continues after them, and sends what was rejected as `Stale` again.
 //! 9. *[Reference nodes](View::is_reference) accept only pushes.* They get each rumor at most once from each node, in place of offers and
@@ -188,7 +188,7 @@ pub trait View<P> {
         LifeLimits::default()
     }
 
-    /// Returns whether the origin of this rumor has used up its share of what the node performs. The node then neither accepts nor
+    /// Returns whether the origin of this rumor has used up its share of the messages that the node runs. The node then neither accepts nor
     /// pulls the rumor, and finds it later by a comparison.
     fn is_over_share(&self, _id: &Id<P>) -> bool {
         false

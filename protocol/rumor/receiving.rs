@@ -49,18 +49,19 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// wants only what is pushed: comparison brings the rest later.
     pub(super) fn note_holder(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, from: P, discovery: Discovery) -> bool {
         self.note_if_own(turn, id);
-        let lacking = self.has_entered()
-            && from != self.me
-            && (!self.has_seen(id) || self.lacks_again(id) && self.superseding(id).is_none())
-            && self.disbelieves(turn.view, id).is_none();
-        if lacking {
-            self.schedule.note_progress();
+        if !self.has_entered() || from == self.me {
+            return false;
         }
-        if lacking && !turn.view.is_over_share(id) {
+        let is_lacking = !self.has_seen(id) || (self.lacks_again(id) && self.superseding(id).is_none());
+        if !is_lacking || self.disbelieves(turn.view, id).is_some() {
+            return false;
+        }
+        self.schedule.note_progress();
+        if !turn.view.is_over_share(id) {
             let limit = self.config.wanted;
             self.traffic_mut().wants.note(id, from, discovery, limit);
         }
-        lacking
+        true
     }
 
     /// Notes that `peers` hold a rumor, if this node lacks it. They are asked in this order.
@@ -86,7 +87,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let mut stale = None;
         let mut sources = None;
         for id in ids {
-            // the members of this node's zone have what is older than this node, and may not have what is new
+            // A rumor that is older than this process is pulled within this node's zone if possible. A new one may not be there yet.
             if self.is_far(turn, from) && (self.lacks_again(id) || self.stay.has_skipped(id)) {
                 let sources = sources.get_or_insert_with(|| self.sources(turn, from));
                 self.note_holders(turn, id, sources, Discovery::Offered);
@@ -97,7 +98,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 stale = stale.max(self.superseding(id));
             }
         }
-        stale.map_or(Answer::Noted, |incarnation| Answer::Stale { incarnation })
+        match stale {
+            Some(incarnation) => Answer::Stale { incarnation },
+            None => Answer::Noted,
+        }
     }
 
     /// Returns the latest known life of the id's origin, if the id is rejected because it belongs to an earlier one.
@@ -114,10 +118,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let hash = stable_hash(&former, &rumor.message);
         // All nodes receive the new id instead, so that no comparison would show a forgery under the former one.
         self.doubt_held(turn, &former);
-        if self
-            .store
-            .get(&former)
-            .is_some_and(|held| !held.waiting && held.source != RumorSource::Own && held.hash(&former) == hash)
+        if let Some(held) = self.store.get(&former)
+            && !held.waiting
+            && held.source != RumorSource::Own
+            && held.hash(&former) == hash
         {
             self.store.remove(&former);
         }
@@ -131,19 +135,20 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(super) fn refused_as_stale(&mut self, turn: &mut Turn<'_, P, M>, id: &Id<P>, known: u64) {
         let Id::Numbered { incarnation: life, .. } = *id else { return };
         if self.started_formerly(id) {
-            // Peers have forgotten its life for later ones, so they would perform it again under a new id. It had all of these lives to spread.
+            // Peers have replaced their record of its life by those of later lives, so they would run it again under a new id. It is
+            // not sent again: it has had the time of all those lives to spread.
             if let Some(held) = self.store.get_mut(id) {
                 held.source = RumorSource::Regained;
             }
             return;
         }
-        // it may have been sent again already; without room, it waits until it is next offered
-        let Some(size) =
-            self.store.get(id).filter(|held| held.source == RumorSource::Own && !held.waiting).map(|held| held.size)
-        else {
+        // The rumor may have been sent again already.
+        let Some(held) = self.store.get(id) else { return };
+        if held.source != RumorSource::Own || held.waiting {
             return;
-        };
-        if known < life || !self.has_room(size) {
+        }
+        // Without room, the rumor waits until it is next offered.
+        if known < life || !self.has_room(held.size) {
             return;
         }
         let includes_present = true;
@@ -190,12 +195,16 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     pub(super) fn has_room(&self, size: Size) -> bool {
-        !self.is_full
-            && self.traffic.as_deref().is_none_or(|traffic| {
-                traffic.queued() == 0
-                    || (traffic.queued() < self.config.queue_count
-                        && traffic.queue_bytes.saturating_add(size.memory) <= self.config.queue_bytes)
-            })
+        if self.is_full {
+            return false;
+        }
+        let Some(traffic) = self.traffic.as_deref() else { return true };
+        // An empty queue takes a rumor of any size.
+        if traffic.queued() == 0 {
+            return true;
+        }
+        traffic.queued() < self.config.queue_count
+            && traffic.queue_bytes.saturating_add(size.memory) <= self.config.queue_bytes
     }
 
     pub(super) fn hold(&mut self, id: &Id<P>, held: HeldRumor<P, M>) {
@@ -309,10 +318,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     fn push_answered(&mut self, turn: &mut Turn<'_, P, M>, ids: &[Id<P>], sent: SentRequest<P>, answer: &Answer<P, M>) {
         if let Answer::Stale { incarnation } = *answer {
             // an offer is rejected as a whole, although only its rumors of earlier lives are stale
-            let is_fresh = |id: &Id<P>| matches!(*id, Id::Numbered { incarnation: life, .. } if life == incarnation);
-            let stale = ids.iter().filter(|id| ids.len() == 1 || !is_fresh(id));
-            for id in stale {
-                self.refused_as_stale(turn, id, incarnation);
+            for id in ids {
+                let is_of_known_life = matches!(*id, Id::Numbered { incarnation: life, .. } if life == incarnation);
+                if ids.len() == 1 || !is_of_known_life {
+                    self.refused_as_stale(turn, id, incarnation);
+                }
             }
         }
         // A first peer that has the rumor has its arc, too, or starts an epidemic. One without a link may be a reference node.
@@ -332,12 +342,15 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     pub(super) fn failed(&mut self, turn: &mut Turn<'_, P, M>, token: Token, sent: SentRequest<P>) {
+        if sent.is_watched() {
+            let why = if turn.view.is_silent(sent.to) { NoReceipt::Lost } else { NoReceipt::Failed };
+            return self.follow_up(turn, sent, why);
+        }
+        // The request was late, so another one serves its arc already.
+        if sent.arc.is_some() {
+            return;
+        }
         match sent.what {
-            _ if sent.is_watched() => {
-                let why = if turn.view.is_silent(sent.to) { NoReceipt::Lost } else { NoReceipt::Failed };
-                self.follow_up(turn, sent, why);
-            }
-            _ if sent.arc.is_some() => {}
             RequestKind::Pull(ids) => {
                 for id in ids.iter() {
                     self.traffic_mut().wants.unanswered(id, sent.to, token.number, PullFailure::Failed);
@@ -361,8 +374,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if replacements == 0 || ids.iter().all(calm) {
             return;
         }
-        let whole = turn.view.len() <= turn.fanout + 1;
-        let peer = if whole && !turn.view.is_reference(failed) {
+        let goes_to_all = turn.view.len() <= turn.fanout + 1;
+        let peer = if goes_to_all && !turn.view.is_reference(failed) {
             Some(failed)
         } else {
             choose(turn.view, self.me, 1, Some(failed), turn.chance).first().copied()

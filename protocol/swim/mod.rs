@@ -6,7 +6,7 @@
 //!            R answers with B's answer, or with "I cannot reach it either", or (if R too is cut off) not at all
 //! refused    A -- ping -->| B's port refuses, again after `restart_time`, and no relay reaches B
 //!            A -- dead(B, i, by A) -----------------> all       a refused connection is evidence: the verdict
-//! accuse     A -- suspect(B, i, by A) --> all, and to B itself  silence is not: news by gossip
+//! accuse     A -- suspect(B, i, by A) --> all, and to B itself  silence is no evidence, so A only gossips a suspicion
 //! witness    A -- suspect(B, i, by A) --> C, D, E               they probe B at once
 //!            A <-- suspect(B, i, by C) -- C                     if they fail, too
 //! sweep      A -- ping ------------------> X, Y   while many are suspected, every node probes some more members
@@ -36,7 +36,7 @@
 //!   cannot remove a node that has returned ([`supersedes`] is the whole precedence).
 //! - A node declares a peer dead only on evidence of its own. Either the peer's host refused its connections twice, at
 //!   least [`SwimConfig::restart_time`] apart, with no success in between and no relay that reached the peer. Or this
-//!   node has failed to reach the peer twice, with nothing but failure since, and enough others confirm that. *Enough*
+//!   node has failed to reach the peer twice, has not reached it since, and enough others confirm that. *Enough*
 //!   counts those that could: members that have answered this node, are not passive, and are not under suspicion. A
 //!   lone pair, or one node among passive ones, decides alone.
 //! - A member that this node knows from others alone can be probed, accused and removed. It has no vote here until it
@@ -47,7 +47,8 @@
 //! - A peer that an operator removed stays removed until an operator adds it. A peer that a verdict removed is probed
 //!   even after its record has expired (`forgetting.rs`), and readmitted at its next incarnation. Healed partitions therefore merge,
 //!   and the verdicts of one side remove nobody on the other.
-//! - Only a peer's own word revives it. A put lists it until it has been asked, and a disk not at all (`recalling.rs`).
+//! - Only a peer's own word revives it. After a put, a removed peer is listed only until it has been asked. After a restart from a disk,
+//!   it stays removed until it answers (`recalling.rs`).
 //! - Two clusters stay apart until one is asked to merge with the other (`cluster.rs`), or a seed of one is in the other
 //!   (`seeds.rs`).
 //! - Two nodes at rest with different views notice within a period, and compare.

@@ -1,4 +1,4 @@
-//! The first way of a rumor to each member: along arcs, or as an epidemic.
+//! How a rumor first reaches each member: along arcs, or as an epidemic.
 
 pub(crate) mod arcs;
 pub(crate) mod borders;

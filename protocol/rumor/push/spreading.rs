@@ -10,7 +10,7 @@ use crate::{
     pause,
     peer_id::{PeerId, mix},
     rumor::{
-        Output, RingView, Token,
+        Output, Token,
         gossip::Gossip,
         history::store::{HeldRumor, RumorSource},
         message::{Content, Id, Request, Rumor, Size},
@@ -50,22 +50,17 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 && let Some((to, ids)) = traffic.wants.next(self.last_request + 1, self.config.batch)
             {
                 let has_room = traffic.sent.len() + 1 < limit && traffic.pulls() + 1 < self.config.pulls;
-                let second = match traffic.wants.second_offerer(&ids[0]) {
-                    Some(to) if has_room => Some((to, ids[0].clone())),
+                let second_offerer = match traffic.wants.second_offerer(&ids[0]) {
+                    Some(peer) if has_room => Some((peer, ids[0].clone())),
                     _ => None,
                 };
                 let has_arc = ids.iter().any(|id| traffic.wants.has_arc(id));
-                self.send(turn, to, RequestKind::Pull(ids.into()));
-                // a member of the own zone is often asked on a guess, and must not hold up the one that has the rumor
-                let is_near = |ring: &RingView<'_, P>| ring.members.has_zones() && !ring.members.separates(self.me, to);
-                // without links, requests get lost
-                if let Some(ring) = self.ring(turn).filter(|ring| is_near(ring) || has_arc && ring.linked.is_none()) {
-                    self.watch_last(turn, &ring);
-                }
+                self.pull(turn, to, ids, has_arc);
+                // Without links, requests get lost, so the first rumor is also pulled from another peer.
                 if self.ring(turn).is_some_and(|ring| ring.linked.is_none())
-                    && let Some((to, id)) = second
+                    && let Some((peer, id)) = second_offerer
                 {
-                    _ = self.send(turn, to, RequestKind::Pull([id].into()));
+                    self.send(turn, peer, RequestKind::Pull([id].into()));
                 }
                 continue;
             }
@@ -81,6 +76,18 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.spread_young(turn);
         if self.traffic.as_deref().is_some_and(Traffic::is_empty) {
             self.traffic = None;
+        }
+    }
+
+    /// Sends a pull, and watches it if a late answer would delay the spreading. `has_arc` says that an arc waits for one of the rumors.
+    fn pull(&mut self, turn: &mut Turn<'_, P, M>, to: P, ids: Vec<Id<P>>, has_arc: bool) {
+        self.send(turn, to, RequestKind::Pull(ids.into()));
+        let Some(ring) = self.ring(turn) else { return };
+        // A member of this node's zone is often asked on a guess, and must not delay the pull from the peer that has the rumor.
+        let is_in_own_zone = ring.members.has_zones() && !ring.members.separates(self.me, to);
+        let can_be_lost = ring.linked.is_none();
+        if is_in_own_zone || (has_arc && can_be_lost) {
+            self.watch_last(turn, &ring);
         }
     }
 
@@ -216,7 +223,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 let count = if calm { self.calm_count(turn.fanout) } else { turn.fanout.max(1) };
                 let drawn = choose(turn.view, self.me, count, None, turn.chance);
                 let peers = self.pass_over_silent(turn, id, drawn, RumorSource::Own);
-                peers.into_iter().filter(|peer| self.push_first(turn, *peer, id).is_some()).count()
+                let mut pushes = 0;
+                for peer in peers {
+                    if self.push_first(turn, peer, id).is_some() {
+                        pushes += 1;
+                    }
+                }
+                pushes
             }
         };
         if let Id::Numbered { incarnation, sequence, .. } = id {
@@ -372,6 +385,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let at = turn.now;
         let bytes = if let Request::Push(rumor) = &request { rumor.size.wire } else { 0 };
         turn.out.push(Output::Send { token: Token { number }, to, request });
+        // A request that has to open a link first may take that much longer.
         let lacks_link = turn.view.ring().and_then(|ring| ring.linked).is_some_and(|linked| !linked.contains(to));
         let excused = if lacks_link { self.paths().patience(Some(to)).opening() } else { Duration::ZERO };
         let sent = &mut self.traffic_mut().sent;
