@@ -12,7 +12,7 @@ const MIN_STEP: u64 = 1_000_000;
 /// A record that drops entries early when it is full.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Record {
-    /// The rumors of each origin that the node has performed.
+    /// The rumors of each origin that the node has run.
     Origins,
     /// How far each origin has come.
     Positions,

@@ -21,9 +21,9 @@ pub enum Bounded {
     Declarations,
     /// The edits that it keeps for absent members.
     MissedEdits,
-    /// The deleted groups of which it remembers the performed rumors.
+    /// The deleted groups of which it remembers the rumors that have run.
     DeletedGroups,
-    /// The lives of all origins in a group whose performed rumors it remembers, beside one for each rumor that it may retain.
+    /// The lives of all origins in a group whose past rumors it remembers, beside one for each rumor that it may retain.
     Origins,
     /// Those of one origin.
     Lives,

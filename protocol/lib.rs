@@ -7,7 +7,7 @@
 //! | *calls* on services and their replies, of one node or of each member of a group | [`call`] |
 //! | *values*, which calls carry, with the sharing and the cycles that JavaScript allows | [`value`] |
 //! | *bytes*: the form in which nodes write values, and the plain form for people | [`wire`] |
-//! | *rumors*, which every node performs once | [`rumor`] |
+//! | *rumors*, which every node runs once | [`rumor`] |
 //! | *probes and verdicts*: who is alive | [`swim`] |
 //! | *facts*: what each node says of itself, which every member holds | [`facts`] |
 //! | *requests* of these protocols from node to node | [`peer`] |
@@ -19,7 +19,7 @@
 //!
 //! | what each node decides on its own | where |
 //! |---|---|
-//! | whether a signed request is performed | [`auth`] |
+//! | whether a signed request is run | [`auth`] |
 //! | which nodes are in a group | [`group`] |
 //! | how many peers a round contacts | [`fanout`] |
 //! | which nodes know which others | [`overlay`] |

@@ -108,7 +108,7 @@ pub fn of_key<'a>(hash: u64, members: impl IntoIterator<Item = &'a Nid>) -> Opti
     Some(owner)
 }
 
-/// The key of the fact by which a node says that it is about to stop: it still performs what it is sent, and asks for no more.
+/// The key of the fact by which a node says that it is about to stop: it still runs what it is sent, and asks for no more.
 pub const DRAINING: &str = "draining";
 
 /// Returns the members that a message can go to, of a list in which those that are about to stop come last: all others, or all if there

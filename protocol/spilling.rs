@@ -65,7 +65,7 @@ impl Spilling {
         }
     }
 
-    /// Returns for how long the caller's own actor has been behind. It has `backlog` of the caller's one-way messages to perform now.
+    /// Returns for how long the caller's own actor has been behind. It has `backlog` of the caller's one-way messages to run now.
     pub const fn own_lag(&mut self, now: Duration, backlog: u64) -> Duration {
         if !is_backed_up(backlog, 0) {
             self.kept_up = now;

@@ -1,4 +1,4 @@
-//! Signed requests: a node with a secret performs only requests from senders that know the secret.
+//! Signed requests: a node with a secret runs only requests from senders that know the secret.
 //!
 //! ```text
 //! a request that no session covers   PUT /GID/SERVICE/METHOD   Authorization: Chinwag STAMP
@@ -12,7 +12,7 @@
 //! MAC   = the first half of HMAC-SHA256(key, METHOD HOST PATH?QUERY DEADLINE DEPTH REQUEST RIGHTS SESSION NUMBER TIME HASH)
 //! ```
 //!
-//! **No request is performed twice.** The node that is called opens the sessions ([`Sessions`]). It keeps for each of them which
+//! **No request is run twice.** The node that is called opens the sessions ([`Sessions`]). It keeps for each of them which
 //! numbers it has seen, in a window of fixed size, and refuses a number that it has seen or that is too old to tell. A session
 //! that it no longer knows, because it holds a bounded number of them or has started again, is not opened a second time: the
 //! identifier of a session is a [`Challenge`], which is good for one minute, for this life of the node, and for nothing that was issued

@@ -6,7 +6,7 @@ use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
 
 /// How old a signature can be when its request arrives, and how far ahead of its session's clock it can be. A guess: longer than a
-/// connection takes to open on a bad network, and shorter than the time after which nobody expects a call to be performed.
+/// connection takes to open on a bad network, and shorter than the time after which nobody expects a call to be run.
 pub const MAX_AGE: Duration = Duration::from_secs(30);
 
 /// How long a challenge can be answered.
@@ -63,7 +63,7 @@ pub enum Refused {
     /// The session is unknown, so the request may be a recorded one.
     #[error("the request belongs to no session of this node; the answer to the challenge opens one")]
     Unknown,
-    /// A request with this number has been performed or refused.
+    /// A request with this number has been run or refused.
     #[error("a request with this signature has arrived before")]
     Replayed,
     /// More than [`WINDOW`] later requests have overtaken the request.
@@ -78,7 +78,7 @@ pub enum Refused {
 }
 
 impl Refused {
-    /// Whether the sender can repeat the request in a new session. What was signed once can be performed once, so a replayed
+    /// Whether the sender can repeat the request in a new session. What was signed once can be run once, so a replayed
     /// request gets no challenge.
     pub fn is_challenged(self) -> bool {
         self != Refused::Replayed

@@ -1,4 +1,4 @@
-//! Why a call failed, and whether it was performed.
+//! Why a call failed, and whether it was run.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -104,20 +104,20 @@ pub enum ErrorKind {
     SpawnFailed,
     /// Some members of a group failed.
     Partial,
-    /// An actor performed the message and returned an error, which is the cause.
+    /// An actor ran the message and returned an error, which is the cause.
     ActorError,
     /// An error of the service's own, under the name that the service gave it.
     Other(String),
 }
 
-/// Whether a call that failed was performed nevertheless, which decides whether it can safely be made again.
+/// Whether a call that failed was run nevertheless, which decides whether it can safely be made again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Performed {
     /// It was refused before it had any effect.
     No,
-    /// It may have been performed, in whole or in part: the answer is missing.
+    /// It may have been run, in whole or in part: the answer is missing.
     Unknown,
-    /// It was performed, and the failure is its answer.
+    /// It was run, and the failure is its answer.
     Yes,
 }
 
@@ -126,7 +126,7 @@ const LIMIT_EXCEEDED: &str = "LimitExceeded";
 /// The code of a refused connection.
 const REFUSED_CODE: &str = "ECONNREFUSED";
 
-/// The key of a cause that says whether the call was performed.
+/// The key of a cause that says whether the call was run.
 const PERFORMED_KEY: &str = "performed";
 
 /// The key of a cause that has the HTTP status with which a proxy has answered.
@@ -201,7 +201,7 @@ impl ErrorKind {
         known.cloned().unwrap_or_else(|| ErrorKind::Other(name.to_owned()))
     }
 
-    /// Returns whether a call was performed that a *node* has failed in this way. A handler can return an error of any kind, so ask
+    /// Returns whether a call was run that a *node* has failed in this way. A handler can return an error of any kind, so ask
     /// [`CallError::performed`] before you make a call again.
     pub const fn performed(&self) -> Performed {
         match self {
@@ -235,7 +235,7 @@ impl ErrorKind {
 
     /// Returns whether a failure of this kind is an answer of the node that was called, so that the node is alive.
     ///
-    /// Where it is unknown whether a call was performed, no answer came. Two cases may look like one: the mailbox of a
+    /// Where it is unknown whether a call was run, no answer came. Two cases may look like one: the mailbox of a
     /// service outlives a node that has ended in the same process (`Crashed`), and a node that is stopping answers for
     /// the last time (`Stopping`).
     pub const fn is_answer(&self) -> bool {
@@ -278,7 +278,7 @@ impl CallError {
     }
 
     /// Creates the error of a call whose answer this node has dropped, because it holds too many large ones. The kind is not
-    /// [`ErrorKind::Busy`], because the call was performed.
+    /// [`ErrorKind::Busy`], because the call was run.
     pub fn no_room_for_answer(from: &dyn std::fmt::Display) -> CallError {
         CallError::new(
             ErrorKind::Interrupted,
@@ -286,7 +286,7 @@ impl CallError {
         )
     }
 
-    /// Returns whether the call was performed. Some errors say more than their [kind](ErrorKind::performed).
+    /// Returns whether the call was run. Some errors say more than their [kind](ErrorKind::performed).
     pub fn performed(&self) -> Performed {
         let is_refused = || self.cause.get(PERFORMED_KEY) == Some(&Value::Boolean(false));
         match &self.kind {
@@ -395,12 +395,12 @@ impl CallError {
         }
     }
 
-    /// Creates an error of the name `LimitExceeded`: the call was performed until it needed more than it may have.
+    /// Creates an error of the name `LimitExceeded`: the call was run until it needed more than it may have.
     pub fn limit_exceeded(message: impl Into<String>) -> CallError {
         CallError::new(ErrorKind::Other(LIMIT_EXCEEDED.to_owned()), message)
     }
 
-    /// Creates the error for an answer that cannot be written. The call was performed, and its service is at fault.
+    /// Creates the error for an answer that cannot be written. The call was run, and its service is at fault.
     pub fn unwritten_answer(why: &EncodeError) -> CallError {
         CallError::limit_exceeded(format!("the call was performed, and its answer cannot be sent: {why}"))
     }

@@ -9,9 +9,9 @@
 //! | `local.membership` | `list` | no | yes |
 //! | everything else | | no | no |
 //!
-//! A method is repeatable if performing it twice in a row has the same effect as performing it once, and the second
-//! answer is as good as the first. `recv` is repeatable because a node performs each message id once. `comm.send` is
-//! not, because it performs whatever its arguments name; nor is any service that is not built in.
+//! A method is repeatable if running it twice in a row has the same effect as running it once, and the second
+//! answer is as good as the first. `recv` is repeatable because a node runs each message id once. `comm.send` is
+//! not, because it runs whatever its arguments name; nor is any service that is not built in.
 
 use super::{Call, CallError, ErrorKind, Rights};
 use crate::value::Limits;

@@ -6,7 +6,7 @@
 //! | `life` | the last life that is reserved |
 //! | `first-life` | the life in which the file began |
 //! | `cluster` | the id of the cluster, and its former ids |
-//! | `performing` | how many messages of gossip are being performed |
+//! | `performing` | how many messages of gossip are being run |
 //! | `member/NID` | the life of a member |
 //! | `group/GID` | `[configuration, members[, left]]`, in the wire format; earlier releases have the failed members among them, and in `left` those that said farewell |
 //! | `roster/GID` | the edits from which that view is computed, and the hash of its entry, as JSON |

@@ -78,7 +78,7 @@ pub struct Memory {
     pub former_life: u64,
     /// The id of the cluster, and after it the former ids.
     pub cluster: Vec<ClusterId>,
-    /// How many messages of gossip were being performed when the process ended. They are not performed again.
+    /// How many messages of gossip were being run when the process ended. They are not run again.
     pub performing: u64,
     /// The lives of the members that somebody has heard from.
     pub lives: BTreeMap<Nid, u64>,

@@ -14,14 +14,14 @@
 //! | the groups and their edits | a cluster whose nodes all restart has its groups again |
 //! | tags that were set, and services that were put permanently | |
 //! | the shared values of each group | they survive a restart of all members |
-//! | the gossip that it has performed, and when its stay began, per group | it performs nothing twice, and then what it missed |
-//! | after a clean stop, the rumors that it has not begun, and its own that no other member may have | it performs and spreads them |
+//! | the gossip that it has run, and when its stay began, per group | it runs nothing twice, and then what it missed |
+//! | after a clean stop, the rumors that it has not begun, and its own that no other member may have | it runs and spreads them |
 //!
 //! # What holds
 //!
 //! - A crash at any byte leaves the old or the new state, because a batch counts as a whole or not at all (`file.rs`).
-//! - A message of gossip is stored as seen *before* it is performed. So after a crash none is performed twice, and those that
-//!   were being performed are not performed again; the file says how many they were.
+//! - A message of gossip is stored as seen *before* it is run. So after a crash none is run twice, and those that
+//!   were being run are not run again; the file says how many they were.
 //! - A life is reserved before it is used, with the next few, so that a later process begins after all of them.
 //! - Nothing is stored while nothing changes.
 //!

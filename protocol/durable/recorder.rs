@@ -134,7 +134,7 @@ impl Recorder {
         }
     }
 
-    /// Records how many messages of gossip are being performed.
+    /// Records how many messages of gossip are being run.
     pub fn performing(&mut self, count: u64) {
         if count != self.performing {
             self.performing = count;

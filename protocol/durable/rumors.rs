@@ -2,7 +2,7 @@
 //!
 //! | key | value |
 //! |---|---|
-//! | `rumor/NUMBER` | `perform BEGUN RUMOR`: the node has to perform the messages of the rumor after the first `BEGUN` |
+//! | `rumor/NUMBER` | `perform BEGUN RUMOR`: the node has to run the messages of the rumor after the first `BEGUN` |
 //! | | `spread TIME RUMOR`: the node has started the rumor, and no other member may have it; its age is that at `TIME` |
 //!
 //! `RUMOR` is in the wire format, as in the answer to a pull.
@@ -37,7 +37,7 @@ pub struct LeftRumor {
 /// What a process does with a rumor that is left to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// It performs the messages that have not begun.
+    /// It runs the messages that have not begun.
     Perform {
         /// How many of the messages have begun.
         begun: usize,

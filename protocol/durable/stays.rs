@@ -38,7 +38,7 @@ fn read_prehistory(key: &str, value: &str, entries: &Entries) -> Option<(Gid, Pr
     let (gid, stream) = entry::read_stream(name)?;
     let (skipped, lives) = value.split_once(';')?;
     let (seen, counted) = lives.split_once(';')?;
-    // an earlier release may have performed further rumors since
+    // an earlier release may have run further rumors since
     if entries.get(&format!("seen/{name}"))? != counted {
         return None;
     }

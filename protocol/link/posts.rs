@@ -9,7 +9,7 @@
 //! ```
 //!
 //! Only the latest post of a stream waits for its answer, so a slow actor holds one place among the calls of its node. A receiver that was
-//! restarted does not know the stream, so it never performs a post that its former process may have performed.
+//! restarted does not know the stream, so it never runs a post that its former process may have run.
 //!
 //! A call that is made while letters are under way leaves at once, as `comm.follow` with a post of one letter. It takes no number. The
 //! receiver begins it when the letters before `first` are in the mailbox, and before any later one. It is sent once for each stream.

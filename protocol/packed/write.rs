@@ -422,7 +422,8 @@ impl ser::Serializer for Byte {
         serialize_unit_variant(&'static str, u32, &'static str) -> u8;
         serialize_newtype_struct<T>(&'static str, &T) -> u8;
         serialize_newtype_variant<T>(&'static str, u32, &'static str, &T) -> u8;
-        serialize_seq(Option<usize>) -> NoCompoundByte; serialize_tuple(usize) -> NoCompoundByte; serialize_map(Option<usize>) -> NoCompoundByte;
+        serialize_seq(Option<usize>) -> NoCompoundByte; serialize_tuple(usize) -> NoCompoundByte;
+        serialize_map(Option<usize>) -> NoCompoundByte;
         serialize_tuple_struct(&'static str, usize) -> NoCompoundByte; serialize_struct(&'static str, usize) -> NoCompoundByte;
         serialize_tuple_variant(&'static str, u32, &'static str, usize) -> NoCompoundByte;
         serialize_struct_variant(&'static str, u32, &'static str, usize) -> NoCompoundByte;

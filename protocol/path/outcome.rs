@@ -5,7 +5,7 @@ use crate::call::{CallError, ErrorKind, Performed};
 /// What the end of a request says about its peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It has performed the request. The answer can be an error of the handler.
+    /// It has run the request. The answer can be an error of the handler.
     Answered,
     /// It has no room now.
     Busy,

@@ -56,7 +56,7 @@ pub struct Message {
     pub remote: Remote,
     /// The id with which the message came, if it is more than the text of the opaque id.
     pub mid: Option<Value>,
-    /// The rights of the caller that sent the message. No member performs it with more.
+    /// The rights of the caller that sent the message. No member runs it with more.
     pub rights: Rights,
     /// Where the rumor stands among those of its origin, or `None` if it needs no order.
     pub(super) place: Option<Place>,
@@ -156,7 +156,7 @@ impl Message {
         Message { pause: if has_previous { pause.as_millis().try_into().unwrap_or(u32::MAX) } else { 0 }, ..self }
     }
 
-    /// Returns the message, which a newcomer performs after the rumor with replay that has this sequence.
+    /// Returns the message, which a newcomer runs after the rumor with replay that has this sequence.
     #[doc(hidden)]
     #[must_use]
     pub fn after_replayed(self, replayed: u64) -> Message {
@@ -186,7 +186,7 @@ impl Message {
         Message { replayed: stated.map_or(self.usual_replayed(replay), |stated| stated.min(previous)), ..self }
     }
 
-    /// Returns where the rumor stands among those of its origin, if it has to be performed in their order.
+    /// Returns where the rumor stands among those of its origin, if it has to be run in their order.
     pub const fn place(&self) -> Option<Place> {
         self.place
     }

@@ -44,7 +44,7 @@ const FRESH_TICKS: u32 = 5;
 struct Judged {
     born: Micros,
     claim: StayClaim,
-    /// Whether this node performs it.
+    /// Whether this node runs it.
     runs: bool,
 }
 
@@ -177,7 +177,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Returns whether a rumor with this claim runs here. A calm rumor is news, which also runs if it is from before the stay, unless
     /// the history that this node got from its sponsor includes it.
     pub(super) fn should_run(&self, rumor: &Rumor<P, M>, claim: StayClaim) -> bool {
-        // The process that started it has performed it, even if it ended before its disk had the life of that rumor.
+        // The process that started it has run it, even if it ended before its disk had the life of that rumor.
         if rumor.id.origin() == Some(self.me) && self.former_process.is_some() {
             return false;
         }
@@ -185,7 +185,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         claim == StayClaim::Owed || rumor.replay || self.config.replay || is_news
     }
 
-    /// Moves the cursor of the rumor's stream, and has the rumor performed or reported.
+    /// Moves the cursor of the rumor's stream, and has the rumor run or reported.
     fn deliver(&mut self, turn: &mut Turn<'_, P, M>, rumor: &Rumor<P, M>, &Judged { born, claim, runs }: &Judged) {
         let id = &rumor.id;
         let has_run_before = self.has_run_under_former_id(turn, rumor, born);

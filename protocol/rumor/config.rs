@@ -53,7 +53,7 @@ pub struct GossipConfig {
     pub round: Option<Duration>,
     /// The most times that a rumor is passed on. From 1; default `None`, no limit.
     ///
-    /// A rumor that has come this far is performed but not held, so that it is neither offered nor found by comparison.
+    /// A rumor that has come this far is run but not held, so that it is neither offered nor found by comparison.
     pub hop_limit: Option<u32>,
     /// The number of rumors held for nodes that lack them. From 1; default 4,096. The oldest are dropped first.
     /// Guessed.
@@ -63,7 +63,7 @@ pub struct GossipConfig {
     pub retained_bytes: usize,
     /// How long a rumor is available after its start. From one tick; default 10 minutes.
     ///
-    /// Afterwards all nodes reject it, so that none performs again what its seen set has forgotten. A partition can
+    /// Afterwards all nodes reject it, so that none runs again what its seen set has forgotten. A partition can
     /// last as long without loss, if counts and bytes permit. Guessed.
     pub retained_age: Duration,
     /// The most peers to which each node sends a calm rumor, including the two neighbours. From 1; default 3.
@@ -136,7 +136,7 @@ pub struct GossipConfig {
     /// The number of offered rumors that are remembered until they are received. From 1; default 8,192, two pages of
     /// everything. Comparison finds further ones again. Guessed. As many rumors can be [doubted](super::Load::doubted).
     pub wanted: usize,
-    /// Whether newcomers perform every rumor that is still held, and not only those started after they entered. Default
+    /// Whether newcomers run every rumor that is still held, and not only those started after they entered. Default
     /// `false`.
     pub replay: bool,
     /// The time that a node may take to learn the history before it enters. From 1 ms; default 1 s.

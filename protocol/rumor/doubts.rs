@@ -32,7 +32,7 @@ pub(super) struct Doubt {
 pub(super) enum MarkedFor {
     /// A message, which has this hash under the id.
     Message(u64),
-    /// A rumor that was not performed, because it stated this former life and sequence.
+    /// A rumor that was not run, because it stated this former life and sequence.
     Former((u64, u64)),
     /// The node no longer knows it.
     Unknown,

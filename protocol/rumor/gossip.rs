@@ -100,13 +100,13 @@ impl<P: Copy + Ord> Memory<P> {
 impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Creates the gossip of node `me` in the life `incarnation`, a number that has to be higher after every restart.
     ///
-    /// The node is in the group from its beginning, so it performs every rumor that it receives.
+    /// The node is in the group from its beginning, so it runs every rumor that it receives.
     pub fn new(me: P, incarnation: u64, config: Arc<GossipConfig>) -> Self {
         Gossip { stay: Stay::of_founder(), has_history: true, ..Gossip::newcomer(me, incarnation, config) }
     }
 
     /// Creates the gossip of a node that joins a group which may have existed before. The node has to
-    /// [enter](Input::Enter). It performs no rumor that was started before that, unless the rumor or the group asks for
+    /// [enter](Input::Enter). It runs no rumor that was started before that, unless the rumor or the group asks for
     /// replay.
     pub fn newcomer(me: P, incarnation: u64, config: Arc<GossipConfig>) -> Self {
         Gossip {
@@ -276,7 +276,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Returns the machine, which will reject rumors from before `limit`, a time since the node started. It is meant
-    /// for a node that may have performed them in a group that it has since forgotten.
+    /// for a node that may have run them in a group that it has since forgotten.
     #[must_use]
     pub fn refusing_before(mut self, limit: Duration) -> Self {
         self.seen.refuse_before(micros(limit));
@@ -288,7 +288,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.sequence
     }
 
-    /// Ends the machine, and returns what the next machine of the same group needs so that no message is performed
+    /// Ends the machine, and returns what the next machine of the same group needs so that no message is run
     /// twice.
     pub fn into_memory(self) -> Memory<P> {
         Memory { seen: self.seen }
@@ -325,7 +325,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Starts a rumor with a message of this size.
     ///
-    /// The origin counts as having seen the rumor, and is not told to perform it, because only the caller knows whether
+    /// The origin counts as having seen the rumor, and is not told to run it, because only the caller knows whether
     /// the sender is a member of the group. [`Output::Settled`] follows once all first peers have answered or failed,
     /// possibly at once.
     ///
@@ -533,7 +533,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
-    /// Returns whether this rumor has been performed here, was started here, or is superseded.
+    /// Returns whether this rumor has been run here, was started here, or is superseded.
     pub fn has_seen(&self, id: &Id<P>) -> bool {
         self.is_own(id) || self.started_formerly(id) || self.seen.contains(id, &self.config)
     }

@@ -173,14 +173,14 @@ pub struct Rumor<P, M> {
     pub age: Duration,
     /// How soon it has to be everywhere.
     pub urgency: Urgency,
-    /// Whether newcomers perform the rumor, too, for as long as it is held.
+    /// Whether newcomers run the rumor, too, for as long as it is held.
     pub replay: bool,
     /// The life and sequence under which the origin first started the rumor, if it had to send it again in a later
-    /// life. A node that has performed that rumor does not perform this one.
+    /// life. A node that has run that rumor does not run this one.
     pub former: Option<(u64, u64)>,
     /// The size of the message.
     pub size: Size,
-    /// The message to perform.
+    /// The message to run.
     pub message: M,
 }
 
@@ -211,7 +211,7 @@ pub enum Request<P, M> {
 /// The answer to a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer<P, M> {
-    /// To a push: the rumor was new, and has been performed.
+    /// To a push: the rumor was new, and has been run.
     Fresh,
     /// To a push: the rumor is known, or too old.
     Had,

@@ -1,4 +1,4 @@
-//! Spreading: a node sends a message to a group, and every member performs it once.
+//! Spreading: a node sends a message to a group, and every member runs it once.
 //!
 //! # The exchange
 //!
@@ -23,9 +23,9 @@
 //! 5. *Comparisons repair the rest* (`repair/comparing.rs`), such as a partition, or the arc of a relay that has died after its receipt. Two nodes
 //!    compare a hash of what they hold, and then pages of ids. That becomes [rare](GossipConfig::idle_ticks) while it finds nothing, and
 //!    happens once per tick after a sign of loss: a difference, a refusal, a failed pull, or a rumor without an arc.
-//! 6. *A node performs a rumor once per life* (`history/seen.rs`). It marks the id first. The seen set forgets in order to stay bounded, and rejects
+//! 6. *A node runs a rumor once per life* (`history/seen.rs`). It marks the id first. The seen set forgets in order to stay bounded, and rejects
 //!    a rumor if it cannot tell. A node that [stores](Gossip::take_changes) the set [resumes](Gossip::resume) after a restart.
-//! 7. *A node performs the rumors of its stay in the group* (`history/stay.rs`). It tells earlier ones by their age and by the history of a
+//! 7. *A node runs the rumors of its stay in the group* (`history/stay.rs`). It tells earlier ones by their age and by the history of a
 //!    member, and only holds them for others, unless they ask for [replay](Manner::replay). `accepting.rs` has the stages of each rumor.
 //! 8. *An id belongs to its origin* (`verifying.rs`). A node that finds [two messages](Content::digest) under one id asks the origin. An
 //!    origin whose numbers or life others know already continues after them, and sends what was rejected as `Stale` again.
@@ -297,7 +297,7 @@ pub enum Input<P, M> {
         /// The answer.
         answer: Answer<P, M>,
     },
-    /// A request failed: it was refused, timed out, or not understood. It may have been performed.
+    /// A request failed: it was refused, timed out, or not understood. It may have been run.
     Failure {
         /// The token of the request.
         token: Token,
@@ -309,12 +309,12 @@ pub enum Input<P, M> {
 /// What the driver has to do, in this order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output<P, M> {
-    /// Perform this message. It is new here, and already marked as seen. An id occurs a second time only if its first message
+    /// Run this message. It is new here, and already marked as seen. An id occurs a second time only if its first message
     /// was forged.
     Perform {
         /// The id of the rumor.
         id: Id<P>,
-        /// The message to perform.
+        /// The message to run.
         message: M,
     },
     /// Send a request, and report its answer or failure with the token.
@@ -359,7 +359,7 @@ pub enum Output<P, M> {
 pub struct Manner {
     /// How soon it has to be everywhere.
     pub urgency: Urgency,
-    /// Whether newcomers perform the rumor, too, for as long as it is held.
+    /// Whether newcomers run the rumor, too, for as long as it is held.
     pub replay: bool,
 }
 

@@ -109,8 +109,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if self.is_own(id) || self.started_formerly(id) { None } else { self.seen.superseding(id, &self.config) }
     }
 
-    /// Returns whether a rumor that its origin started again was performed here under its former id. From now on the
-    /// former id is not performed either.
+    /// Returns whether a rumor that its origin started again was run here under its former id. From now on the
+    /// former id is not run either.
     pub(super) fn has_run_under_former_id(&mut self, turn: &Turn<'_, P, M>, rumor: &Rumor<P, M>, born: Micros) -> bool {
         let Some(former) = rumor.id.formerly(rumor.former) else { return false };
         let known = former != rumor.id

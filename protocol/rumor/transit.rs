@@ -1,7 +1,7 @@
 //! [`Transits`]: how long a request has been under way, at least.
 //!
 //! A push can lie in a socket for as long as a partition or a pause lasts. Its rumor would then look young, and a node that has started
-//! meanwhile would perform it. Each request therefore states a clock of its sender that never jumps. The receiver compares how far that clock
+//! meanwhile would run it. Each request therefore states a clock of its sender that never jumps. The receiver compares how far that clock
 //! and its own have advanced since an earlier request, so the two need not agree.
 
 use std::{collections::BTreeMap, time::Duration};

@@ -7,10 +7,10 @@
 //! - no comparison could show that, because the rumor is about to expire, or states a former id.
 //!
 //! Nobody else can answer a request to the origin's address, so the answer decides. If it has another message, the node
-//! performs that one, too, and holds it instead. If the origin has not used the id yet, it skips the id.
+//! runs that one, too, and holds it instead. If the origin has not used the id yet, it skips the id.
 //!
-//! Performing nothing twice has priority. A node therefore performs the origin's message only if it can tell that this differs from the
-//! message that it has performed under the same id. `SECURITY.md` lists the cases in which it cannot tell.
+//! Running nothing twice has priority. A node therefore runs the origin's message only if it can tell that this differs from the
+//! message that it has run under the same id. `SECURITY.md` lists the cases in which it cannot tell.
 //!
 //! Protocol version 1 hashes the ids without the messages. During an upgrade, nodes of different versions therefore find a difference in
 //! every comparison, and compare once per tick for as long as they hold a rumor.
@@ -117,14 +117,14 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
-    /// Performs and holds the origin's own version of a rumor, if this node had another one.
+    /// Runs and holds the origin's own version of a rumor, if this node had another one.
     fn correct(&mut self, turn: &mut Turn<'_, P, M>, real: &Rumor<P, M>, doubt: Doubt) {
         let id = &real.id;
         let born = micros(turn.now) - micros(real.age);
         let hash = stable_hash(id, &real.message);
         let held = self.store.get(id);
         let is_missed = match doubt.marked_for {
-            // A message without a digest may have been changed by an honest relay, so it may have been performed.
+            // A message without a digest may have been changed by an honest relay, so it may have been run.
             MarkedFor::Message(had) => had != hash && real.message.digest().is_some(),
             MarkedFor::Former(stated) => real.former != Some(stated),
             MarkedFor::Unknown => false,

@@ -1,6 +1,6 @@
 //! Calls on large groups, which travel down a tree of members.
 //!
-//! The caller orders its members by their keys and [cuts](cut) them into *parts*. The first member of each part is its *relay*: it performs
+//! The caller orders its members by their keys and [cuts](cut) them into *parts*. The first member of each part is its *relay*: it runs
 //! the call, does the same with the rest of its part, and answers for all of it.
 //!
 //! ```text
@@ -12,7 +12,7 @@
 //! ```
 //!
 //! A relay that fails or stays silent is [replaced](Part::after): the rest of its part goes to two others, and it is asked for its own
-//! answer alone. Each member keeps its answer under the id of the call, so it performs the call once however it is asked. Only one answer
+//! answer alone. Each member keeps its answer under the id of the call, so it runs the call once however it is asked. Only one answer
 //! is taken for a part, so nobody is counted twice.
 //!
 //! Nodes that cannot relay keep no answers. They are reported to the caller, which calls each of them once.

@@ -1,4 +1,4 @@
-//! [`Repeats`]: recognizes a call that a member may have performed, although it has no answer to it.
+//! [`Repeats`]: recognizes a call that a member may have run, although it has no answer to it.
 //!
 //! A request can arrive long after its call has ended, if it has waited in a socket. And a member can restart between two requests.
 
@@ -45,7 +45,7 @@ impl MemberTime {
     }
 }
 
-/// The hashes of the last calls that this process has performed.
+/// The hashes of the last calls that this process has run.
 #[derive(Debug, Default)]
 pub struct Repeats {
     known: BTreeSet<u64>,
@@ -56,7 +56,7 @@ impl Repeats {
     /// Checks that a call is new to this member. `lasts` is the time of the call.
     ///
     /// # Errors
-    /// [`ErrorKind::Interrupted`] if this process has performed it, or a former one may have.
+    /// [`ErrorKind::Interrupted`] if this process has run it, or a former one may have.
     pub fn check(&self, id: &str, lasts: Duration, member: MemberTime) -> Result<(), CallError> {
         if member.has_started_after(id, lasts) {
             return Err(CallError::new(ErrorKind::Interrupted, "the member has restarted during the call"));
@@ -67,7 +67,7 @@ impl Repeats {
         Ok(())
     }
 
-    /// Notes that this process performs a call.
+    /// Notes that this process runs a call.
     pub fn note(&mut self, id: &str) {
         let hash = hash(id);
         if self.known.insert(hash) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{positions::Position, writes::Writes};
 use crate::rumor::{Gossip, Id, Place, Progress, View};
 
-/// The node on which a flow runs. `T` is what performs a rumor, and `W` an own rumor that waits to start.
+/// The node on which a flow runs. `T` is what runs a rumor, and `W` an own rumor that waits to start.
 pub trait Host<P, T, W>: View<P> {
     /// Whether a node is in the group.
     fn is_member(&self, node: P) -> bool;
@@ -40,7 +40,7 @@ pub trait Host<P, T, W>: View<P> {
     /// Whether another node than this origin is out of reach, or has failed since that time.
     fn misses_another(&self, origin: P, since: Duration) -> bool;
 
-    /// Marks a rumor that has to wait, so that the node performs it before it ends.
+    /// Marks a rumor that has to wait, so that the node runs it before it ends.
     fn promise(&self, rumor: &mut T);
 
     /// Whether the sender of an own rumor has stopped waiting for its start.
@@ -90,7 +90,7 @@ pub enum Input<P, T, W> {
 #[derive(Debug)]
 #[allow(missing_docs, reason = "each variant describes its fields")]
 pub enum Output<P, T, W> {
-    /// Perform this rumor.
+    /// Run this rumor.
     Perform(T),
     /// Drop this rumor, which has been reported as lost.
     Skip(T),
@@ -132,7 +132,7 @@ pub enum Question {
 pub enum Reply<P> {
     /// The peer has all rumors that it was asked about.
     Reached,
-    /// It lacks some. The number changes whenever it performs one.
+    /// It lacks some. The number changes whenever it runs one.
     Behind(u64),
     /// It is in this `life`, and knows these `positions`.
     Positions { life: u64, positions: Vec<Position<P>> },

@@ -19,7 +19,7 @@ use crate::{
 /// How soon a node looks again for room in its inbox, and whether members have to be asked.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// What waits in one group. `T` is what performs a rumor, and `W` an own rumor that has not started.
+/// What waits in one group. `T` is what runs a rumor, and `W` an own rumor that has not started.
 #[derive(Debug)]
 pub struct Flow<P, T, W> {
     pub(super) order: Order<P, T>,

@@ -1,4 +1,4 @@
-//! [`Flow`]: when the rumors of a group start and are performed, and which ones are lost.
+//! [`Flow`]: when the rumors of a group start and are run, and which ones are lost.
 //!
 //! | part | decides |
 //! |---|---|
@@ -12,7 +12,7 @@
 //!
 //! The driver gives each [`Input`] to [`handle`](Flow::handle), and each [`Question`] of a peer to [`respond`](Flow::respond). After that,
 //! and after each call of the [spreading](super::Gossip), it takes outputs from [`poll`](Flow::poll) until there is none. They come one at
-//! a time, because each rumor that is performed or started takes room from the next.
+//! a time, because each rumor that is run or started takes room from the next.
 
 mod claims;
 pub(crate) mod intake;

@@ -1,14 +1,14 @@
-//! [`Order`]: holds a rumor back until the earlier ones of its origin have been performed, or are known to be lost.
+//! [`Order`]: holds a rumor back until the earlier ones of its origin have been run, or are known to be lost.
 //!
 //! ```text
 //! a rumor is new                    add      it waits behind the earlier ones of its origin
-//! the one before it was performed   next  -> Perform
+//! the one before it has run         next  -> Perform
 //! it has waited for a tick          missing  the driver asks the origin for the one before it
 //! the origin has not, or is dead    denied   after a few of these, in which comparisons go on: next -> Gap, Perform
 //! ```
 //!
 //! A rumor names its predecessor ([`Place`]), because the numbers of an origin have holes: the news of membership use them, too, and
-//! need no order. If the former process of the member has performed the predecessor, the rumor waits for the last one that this process
+//! need no order. If the former process of the member has run the predecessor, the rumor waits for the last one that this process
 //! left out. If the predecessor is from before the member's [stay](crate::rumor::history::stay), the rumor waits for the last one with replay.
 //! While an origin is cut off, its missing rumor may still come, so the later ones wait for as long as rumors are retained.
 
@@ -33,7 +33,7 @@ const MAX_MESSAGES_AHEAD: u64 = 8_192;
 /// How many missing rumors are looked at one by one, to count a gap.
 const MAX_COUNTED_RUMORS: usize = 1 << 16;
 
-/// A new rumor. `T` is what performs it.
+/// A new rumor. `T` is what runs it.
 #[derive(Debug)]
 pub struct Arrival<T> {
     /// Its place.
@@ -42,14 +42,14 @@ pub struct Arrival<T> {
     pub messages: u64,
     /// The memory that it takes.
     pub bytes: usize,
-    /// What performs it, or `None` if it only says that its predecessor exists.
+    /// What runs it, or `None` if it only says that its predecessor exists.
     pub rumor: Option<T>,
 }
 
 /// What a member does next.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Step<T> {
-    /// Perform this rumor.
+    /// Run this rumor.
     Perform(T),
     /// Report that this many messages of the origin are lost.
     Gap(u64),
@@ -75,7 +75,7 @@ struct HeldBack<T> {
     since: Duration,
     denials: u8,
     dating: Dating,
-    /// The last of them that the node performs even if it stops.
+    /// The last of them that the node runs even if it stops.
     promised: Option<(u64, u64)>,
     /// What the origin has said to be writes of values.
     writes: Writes,
@@ -123,12 +123,12 @@ struct EarlyRumor<T> {
     is_counted: bool,
 }
 
-/// How far the rumors of one life of an origin have been performed.
+/// How far the rumors of one life of an origin have been run.
 #[derive(Clone, Copy, Debug, Default)]
 struct Done {
     /// The number of the next message, if it is known.
     number: Option<u64>,
-    /// The sequence of the last rumor that was performed.
+    /// The sequence of the last rumor that was run.
     sequence: u64,
     /// The rumors up to this sequence that have not come yet were reported as lost.
     lost: u64,
@@ -147,7 +147,7 @@ impl Done {
         Done { sequence, has_overtaken: true, ..Done::default() }
     }
 
-    /// Notes that a rumor is performed, or reported as doubtful.
+    /// Notes that a rumor is run, or reported as doubtful.
     fn advance<P: Copy>(
         &mut self,
         origin: P,
@@ -294,7 +294,7 @@ impl<P: Copy, T> FirstWaiting<'_, P, T> {
     /// Counts the lost messages of a stream in which this process has no number to count from. Unless the loss begins with the stream, or
     /// where the former process has ended, each missing rumor counts as one. Returns them, and how many are known to be writes.
     ///
-    /// The former process can have performed rumors between the missing ones, while these waited for their actor.
+    /// The former process can have run rumors between the missing ones, while these waited for their actor.
     fn count_missing(&self, writes: &Writes, past: &impl PastRumors<P>) -> (u64, u64) {
         let place @ Place { life, previous, number } = self.waiting.arrival.place;
         let earlier = (self.done.lost + 1..=previous).rev().take(MAX_COUNTED_RUMORS);
@@ -364,7 +364,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
         }
     }
 
-    /// Notes that the node performs a waiting rumor even if it stops.
+    /// Notes that the node runs a waiting rumor even if it stops.
     pub(crate) fn note_promise(&mut self, origin: P, life: u64, sequence: u64) {
         if let Some(held) = self.held.get_mut(&origin) {
             held.promised = held.promised.max(Some((life, sequence)));
@@ -376,7 +376,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
         self.held.get(&origin).is_some_and(|held| held.promised > Some((life, sequence)))
     }
 
-    /// Counts a new rumor as performed if it follows the last one of its life, and nothing of its origin waits. It then needs no entry.
+    /// Counts a new rumor as run if it follows the last one of its life, and nothing of its origin waits. It then needs no entry.
     pub(crate) fn pass_if_next<M: Content>(
         &mut self,
         origin: P,
@@ -437,7 +437,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
         self.held.range((from, Bound::Unbounded)).next().map(|(origin, _)| *origin)
     }
 
-    /// Notes that a rumor without a place was performed, such as one that a node of an earlier release has passed on.
+    /// Notes that a rumor without a place was run, such as one that a node of an earlier release has passed on.
     pub fn passed(&mut self, origin: P) {
         for (_, done) in self.done.range_mut((origin, 0)..=(origin, u64::MAX)) {
             done.number = None;
@@ -574,7 +574,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
     }
 
     /// Takes the next step of a member that has left the group, and returns it with its origin. The member misses nothing any more, and
-    /// begins each stream anew if it returns. It is then owed the rumors with replay, so it performs none that follows a missing one of these.
+    /// begins each stream anew if it returns. It is then owed the rumors with replay, so it runs none that follows a missing one of these.
     pub(crate) fn step_after_stay<M: Content>(&mut self, now: Duration, machine: &Gossip<P, M>) -> Option<(P, Step<T>)>
     where
         P: PeerId,

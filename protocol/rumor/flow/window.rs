@@ -41,7 +41,7 @@ struct Amount {
 pub enum Progress {
     /// It has all that it was asked about, or it is no living member.
     Reached,
-    /// It lacks some. The number changes whenever it performs one.
+    /// It lacks some. The number changes whenever it runs one.
     Behind(u64),
     /// It has not answered.
     Silent,

@@ -249,7 +249,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.take_part(turn, &history);
     }
 
-    /// Takes in a history, and performs, pulls and compares from now on.
+    /// Takes in a history, and runs, pulls and compares from now on.
     fn take_part(&mut self, turn: &mut Turn<'_, P, M>, history: &Cursors<P>) {
         let now = micros(turn.now);
         if !self.has_entered() {

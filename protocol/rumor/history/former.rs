@@ -8,7 +8,7 @@ use crate::time::Micros;
 /// The former process of this node.
 #[derive(Clone, Debug)]
 pub(crate) struct FormerProcess<P> {
-    /// Its last life. All rumors that this node started up to then count as performed, however late they come back.
+    /// Its last life. All rumors that this node started up to then count as run, however late they come back.
     pub(crate) life: u64,
     pub(crate) performed: Option<FormerRumors<P>>,
     /// How far it had come in each stream. A gap that begins there is counted from this.
@@ -21,7 +21,7 @@ impl<P> FormerProcess<P> {
     }
 }
 
-/// The rumors that the former process of this node has performed. It is dropped after the retention time, when no peer
+/// The rumors that the former process of this node has run. It is dropped after the retention time, when no peer
 /// can send any of them.
 #[derive(Clone, Debug)]
 pub(crate) struct FormerRumors<P> {

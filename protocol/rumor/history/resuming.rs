@@ -5,9 +5,9 @@
 //! the next process     storage -> Remembered -> Gossip::resume
 //! ```
 //!
-//! A node that resumes is in the group, and performs every rumor that the former process had not marked as seen. It
-//! begins without rumors to pass on, so it also obtains those that the former process has performed, and holds them for
-//! others without performing them. Otherwise nodes that are restarted one after another would lose rumors that a new
+//! A node that resumes is in the group, and runs every rumor that the former process had not marked as seen. It
+//! begins without rumors to pass on, so it also obtains those that the former process has run, and holds them for
+//! others without running them. Otherwise nodes that are restarted one after another would lose rumors that a new
 //! member or the other side of a partition still needs.
 
 use std::collections::BTreeMap;
@@ -144,7 +144,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Returns how the seen set has changed since the last call. Rumors from before this node entered count as seen, so
-    /// that the node does not perform them after a restart. `epoch` is as in [`resume`](Self::resume).
+    /// that the node does not run them after a restart. `epoch` is as in [`resume`](Self::resume).
     pub fn take_changes(&mut self, epoch: i64) -> Vec<SeenChange<P>> {
         self.take_changes_with_prehistories(Micros::new(epoch)).changes
     }
@@ -156,8 +156,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.seen.take_changes(epoch, began, |stream| cursors.map_or(0, |cursors| cursors.skipped(stream)))
     }
 
-    /// Notes that the driver cannot perform a rumor yet that it was just told to perform. The rumor is not stored as seen until it is
-    /// [reserved](Self::reserve), so that the next process obtains and performs it if this one ends first.
+    /// Notes that the driver cannot run a rumor yet that it was just told to run. The rumor is not stored as seen until it is
+    /// [reserved](Self::reserve), so that the next process obtains and runs it if this one ends first.
     pub fn postpone(&mut self, id: &Id<P>) {
         let former = self.store.get(id).and_then(|held| id.formerly(held.former));
         self.seen.postpone(id, former);
@@ -168,7 +168,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.seen.pass(life, sequence, &self.config);
     }
 
-    /// Makes a postponed rumor part of the next changes. The driver stores these, and then performs it.
+    /// Makes a postponed rumor part of the next changes. The driver stores these, and then runs it.
     pub fn reserve(&mut self, id: &Id<P>) {
         self.seen.reserve(id);
     }
@@ -234,7 +234,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
-    /// Returns what the former process has performed, until no peer can send any of it.
+    /// Returns what the former process has run, until no peer can send any of it.
     pub(crate) fn performed_formerly(&self) -> Option<&FormerRumors<P>> {
         self.former_process.as_ref()?.performed.as_ref()
     }
@@ -247,7 +247,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             if origin == self.me && incarnation <= former.life && incarnation != self.incarnation)
     }
 
-    /// Returns whether the former process has performed this rumor, and this one has not obtained it yet.
+    /// Returns whether the former process has run this rumor, and this one has not obtained it yet.
     pub(crate) fn lacks_again(&self, id: &Id<P>) -> bool {
         let lacks = |former: &FormerRumors<P>| {
             (self.started_formerly(id) || former.seen.is_marked(id)) && !former.regained.contains(id, &self.config)
@@ -255,7 +255,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.performed_formerly().is_some_and(lacks)
     }
 
-    /// Holds a rumor for others that the former process has performed.
+    /// Holds a rumor for others that the former process has run.
     pub(crate) fn regain(&mut self, turn: &mut Turn<'_, P, M>, rumor: &Rumor<P, M>) {
         let id = rumor.id.clone();
         let &Rumor { hop, age, urgency, .. } = rumor;

@@ -1,4 +1,4 @@
-//! The seen set: the rumors that this node has performed, in bounded space.
+//! The seen set: the rumors that this node has run, in bounded space.
 //!
 //! Per origin and life it has a watermark, below which all rumors were seen, and the stretches of those seen above. It
 //! forgets in three ways, each of which can reject a rumor but cannot accept one twice. A gap is closed once no peer
@@ -31,7 +31,7 @@ const USUAL_LIVES: usize = 4;
 /// The result of marking an id as seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MarkOutcome {
-    /// It was not seen before, so the rumor has to be performed.
+    /// It was not seen before, so the rumor has to be run.
     New,
     /// It was seen, or is too old to tell.
     Seen,
@@ -59,7 +59,7 @@ struct ChangedParts<P> {
     /// The births of opaque ids, or `None` for those that were forgotten.
     opaque: BTreeMap<Arc<str>, Option<Micros>>,
     horizons: bool,
-    /// The rumors that are seen but wait to be performed, and are therefore not stored. Each has the id that it had before, if any.
+    /// The rumors that are seen but wait to be run, and are therefore not stored. Each has the id that it had before, if any.
     postponed: BTreeMap<Id<P>, Option<Id<P>>>,
     /// The sequences up to which the node waits for no rumor of a life: those that it has not seen are lost, or need no order.
     passed: BTreeMap<(P, u64), u64>,
@@ -250,7 +250,7 @@ impl<P: Copy + Ord> SeenSet<P> {
     }
 
     /// Marks all rumors that this node started in a former life. This ignores the bounds, because the node would
-    /// otherwise perform its own rumors.
+    /// otherwise run its own rumors.
     pub(crate) fn mark_own(&mut self, me: P, incarnation: u64, watermark: u64, now: Micros, config: &GossipConfig) {
         if self.superseded(me, incarnation, config) {
             return;

@@ -40,7 +40,7 @@ const MAX_CLOCK_STEP_MICROS: u64 = 10_000;
 /// What a rumor is to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StayClaim {
-    /// The node performs it, or reports a gap.
+    /// The node runs it, or reports a gap.
     Owed,
     /// It is from before the stay. The node skips it in silence, unless it asks for replay.
     Earlier,

@@ -29,7 +29,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         has_changed
     }
 
-    /// Returns whether this node is in a stay. Outside of one, it performs and pulls nothing, and only hands out its own rumors.
+    /// Returns whether this node is in a stay. Outside of one, it runs and pulls nothing, and only hands out its own rumors.
     #[doc(hidden)]
     pub fn is_in_group(&self) -> bool {
         self.stay.has_begun()
@@ -55,7 +55,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.stay.note_addressed(micros(now), micros(now) - micros(age));
     }
 
-    /// Returns whether this node has entered, so that it performs, pulls and compares rumors.
+    /// Returns whether this node has entered, so that it runs, pulls and compares rumors.
     pub fn has_entered(&self) -> bool {
         self.stay.has_entered()
     }
@@ -67,7 +67,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
-    /// Makes a node that is alone in the group perform every rumor that is started from now on, also among members that it meets later.
+    /// Makes a node that is alone in the group run every rumor that is started from now on, also among members that it meets later.
     pub fn promise(&mut self, now: Duration) {
         if self.has_yet_to_ask() {
             self.stay.enter(micros(now));

@@ -37,7 +37,7 @@ pub(crate) struct Traffic<P> {
     pub(crate) wants: Wants<P>,
     /// Boxed, because a node rarely has any.
     pub(crate) doubts: Option<Box<Doubts<P>>>,
-    /// The rumors that the node neither performs nor may skip in silence, until its flow reports them.
+    /// The rumors that the node neither runs nor may skip in silence, until its flow reports them.
     pub(crate) doubtful: Vec<(Id<P>, Extent)>,
     pub(crate) queue: VecDeque<QueuedRumor<P>>,
     /// The calm rumors of others, which wait to be spread together.

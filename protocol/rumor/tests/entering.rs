@@ -1,4 +1,4 @@
-//! Which rumors a newcomer performs, and how it learns the history.
+//! Which rumors a newcomer runs, and how it learns the history.
 
 use super::*;
 
@@ -34,7 +34,7 @@ fn a_rumor_started_before_the_entry_is_held_and_not_performed() {
     let (answer, _) = driver.ask(&mut old, 1, asked[0].2.clone());
     assert_eq!(answer, seen(true, vec![numbered(7, 1, 3), Id::Opaque("m".into())]));
     assert!(has_entered(&driver.answer(&mut new, &asked[0], answer)));
-    // comparison brings all of them, and none is performed
+    // comparison brings all of them, and none is run
     driver.ask(&mut old, 7, Request::Push(rumor(numbered(7, 1, 4), 9)));
     let mut open = sends(&driver.tell(&mut new, Input::Timer(Timer::Tick)));
     let mut performed = Vec::new();
@@ -80,7 +80,7 @@ fn a_node_that_enters_performs_pushes_and_neither_pulls_nor_compares() {
     assert_eq!(sends(&driver.tell(&mut new, Input::Timer(Timer::Tick))), []);
     let (answer, _) = driver.ask(&mut new, 2, Request::Compare { hash: 1, after: None });
     assert!(matches!(answer, Answer::Differs(_)));
-    // 5 was performed, but earlier rumors that arrive later are not
+    // 5 was run, but earlier rumors that arrive later are not
     driver.answer(&mut new, &asked[1], seen(true, vec![numbered(7, 1, 5)]));
     assert_eq!(driver.ask(&mut new, 2, Request::Push(rumor(numbered(7, 1, 5), 1))).0, Answer::Had);
     assert_eq!(performs(&driver.ask(&mut new, 2, Request::Push(rumor(numbered(7, 1, 4), 1))).1), 0);
@@ -172,7 +172,7 @@ fn silent_peers_are_asked_again_until_the_entry_times_out() {
     }
 }
 
-/// Pushes a rumor of node 9 with this age in milliseconds, and returns how often it is performed.
+/// Pushes a rumor of node 9 with this age in milliseconds, and returns how often it is run.
 fn performs_aged(driver: &mut Driver, node: &mut GossipNode, sequence: u64, age: u64) -> usize {
     let aged = Rumor { age: Duration::from_millis(age), ..rumor(numbered(9, 1, sequence), 1) };
     performs(&driver.ask(node, 0, Request::Push(aged)).1)

@@ -14,7 +14,7 @@ struct OriginAndVictim {
     nodes: [GossipNode; 2],
     /// Whether the requests between the two fail.
     is_divided: bool,
-    /// What the victim has performed.
+    /// What the victim has run.
     performed: Vec<&'static str>,
     pulls: usize,
 }
@@ -73,7 +73,7 @@ impl OriginAndVictim {
         self.wait(10);
     }
 
-    /// Returns how many real rumors the victim has performed.
+    /// Returns how many real rumors the victim has run.
     fn real(&self) -> usize {
         self.performed.iter().filter(|message| **message == "news").count()
     }

@@ -59,7 +59,7 @@ fn a_node_that_has_enough_to_perform_accepts_and_asks_for_nothing() {
     assert_eq!(driver.ask(&mut busy, 7, push()).0, Answer::Busy);
     let (_, out) = driver.ask(&mut busy, 7, Request::Offer(Arc::new([numbered(7, 1, 1)])));
     assert_eq!(sends(&out).len(), 0);
-    // later it performs the message
+    // later it runs the message
     busy.set_full(false);
     let (answer, out) = driver.ask(&mut busy, 7, push());
     assert_eq!((answer, performs(&out)), (Answer::Fresh, 1));

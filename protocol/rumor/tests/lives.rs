@@ -26,7 +26,7 @@ fn a_stale_rumor_is_sent_again_in_a_later_life_and_performed_once() {
     let mut open = sends(&driver.broadcast(&mut origin, LARGE));
     assert_eq!(open.len(), 2);
     open.sort_by_key(|(_, to, _)| *to);
-    // a node that knows no other life performs it
+    // a node that knows no other life runs it
     let second = open.pop().unwrap();
     let (answer, out) = driver.ask(&mut ignorant, 0, second.2.clone());
     assert_eq!((answer.clone(), performs(&out)), (Answer::Fresh, 1));
@@ -51,12 +51,12 @@ fn a_stale_rumor_is_sent_again_in_a_later_life_and_performed_once() {
     let hash = origin.hash(driver.now);
     assert_eq!(ignorant.hash(driver.now), hash);
     assert_eq!(origin.load().retained, 1);
-    // a node that received the new id first does not perform the former one
+    // a node that received the new id first does not run the former one
     let mut third = node(2);
     let again = Rumor { former: Some((1, 1)), ..rumor(numbered(0, 15, 1), 1) };
     assert_eq!(performs(&driver.ask(&mut third, 0, Request::Push(again)).1), 1);
     assert_eq!(driver.ask(&mut third, 1, Request::Push(rumor(numbered(0, 1, 1), 1))).0, Answer::Had);
-    // the origin performs neither
+    // the origin runs neither
     assert!(origin.has_seen(&numbered(0, 1, 1)) && origin.has_seen(&numbered(0, 15, 1)));
 }
 
@@ -130,7 +130,7 @@ fn a_fresh_rumor_keeps_its_id_if_it_is_offered_with_a_stale_one() {
     assert_eq!(Vec::from_iter(reissued(&out).into_iter().map(|(from, _)| from)), [numbered(0, 1, 1)]);
 }
 
-/// Pushes a rumor of node 0, and returns whether the member performs it.
+/// Pushes a rumor of node 0, and returns whether the member runs it.
 fn is_performed(driver: &mut Driver, member: &mut GossipNode, life: u64, sequence: u64) -> bool {
     performs(&driver.ask(member, 2, Request::Push(rumor(numbered(0, life, sequence), 9))).1) == 1
 }

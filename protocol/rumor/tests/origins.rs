@@ -10,7 +10,7 @@ fn push(node: &mut GossipNode, driver: &mut Driver, id: Id<u32>) -> (Answer<u32,
     (answer, performs(&out))
 }
 
-/// Starts a rumor, and returns how often another node performs it.
+/// Starts a rumor, and returns how often another node runs it.
 fn started(origin: &mut GossipNode, other: &mut GossipNode, driver: &mut Driver) -> usize {
     let mut performed = 0;
     for (_, to, request) in sends(&driver.broadcast(origin, LARGE)) {

@@ -1,4 +1,4 @@
-//! What a node performs after a restart, if it has stored what it had seen.
+//! What a node runs after a restart, if it has stored what it had seen.
 
 use super::*;
 
@@ -19,7 +19,7 @@ fn restart(me: u32, mut ended: GossipNode, entered: bool) -> GossipNode {
     Gossip::resume(me, 2, Arc::new(GossipConfig::default()), remembered, EPOCH + DOWN)
 }
 
-/// Makes a node compare with peer 0 until it lacks nothing. Returns the rumors that it performs.
+/// Makes a node compare with peer 0 until it lacks nothing. Returns the rumors that it runs.
 fn compare(driver: &mut Driver, node: &mut GossipNode, peer: &mut GossipNode) -> Vec<Id<u32>> {
     let mut performed = Vec::new();
     let mut open = sends(&driver.tell(node, Input::Timer(Timer::Tick)));

@@ -17,7 +17,7 @@ fn unlisted(is_own_view: bool) -> Tenure {
     Tenure::Unlisted { since: Duration::ZERO, is_own_view }
 }
 
-/// Pushes a rumor of this age in seconds, and returns whether it is performed.
+/// Pushes a rumor of this age in seconds, and returns whether it is run.
 fn runs(driver: &mut Driver, node: &mut GossipNode, id: Id<u32>, age: u64) -> bool {
     let aged = Rumor { age: Duration::from_secs(age), ..rumor(id, 1) };
     performs(&driver.ask(node, 0, Request::Push(aged)).1) > 0

@@ -1,6 +1,6 @@
 //! How a rumor spreads among many nodes with constant latency and independent loss, as figures.
 //!
-//! One-way latency is 1 ms. A request whose answer has not come after 4 ms has failed, whether it was performed or
+//! One-way latency is 1 ms. A request whose answer has not come after 4 ms has failed, whether it was run or
 //! not. A tick is 200 ms. Every member knows every other.
 
 use std::collections::BTreeMap;
@@ -48,9 +48,9 @@ pub(crate) struct Scenario {
 /// The result of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Run {
-    /// The number of nodes that performed the rumor, including the origin and the dead.
+    /// The number of nodes that ran the rumor, including the origin and the dead.
     pub reached: u32,
-    /// The number of repeated performances, which must be 0.
+    /// How often a node ran the rumor again, which must be 0.
     pub repeated: u32,
     /// The time from the send to the last delivery, in latencies.
     pub latencies: f64,
@@ -60,7 +60,7 @@ pub(crate) struct Run {
     pub payloads: u64,
     /// The number of requests before the last delivery, without comparisons that find no difference.
     pub requests: u64,
-    /// The highest hop at which the rumor was performed (LDH).
+    /// The highest hop at which the rumor was run (LDH).
     pub last_hop: u32,
 }
 
@@ -144,7 +144,7 @@ pub(crate) fn spread(scenario: &Scenario, seed: u64) -> Run {
 pub(crate) struct Summary {
     /// The number of runs in which not all nodes were reached.
     pub incomplete: usize,
-    /// The number of repeated performances.
+    /// How often a node ran a rumor again.
     pub repeated: u32,
     /// The share of nodes that were reached, over all runs.
     pub coverage: f64,

@@ -1,6 +1,6 @@
 //! The model network for rumors: many nodes, and what is under way between them, in virtual time.
 //!
-//! The network hands requests and answers from node to node and records what the nodes perform. A [`Schedule`] decides
+//! The network hands requests and answers from node to node and records what the nodes run. A [`Schedule`] decides
 //! what happens next, and what is lost. There are two: constant latency for `figures`, and arbitrary orders for
 //! `schedules`.
 
@@ -110,11 +110,11 @@ pub(crate) struct Network<S> {
     fanout: usize,
     /// The rumors that were started, and when.
     pub started: Vec<(Id<u32>, Duration)>,
-    /// What each node performed, and when. An origin counts as having performed its own rumors.
+    /// What each node ran, and when. An origin counts as having run its own rumors.
     pub performed: Vec<BTreeMap<Id<u32>, Duration>>,
-    /// How many pairs of a node and a rumor that it performed there are.
+    /// How many pairs of a node and a rumor that it ran there are.
     pub reached: u64,
-    /// How often a node performed a rumor again, which must be never.
+    /// How often a node ran a rumor again, which must be never.
     pub repeated: u64,
     /// When each node entered the group, if it has.
     pub entered: Vec<Option<Duration>>,

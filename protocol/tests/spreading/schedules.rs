@@ -1,4 +1,4 @@
-//! Random schedules of loss, repetition and reordering: each node performs each rumor exactly once.
+//! Random schedules of loss, repetition and reordering: each node runs each rumor exactly once.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -112,7 +112,7 @@ impl Network<AnyOrder> {
         self.performed.iter().all(|performed| performed.len() == self.started.len())
     }
 
-    /// Lets all nodes perform all rumors. What is still under way then must not be performed again.
+    /// Lets all nodes run all rumors. What is still under way then must not be run again.
     fn complete(&mut self, most: usize) {
         self.run_until(most, Self::is_complete);
         self.run(1_000);
@@ -120,7 +120,7 @@ impl Network<AnyOrder> {
     }
 }
 
-/// Nodes that have long been in a group, and others that join while rumors spread. A node performs once what is started
+/// Nodes that have long been in a group, and others that join while rumors spread. A node runs once what is started
 /// after it entered, and not what was complete before.
 fn newcomers(
     (old, new, fanout, loss): (u32, u32, usize, f64),
@@ -136,7 +136,7 @@ fn newcomers(
         network.broadcast(first, 300);
         network.push_opaque(0, 300);
     }
-    // a push that is still under way is young, so any node that receives it performs it
+    // a push that is still under way is young, so any node that receives it runs it
     let is_idle = |node: &Gossip<u32, u32>| node.load().requests + node.load().queued == 0;
     network.run_until(300_000, |network| network.is_complete() && network.nodes.iter().all(is_idle));
     let before = network.started.clone();
@@ -176,7 +176,7 @@ fn configs() -> impl Strategy<Value = GossipConfig> {
     })
 }
 
-/// Returns what each node performed, and when.
+/// Returns what each node ran, and when.
 fn play(
     (count, fanout, loss): (u32, usize, f64),
     config: &GossipConfig,

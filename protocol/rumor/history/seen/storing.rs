@@ -77,7 +77,7 @@ impl<P: Copy + Ord> SeenSet<P> {
             }
             let skipped = earlier(&key);
             let (origin, incarnation) = key;
-            // a life that was dropped must not come back as one of which nothing was performed
+            // a life that was dropped must not come back as one of which nothing was run
             let mut later = self.lives.range(key..=(origin, u64::MAX));
             let is_unheard = skipped > 0 && !later.any(|(_, life)| life.supersedes_earlier);
             let unheard = || Life { youngest: began, horizon: self.horizon, ..Life::default() };
