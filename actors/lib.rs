@@ -22,7 +22,7 @@
 //! persistence/   saves the state that outlives a process
 //! wiring/        the messages between the actors, their addresses, and the state that they share
 //! dispatch/      the pipeline through which every call enters, the route table, and the inbox
-//! outbound/      calls on other nodes: lanes, the choice of a member, calls on all, typed messages, bundles of rumors
+//! outbound/      calls on other nodes: their bounds, the choice of a member, calls on all, typed messages, bundles of rumors
 //! handle/        NodeHandle and Group: the typed Rust API
 //! local/         the node's own services: routes, comm, groups, status, gossip, membership
 //! service.rs     Service: how a service is written in Rust

@@ -212,7 +212,7 @@ impl Scope {
     }
 }
 
-type Method<S> = Arc<dyn Fn(&mut S, Scope, Vec<Value>, &str) -> Response + Send + Sync>;
+type MethodFn<S> = Arc<dyn Fn(&mut S, Scope, Vec<Value>, &str) -> Response + Send + Sync>;
 
 /// The definition of a service: how its state starts, and its methods.
 ///
@@ -231,7 +231,7 @@ type Method<S> = Arc<dyn Fn(&mut S, Scope, Vec<Value>, &str) -> Response + Send 
 pub struct Service<S> {
     name: Arc<str>,
     make: Arc<dyn Fn(&Scope) -> S + Send + Sync>,
-    methods: Arc<BTreeMap<String, Method<S>>>,
+    methods: Arc<BTreeMap<String, MethodFn<S>>>,
 }
 
 impl<S> Clone for Service<S> {
@@ -478,7 +478,7 @@ impl<S: 'static> Definition for Service<S> {
 
     fn start(&self, scope: Scope) -> (Rc<dyn Invoke>, Box<dyn Fn()>) {
         let actor = Supervised::new(format!("{}.{}", scope.gid, self.name));
-        let instance = Rc::new(Instance { definition: self.clone(), scope, state: RefCell::default(), actor });
+        let instance = Rc::new(ServiceInstance { definition: self.clone(), scope, state: RefCell::default(), actor });
         let made = instance.clone();
         let closed = instance.clone();
         instance.actor.start(move || {
@@ -520,7 +520,7 @@ impl NodeHandle {
 
 /// One instance of a service. Its actor shares it with the route table, which runs a method at once if the call is on the node's own
 /// thread: the way through the mailbox takes several times as long as most methods.
-struct Instance<S: 'static> {
+struct ServiceInstance<S: 'static> {
     definition: Service<S>,
     scope: Scope,
     /// `None` until the actor has started, while a method runs, from a panic until the actor is replaced, and once it is closed.
@@ -528,7 +528,7 @@ struct Instance<S: 'static> {
     actor: Supervised<ServiceActor<S>>,
 }
 
-impl<S: 'static> Instance<S> {
+impl<S: 'static> ServiceInstance<S> {
     /// Runs a method. If the method panics, the state is lost.
     fn perform(&self, request: Request) -> Response {
         let taken = self.state.take();
@@ -550,13 +550,13 @@ impl<S: 'static> Instance<S> {
     }
 }
 
-impl<S: 'static> Drop for Instance<S> {
+impl<S: 'static> Drop for ServiceInstance<S> {
     fn drop(&mut self) {
         guest::discard(self.state.take());
     }
 }
 
-impl<S: 'static> Invoke for Instance<S> {
+impl<S: 'static> Invoke for ServiceInstance<S> {
     fn invoke(&self, request: Request) -> Response {
         if self.state.borrow().is_none() {
             return Response::delivered(self.actor.deliver(request));
@@ -573,7 +573,7 @@ impl<S: 'static> Invoke for Instance<S> {
 }
 
 /// The actor of an instance.
-struct ServiceActor<S: 'static>(Rc<Instance<S>>);
+struct ServiceActor<S: 'static>(Rc<ServiceInstance<S>>);
 
 impl<S: 'static> Actor for ServiceActor<S> {
     type Context = Context<ServiceActor<S>>;

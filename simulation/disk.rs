@@ -62,7 +62,7 @@ impl Disk {
 
 /// What is on a disk. A clone is the same disk.
 #[derive(Clone)]
-pub(super) struct Contents(Arc<Mutex<State>>);
+pub(super) struct Contents(Arc<Mutex<DiskState>>);
 
 /// What the processes of a node have appended to its file.
 #[derive(Clone, Copy, Debug, Default)]
@@ -74,7 +74,7 @@ pub struct DiskWrites {
     pub bytes: u64,
 }
 
-struct State {
+struct DiskState {
     file: Vec<u8>,
     /// Where the next batch belongs.
     length: usize,
@@ -102,7 +102,7 @@ impl Contents {
     /// Returns the empty disk of a node in the run of a seed.
     pub(super) fn new(seed: u64, node: usize, write: Latency) -> Contents {
         let rng = generator(seed, DISKS + node as u64, 0);
-        Contents(Arc::new(Mutex::new(State {
+        Contents(Arc::new(Mutex::new(DiskState {
             file: Vec::new(),
             length: 0,
             write,
@@ -115,7 +115,7 @@ impl Contents {
         self.lock().written
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, DiskState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

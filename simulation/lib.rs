@@ -107,7 +107,7 @@ use self::{
     checks::timeline::Timeline,
     error::check_share,
     machine::{remains, runtime::Runtime, shuffle::Shuffle},
-    net::{Inner, Overrides, Setup, Views},
+    net::{Inner, Overrides, Setup, StartViews},
     network::{Conditions, Network, address::address},
     records::recorder::Recorder,
     seeds::{NETWORK, OVERLAY, SHUFFLE, generator, seed_of},
@@ -711,16 +711,16 @@ fn beside(network: Neighbours, sizes: &[usize]) -> Neighbours {
 }
 
 /// The nodes that each node knows, itself included.
-fn views(neighbours: &Neighbours) -> Views {
+fn views(neighbours: &Neighbours) -> StartViews {
     match neighbours {
-        Neighbours::Everyone(count) => Views::Shared(Arc::new((0..*count as usize).map(address).collect())),
+        Neighbours::Everyone(count) => StartViews::Shared(Arc::new((0..*count as usize).map(address).collect())),
         Neighbours::Lists(lists) => {
             let addresses: Vec<NodeAddr> = (0..lists.len()).map(address).collect();
             let view = |(node, others): (usize, &Vec<u32>)| -> Arc<Group> {
                 let numbers = [node].into_iter().chain(others.iter().map(|&other| other as usize));
                 Arc::new(numbers.filter_map(|number| addresses.get(number).cloned()).collect())
             };
-            Views::Own(lists.iter().enumerate().map(view).collect())
+            StartViews::Own(lists.iter().enumerate().map(view).collect())
         }
     }
 }

@@ -1,15 +1,15 @@
-//! [`Line`]: what a node sends leaves it piece by piece, at the bandwidth of the node.
+//! [`Uplink`]: what a node sends leaves it piece by piece, at the bandwidth of the node.
 
 use std::time::Duration;
 
 /// The way out of one node. Times count from the start of a run.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Line {
+pub(crate) struct Uplink {
     /// When the last byte that it has been given leaves.
     free_at: Duration,
 }
 
-impl Line {
+impl Uplink {
     /// Queues what takes this long to send. Returns when its last byte leaves.
     pub(crate) fn queue(&mut self, now: Duration, takes: Duration) -> Duration {
         self.free_at = self.free_at.max(now) + takes;

@@ -176,7 +176,7 @@ pub(super) struct Inner {
     pub recorder: Arc<Recorder>,
     pub neighbours: Neighbours,
     pub group: Arc<GroupConfig>,
-    pub views: Views,
+    pub views: StartViews,
     /// Whether nodes that know each other have heard from each other at the start.
     pub acquainted: bool,
     pub has_handlers: bool,
@@ -218,7 +218,7 @@ pub(super) struct Inner {
 }
 
 /// The nodes that each node knows.
-pub(super) enum Views {
+pub(super) enum StartViews {
     /// All nodes know the same set.
     Shared(Arc<Group>),
     /// The set of each node, itself included.

@@ -113,7 +113,7 @@ fn milliseconds<S: serde::Serializer>(time: &Option<Duration>, serializer: S) ->
 
 /// How far a run has got. It outlives a run that ends at a violation.
 #[derive(Default)]
-struct Progress {
+struct RunProgress {
     history: History,
     results: CheckResults,
     healed_after: Option<Duration>,
@@ -154,10 +154,10 @@ impl Scenario {
 
     /// Runs the scenario with `application` on its nodes.
     pub(super) fn run_with(&self, application: &Application, tracing: Tracing) -> Result<Outcome, SimulationError> {
-        let mut progress = Progress::default();
+        let mut progress = RunProgress::default();
         let trial =
             self.run_from(&mut progress, application, Verbosity { tracing, prints_panics: true, first_of_seed: None })?;
-        let Progress { history, results, healed_after } = progress;
+        let RunProgress { history, results, healed_after } = progress;
         let of_clients = history.journal.borrow().entries.iter().filter(|entry| entry.what.is_rumor()).count();
         let violations = trial.findings.violations;
         Ok(Outcome {
@@ -175,12 +175,12 @@ impl Scenario {
 
     /// Runs the scenario for a test of `application`.
     pub(super) fn trial(&self, application: &Application, verbosity: Verbosity) -> Result<Trial, SimulationError> {
-        self.run_from(&mut Progress::default(), application, verbosity)
+        self.run_from(&mut RunProgress::default(), application, verbosity)
     }
 
     fn run_from(
         &self,
-        progress: &mut Progress,
+        progress: &mut RunProgress,
         application: &Application,
         verbosity: Verbosity,
     ) -> Result<Trial, SimulationError> {
@@ -264,7 +264,7 @@ impl Scenario {
     }
 
     /// Lets the events happen on a network that has started, heals it, and makes the checks.
-    async fn happen(&self, net: &Net, witness: &Rc<Witness>, progress: &mut Progress, application: &Application) {
+    async fn happen(&self, net: &Net, witness: &Rc<Witness>, progress: &mut RunProgress, application: &Application) {
         let mut always = self.checks(application);
         always.retain(|check| check.is_final() && CLIENTS.iter().all(|of| of.name != check.name()));
         net.0
@@ -298,7 +298,7 @@ impl Scenario {
                 self.settle(net, witness, std::mem::take(&mut tasks), progress, application).await;
                 begun += net.now() - interrupted;
             }
-            let Progress { history, results, .. } = progress;
+            let RunProgress { history, results, .. } = progress;
             if let Action::Restart { node } | Action::Join { node, .. } = event.what {
                 history.will_restart(net, node).await;
             }
@@ -330,7 +330,7 @@ impl Scenario {
         net: &Net,
         witness: &Rc<Witness>,
         tasks: Vec<JoinHandle<()>>,
-        Progress { history, results, healed_after }: &mut Progress,
+        RunProgress { history, results, healed_after }: &mut RunProgress,
         application: &Application,
     ) {
         for task in tasks {

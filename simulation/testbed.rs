@@ -58,13 +58,13 @@ use super::{
 pub struct Testbed {
     seed: u64,
     network: Rc<Network>,
-    state: Rc<RefCell<State>>,
+    state: Rc<RefCell<TestbedState>>,
     /// Each request that is under way holds a weak reference.
     under_way: Rc<()>,
 }
 
 #[derive(Default)]
-struct State {
+struct TestbedState {
     /// The number of the node that each address leads to.
     routes: BTreeMap<Nid, usize>,
     names: BTreeMap<String, Result<Vec<NodeAddr>, CallError>>,

@@ -80,7 +80,7 @@ struct Ready {
     plan: Plan,
     mount: Mount,
     server: Server,
-    end: End,
+    end: NodeEnd,
 }
 
 /// What the handles of the node have in common.
@@ -99,7 +99,7 @@ impl Server {
 }
 
 /// What the node's thread needs to end the node.
-struct End {
+struct NodeEnd {
     mount: Mount,
     state: Arc<ServerState>,
     stops: mpsc::UnboundedReceiver<()>,
@@ -166,7 +166,7 @@ fn prepare(mut setup: Setup, me: NodeAddr) -> Result<Ready, StartError> {
     say_open(&config);
     let limits = config.limits;
     let settings = config.settings;
-    let end = End { mount: mount.clone(), state, stops, gone, me, limits, tls, settings, keys };
+    let end = NodeEnd { mount: mount.clone(), state, stops, gone, me, limits, tls, settings, keys };
     Ok(Ready { plan, mount, server: Server { address, stop, going }, end })
 }
 
@@ -215,12 +215,12 @@ fn run<F: Future<Output = ()> + 'static>(
     Ok(())
 }
 
-impl End {
+impl NodeEnd {
     /// Waits until the node has to stop, and ends it. `dead` resolves when the thread of its actors has ended. Returns whether
     /// the node has said farewell.
     async fn wait(&mut self, node: &NodeHandle, dead: impl Future<Output = ()>) -> bool {
         let transport = self.transport();
-        let End { mount, state, stops, me, .. } = self;
+        let NodeEnd { mount, state, stops, me, .. } = self;
         tokio::select! {
             biased;
             // it is never `None`, because the handles of the node can send

@@ -42,9 +42,9 @@ pub(crate) const REPLACEMENT: Duration = Duration::from_millis(500);
 
 /// The place of a node in an application's server.
 #[derive(Clone)]
-pub(crate) struct Mount(Arc<Inner>);
+pub(crate) struct Mount(Arc<MountState>);
 
-struct Inner {
+struct MountState {
     state: Arc<ServerState>,
     guest: Guest,
     node: OnceLock<NodeHandle>,
@@ -78,7 +78,7 @@ impl Mount {
         let node = OnceLock::new();
         let plan = Mutex::default();
         let workers = watch::Sender::new(0);
-        Mount(Arc::new(Inner { state, guest, node, plan, workers, served }))
+        Mount(Arc::new(MountState { state, guest, node, plan, workers, served }))
     }
 
     /// What the requests of the node share.

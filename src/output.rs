@@ -39,14 +39,14 @@ const LINGER: Duration = Duration::from_secs(1);
 pub struct Output(Arc<OutputQueue>);
 
 struct OutputQueue {
-    state: Mutex<State>,
+    state: Mutex<OutputState>,
     /// Notified when a piece has been queued.
     queued: Condvar,
     /// Notified when a piece has been written.
     written: Condvar,
 }
 
-struct State {
+struct OutputState {
     /// The writer, or `None` while the thread has it.
     idle: Option<Box<dyn Write + Send>>,
     queue: VecDeque<Vec<u8>>,
@@ -69,7 +69,7 @@ impl Output {
     /// ```
     pub fn new(writer: impl Write + Send + 'static) -> Output {
         Output(Arc::new(OutputQueue {
-            state: Mutex::new(State {
+            state: Mutex::new(OutputState {
                 idle: Some(Box::new(writer)),
                 queue: VecDeque::new(),
                 bytes: 0,
@@ -162,11 +162,11 @@ impl Output {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, OutputState> {
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn queue(&self, mut state: MutexGuard<'_, State>, bytes: Vec<u8>) {
+    fn queue(&self, mut state: MutexGuard<'_, OutputState>, bytes: Vec<u8>) {
         if !state.fits(bytes.len()) {
             state.dropped = state.dropped.saturating_add(1);
             return;
@@ -189,7 +189,7 @@ impl Output {
     }
 }
 
-impl State {
+impl OutputState {
     /// A queue that is empty takes a piece of any length.
     fn fits(&self, length: usize) -> bool {
         self.bytes == 0 || self.bytes + length + OVERHEAD <= CAPACITY
@@ -251,7 +251,7 @@ impl OutputQueue {
 
 impl fmt::Debug for Output {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let State { bytes, dropped, .. } = &*self.lock();
+        let OutputState { bytes, dropped, .. } = &*self.lock();
         f.debug_struct("Output").field("queued_bytes", bytes).field("dropped", dropped).finish_non_exhaustive()
     }
 }

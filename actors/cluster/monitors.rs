@@ -47,7 +47,7 @@ pub(crate) struct Question {
 
 /// The monitors that this node has of the actors of one other node.
 #[derive(Default)]
-struct Host {
+struct MonitoredNode {
     /// The monitors, by their actors and their numbers.
     monitors: BTreeMap<(Text, u64), oneshot::Sender<Down>>,
     questions: VecDeque<Question>,
@@ -57,7 +57,7 @@ struct Host {
     is_served: bool,
 }
 
-impl Host {
+impl MonitoredNode {
     fn monitors_of(&self, actor: &Text) -> impl Iterator<Item = &(Text, u64)> {
         self.monitors.range((actor.clone(), 0)..=(actor.clone(), u64::MAX)).map(|(key, _)| key)
     }
@@ -77,7 +77,7 @@ impl Host {
 /// The monitors that this node has, and those that members have registered here. Any thread may use them.
 pub(crate) struct Monitors {
     process: u64,
-    hosts: Mutex<BTreeMap<Nid, Host>>,
+    hosts: Mutex<BTreeMap<Nid, MonitoredNode>>,
     /// Numbers the monitors and the requests.
     numbers: AtomicU64,
     registry: Mutex<Registry>,

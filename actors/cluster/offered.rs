@@ -20,7 +20,7 @@ use futures_util::future::BoxFuture;
 use tokio::{sync::Notify, task::coop::cooperative};
 
 use crate::{
-    delivery::{Addressee, Handling, Inlet, Methods, Name, Unread},
+    delivery::{ActorMethods, Addressee, Handling, Inlet, Name, Unread},
     request::{Request, Response},
     runtime::{
         errors::has_stopped,
@@ -303,7 +303,7 @@ impl Addressee for Offered {
     }
 }
 
-impl Methods for Offered {
+impl ActorMethods for Offered {
     fn send(&self, method: usize, message: Unread<'_>) -> Result<Handling, CallError> {
         let stopped = || has_stopped(&self.name(method));
         let (typed, address) = self.typed_method(method).ok_or_else(stopped)?;

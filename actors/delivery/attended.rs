@@ -10,18 +10,18 @@ use futures_util::FutureExt as _;
 
 use super::{
     answer::{Completion, Note, SlowMessages, Unanswered},
-    inlet::{Methods, Outcome},
+    inlet::{ActorMethods, Outcome},
     letters::{LetterBatch, LetterPart},
     queue::MIN_CROSSING,
     queues::Queues,
     step::Aftermath,
 };
-use crate::request::letters::{Ended, Letters, Outcomes};
+use crate::request::letters::{EndedMessages, Letters, Outcomes};
 
 /// Delivers letters for one method. Dropping the result takes back those whose handlers have not begun.
 pub(crate) fn deliver_letters(
     queues: &Arc<Queues>,
-    actor: Arc<dyn Methods>,
+    actor: Arc<dyn ActorMethods>,
     method: usize,
     letters: Letters<'_>,
 ) -> Outcomes {
@@ -32,7 +32,8 @@ pub(crate) fn deliver_letters(
     // the loop of a queue sets the pace itself
     let indices = crossing.filter(|_| queue.is_some()).unwrap_or(letters.indices);
     inlet.join_queue(queue.as_ref().is_some_and(|queue| !queue.is_of_node));
-    let line = Arc::new(AttendingLine(Mutex::new(LineState { unended: indices.len(), ..LineState::default() })));
+    let line =
+        Arc::new(AttendingLine(Mutex::new(AttendedState { unended: indices.len(), ..AttendedState::default() })));
     let mut batch = LetterBatch {
         parts: [LetterPart { actor, method, indices: indices.clone(), tag: 0 }].into(),
         set: letters.all.clone(),
@@ -57,13 +58,13 @@ pub(crate) fn deliver_letters(
 }
 
 /// The completion of such letters.
-struct AttendingLine(Mutex<LineState>);
+struct AttendingLine(Mutex<AttendedState>);
 
 #[derive(Default)]
-struct LineState {
+struct AttendedState {
     unended: usize,
     /// Those that have ended since the line last looked.
-    ended: Ended,
+    ended: EndedMessages,
     has_passed: bool,
     task: Option<Waker>,
     slow: SlowMessages,
@@ -71,7 +72,7 @@ struct LineState {
 }
 
 impl AttendingLine {
-    fn lock(&self) -> MutexGuard<'_, LineState> {
+    fn lock(&self) -> MutexGuard<'_, AttendedState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -116,7 +117,7 @@ struct AwaitedLetters {
 }
 
 impl AwaitedLetters {
-    fn poll_ended(&mut self, task: &mut Context<'_>, ended: &mut Ended) -> Poll<()> {
+    fn poll_ended(&mut self, task: &mut Context<'_>, ended: &mut EndedMessages) -> Poll<()> {
         // only this task can wait for them
         std::mem::take(&mut self.aftermath).collect();
         let mut line = self.line.lock();

@@ -10,7 +10,7 @@ use chinwag_protocol::{packed::Packed, value::Value};
 
 use super::{
     answer::{Completion, Note, Unanswered},
-    inlet::{Body, Methods, Outcome, Unread, Wanted},
+    inlet::{ActorMethods, Body, Outcome, Unread, Wanted},
     queues::Queues,
     step::{Batch, Rest, Step},
 };
@@ -23,7 +23,7 @@ const BYTES_OF_WEIGHT: usize = 256;
 /// Delivers the message of a call, which is `packed` or else its first argument. Dropping the result takes the message back, unless its handler has begun.
 pub(crate) fn deliver_call(
     queues: &Arc<Queues>,
-    actor: Arc<dyn Methods>,
+    actor: Arc<dyn ActorMethods>,
     method: usize,
     request: Request,
     packed: Option<Packed>,
@@ -46,7 +46,7 @@ pub(crate) fn deliver_call(
 }
 
 struct CallBatch {
-    actor: Arc<dyn Methods>,
+    actor: Arc<dyn ActorMethods>,
     method: usize,
     request: Request,
     packed: Option<Packed>,

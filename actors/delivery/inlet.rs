@@ -90,7 +90,7 @@ pub(crate) trait Addressee: Send + Sync {
 }
 
 /// An actor whose methods read their messages.
-pub(crate) trait Methods: Addressee {
+pub(crate) trait ActorMethods: Addressee {
     /// Reads a message, and puts it into the mailbox. This runs code of the application, which may panic.
     ///
     /// # Errors

@@ -9,7 +9,7 @@ use chinwag_protocol::{
 
 use super::{
     answer::{Completion, Note},
-    inlet::{Body, Methods, Name, Unread, Wanted},
+    inlet::{ActorMethods, Body, Name, Unread, Wanted},
     step::{Batch, Rest, Step},
 };
 use crate::{
@@ -19,7 +19,7 @@ use crate::{
 
 /// Consecutive letters of a set that are for one method of one actor.
 pub(crate) struct LetterPart {
-    pub actor: Arc<dyn Methods>,
+    pub actor: Arc<dyn ActorMethods>,
     pub method: usize,
     pub indices: Range<usize>,
     /// The completion gets it with the outcome of each.

@@ -54,7 +54,7 @@ pub(crate) use self::{
     answer::{Completion, Note, SlowMessages, Unanswered},
     attended::deliver_letters,
     call::deliver_call,
-    inlet::{Addressee, Body, Handling, Inlet, Methods, Name, Outcome, Unread, Wanted, Written},
+    inlet::{ActorMethods, Addressee, Body, Handling, Inlet, Name, Outcome, Unread, Wanted, Written},
     letters::LetterPart,
     mailbox::{Sent, enqueued},
     pace::Pace,

@@ -25,7 +25,7 @@ pub(super) struct ThreadQueue {
     /// Whether the thread is the node's.
     pub is_of_node: bool,
     arrivals: Mutex<Arrivals>,
-    progress: Mutex<Progress>,
+    progress: Mutex<StepState>,
 }
 
 #[derive(Default)]
@@ -63,7 +63,7 @@ struct Oversight {
 
 /// What the thread holds that takes a step.
 #[derive(Default)]
-pub(super) struct Progress {
+pub(super) struct StepState {
     batches: VecDeque<Box<dyn Batch>>,
     /// How many batches have ever left.
     finished: u64,
@@ -104,12 +104,12 @@ impl ThreadQueue {
         self.arrivals.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn progress(&self) -> MutexGuard<'_, Progress> {
+    pub(super) fn progress(&self) -> MutexGuard<'_, StepState> {
         self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns `None` if another thread is taking a step.
-    pub(super) fn try_progress(&self) -> Option<MutexGuard<'_, Progress>> {
+    pub(super) fn try_progress(&self) -> Option<MutexGuard<'_, StepState>> {
         match self.progress.try_lock() {
             Ok(progress) => Some(progress),
             Err(TryLockError::Poisoned(poisoned)) => Some(poisoned.into_inner()),
@@ -186,8 +186,8 @@ impl ThreadQueue {
     }
 
     /// Ends the messages of the last step, and begins up to `most` further ones, of the batches before the number `until`.
-    pub(super) fn step(&self, progress: &mut Progress, role: Role, most: usize, until: u64) -> Stepped {
-        let Progress { batches, finished, aftermath } = progress;
+    pub(super) fn step(&self, progress: &mut StepState, role: Role, most: usize, until: u64) -> Stepped {
+        let StepState { batches, finished, aftermath } = progress;
         aftermath.collect();
         let mut step = Step::new(role, most, aftermath);
         while step.has_room() && *finished < until {

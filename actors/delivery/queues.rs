@@ -20,7 +20,7 @@ use tokio::{
 use super::{
     inlet::Inlet,
     pace::Pace,
-    queue::{Duty, MIN_CROSSING, Progress, Stepped, ThreadQueue},
+    queue::{Duty, MIN_CROSSING, StepState, Stepped, ThreadQueue},
     step::{Aftermath, Batch, Role, Step},
 };
 use crate::{
@@ -167,7 +167,7 @@ impl Queues {
     }
 
     /// Takes a step in place of a queue's loop, and returns the number of its messages.
-    fn stand_in(&self, queue: &ThreadQueue, mut progress: MutexGuard<'_, Progress>, most: usize, until: u64) -> usize {
+    fn stand_in(&self, queue: &ThreadQueue, mut progress: MutexGuard<'_, StepState>, most: usize, until: u64) -> usize {
         let stepped = self.reading(|| queue.step(&mut progress, Role::StandIn, most, until));
         let woken = std::mem::take(&mut progress.aftermath.woken);
         drop(progress);

@@ -89,7 +89,7 @@ const MAX_WITH_UNNAMED: usize = 4_096;
 pub(crate) struct Inbox {
     pub pipeline: Rc<Pipeline>,
     /// What waits, by sender, group and service. A task empties each line.
-    lines: RefCell<BTreeMap<Line, Waiting>>,
+    lines: RefCell<BTreeMap<LineKey, InboxLine>>,
     /// The number of messages of each origin that have not ended.
     unfinished: RefCell<BTreeMap<Client, usize>>,
     /// What has left its line, and may not have ended.
@@ -107,14 +107,14 @@ pub(crate) struct Inbox {
 }
 
 /// A sender, a group and a service.
-type Line = (u64, Option<Gid>, Text);
+type LineKey = (u64, Option<Gid>, Text);
 
 /// The messages of a line.
 #[derive(Default)]
-struct Waiting {
-    queue: VecDeque<Queued>,
+struct InboxLine {
+    queue: VecDeque<InboxItem>,
     /// The rumors whose method was missing at their turn. They came before all in the queue.
-    parked: VecDeque<Queued>,
+    parked: VecDeque<InboxItem>,
     /// Wakes the line's task while it has only parked rumors.
     wake: Option<oneshot::Sender<()>>,
     absence: Absence,
@@ -201,7 +201,7 @@ impl Accepted {
         Accepted { bytes: accepted.bytes + more, ..accepted }
     }
 
-    fn line(&self) -> Line {
+    fn line(&self) -> LineKey {
         (self.sender, self.rumor_of.clone(), self.call.service.clone())
     }
 
@@ -232,7 +232,7 @@ impl Accepted {
 }
 
 /// What is in the inbox.
-struct Queued {
+struct InboxItem {
     message: Rc<Accepted>,
     /// What it takes once it is its turn.
     permits: Vec<Permit>,
@@ -244,7 +244,7 @@ struct Queued {
     outcome: Option<Box<dyn FnOnce(Reply)>>,
 }
 
-impl Queued {
+impl InboxItem {
     /// Returns the index of its first message that has not begun.
     fn first(&self) -> usize {
         self.receipt.as_ref().map_or(0, |receipt| receipt.begun())
@@ -348,7 +348,7 @@ impl Inbox {
         let line = message.line();
         let permits = Vec::new();
         let mut queued =
-            Queued { message: Rc::new(message), permits, receipt, may_wait: None, outcome: Some(Box::new(outcome)) };
+            InboxItem { message: Rc::new(message), permits, receipt, may_wait: None, outcome: Some(Box::new(outcome)) };
         let count = queued.message.count().saturating_sub(queued.first());
         if count > 0 {
             *self.unfinished.borrow_mut().entry(queued.message.origin).or_default() += count;
@@ -359,7 +359,7 @@ impl Inbox {
         let mut lines = self.lines.borrow_mut();
         let waiting = lines.entry(line).or_insert_with_key(|line| {
             let absence = self.program_of(&queued.message).map(|program| program.absence.clone());
-            let waiting = Waiting { absence: absence.unwrap_or_default(), ..Waiting::default() };
+            let waiting = InboxLine { absence: absence.unwrap_or_default(), ..InboxLine::default() };
             spawn(self.clone().empty(line.clone(), waiting.absence.clone()));
             waiting
         });
@@ -371,7 +371,7 @@ impl Inbox {
     }
 
     /// Lets a rumor wait for its method if there is room for that, and tells its sender that the method is missing.
-    fn park(&self, queued: &mut Queued, why: CallError) {
+    fn park(&self, queued: &mut InboxItem, why: CallError) {
         let state = &self.pipeline.state;
         let message = queued.message.clone();
         let mut wait = Duration::ZERO;
@@ -398,7 +398,7 @@ impl Inbox {
     }
 
     /// Hands the messages of a line to their service, in order.
-    async fn empty(self: Rc<Inbox>, line: Line, absence: Absence) {
+    async fn empty(self: Rc<Inbox>, line: LineKey, absence: Absence) {
         let state = &self.pipeline.state;
         let mut batch = FIRST_BATCH;
         let mut pace = Pace::new();
@@ -433,7 +433,7 @@ impl Inbox {
             let mut ready = vec![first];
             while ready.len() < batch
                 && !change.as_mut().enable()
-                && let Some(Waiting { queue, .. }) = self.lines.borrow_mut().get_mut(&line)
+                && let Some(InboxLine { queue, .. }) = self.lines.borrow_mut().get_mut(&line)
                 && queue.front().is_some_and(|queued| self.lacks(&queued.message).is_none())
                 && let Some(turn) = turns.try_turn(client)
                 && let Some(mut queued) = queue.pop_front()
@@ -458,7 +458,7 @@ impl Inbox {
     }
 
     /// Waits until a message may go to its service.
-    async fn take_turn(&self, Queued { message, permits, .. }: &mut Queued, client: Client) {
+    async fn take_turn(&self, InboxItem { message, permits, .. }: &mut InboxItem, client: Client) {
         let Budgets { messages, performing, with_unnamed, .. } = &*self.pipeline.state.budgets;
         let origin = message.origin;
         if message.rumor_of.is_none() && is_unlisted(&message.call.service) {
@@ -473,7 +473,7 @@ impl Inbox {
         permits.push(performing.turn(client).await);
     }
 
-    fn note_begun(&self, queued: &Queued) {
+    fn note_begun(&self, queued: &InboxItem) {
         let mut begun = self.begun.borrow_mut();
         if begun.len() == begun.capacity() {
             begun.retain(|message| message.strong_count() > 0);
@@ -484,7 +484,7 @@ impl Inbox {
     }
 
     /// Returns the messages of a line that have begun or are in its queue.
-    fn messages_of(&self, line: &Line) -> Vec<Rc<Accepted>> {
+    fn messages_of(&self, line: &LineKey) -> Vec<Rc<Accepted>> {
         let lines = self.lines.borrow();
         let begun = self.begun.borrow();
         let begun = begun.iter().filter_map(Weak::upgrade).filter(|message| message.line() == *line);
@@ -508,7 +508,7 @@ impl Inbox {
         let lines = self.lines.borrow();
         let begun = self.begun.borrow();
         let queued = lines.values().flat_map(|waiting| waiting.parked.iter().chain(&waiting.queue));
-        let mut oldest = BTreeMap::<Line, (Rc<Accepted>, usize)>::new();
+        let mut oldest = BTreeMap::<LineKey, (Rc<Accepted>, usize)>::new();
         for message in begun.iter().filter_map(Weak::upgrade).chain(queued.map(|queued| queued.message.clone())) {
             let more = message.count();
             oldest.entry(message.line()).or_insert((message, 0)).1 += more;
@@ -548,14 +548,15 @@ impl Inbox {
     }
 
     /// Takes the next message of a line that does not wait for its method, with the error if it is given up.
-    fn next(&self, line: &Line, has_new_methods: bool) -> Option<(Queued, Option<CallError>)> {
+    fn next(&self, line: &LineKey, has_new_methods: bool) -> Option<(InboxItem, Option<CallError>)> {
         let mut lines = self.lines.borrow_mut();
-        let Waiting { queue, parked, .. } = lines.get_mut(line)?;
+        let InboxLine { queue, parked, .. } = lines.get_mut(line)?;
         if has_new_methods && !parked.is_empty() {
             parked.append(queue);
             std::mem::swap(parked, queue);
         }
-        let waits = |queued: &Queued| self.time_left(queued).is_some_and(|left| !left.is_zero()) && !self.has_ended();
+        let waits =
+            |queued: &InboxItem| self.time_left(queued).is_some_and(|left| !left.is_zero()) && !self.has_ended();
         loop {
             let is_over = parked.front().is_some_and(|queued| !waits(queued));
             let queued = if is_over { parked.pop_front() } else { queue.pop_front() }?;
@@ -568,7 +569,7 @@ impl Inbox {
     }
 
     /// Waits until a line with only parked rumors may have something to do. Returns false if it has none.
-    async fn wait_for_method(&self, line: &Line, change: Pin<&mut Notified<'_>>) -> bool {
+    async fn wait_for_method(&self, line: &LineKey, change: Pin<&mut Notified<'_>>) -> bool {
         let (wake, woken) = oneshot::channel();
         let left = self.lines.borrow_mut().get_mut(line).and_then(|waiting| {
             waiting.wake = Some(wake);
@@ -580,7 +581,7 @@ impl Inbox {
     }
 
     /// Returns how much longer a message may wait for its method, if it does.
-    fn time_left(&self, queued: &Queued) -> Option<Duration> {
+    fn time_left(&self, queued: &InboxItem) -> Option<Duration> {
         Some(queued.may_wait?.saturating_sub(self.running_time_since(queued.message.added)))
     }
 
@@ -601,7 +602,7 @@ impl Inbox {
     }
 
     /// Ends the messages that have not begun.
-    fn give_up(&self, mut queued: Queued, why: CallError) {
+    fn give_up(&self, mut queued: InboxItem, why: CallError) {
         self.fail_from(&queued.message, queued.first(), &why);
         queued.tell(Err(why));
     }

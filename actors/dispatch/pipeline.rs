@@ -31,7 +31,7 @@ use crate::{
     limits::limiter::Permit,
     request::{
         FromPeer, Invoke as _, ReplyFuture, Request, Response, Source,
-        form::{Form, Values},
+        form::{Form, ValueForm},
         letters::{Letters, Outcomes},
     },
     runtime::{
@@ -86,7 +86,7 @@ impl Ingress for Pipeline {
         match check_rights(&request.call) {
             Err(why) => refuse(why),
             Ok(()) if request.call.is_protocol() => self.answer_peer(request),
-            Ok(()) => self.enter(source, request, Values),
+            Ok(()) => self.enter(source, request, ValueForm),
         }
     }
 
@@ -256,7 +256,7 @@ impl Pipeline {
         answered: impl FnOnce() + 'static,
     ) -> Response<F::Answer> {
         let Call { gid, service, method, .. } = &request.call;
-        let name = Name(gid.clone(), service.clone(), method.clone());
+        let name = CallName(gid.clone(), service.clone(), method.clone());
         let meter = self.meter(&routed, &request.call);
         let began = request.began;
         let deadline = request.deadline();
@@ -287,7 +287,7 @@ impl Pipeline {
                 None => refuse(why),
             },
         }));
-        let finish = move |name: &Name, mut reply: Result<F::Answer, CallError>, without_pause: bool| {
+        let finish = move |name: &CallName, mut reply: Result<F::Answer, CallError>, without_pause: bool| {
             let now = Instant::now();
             if let Err(why) = &mut reply
                 && is_at_limit
@@ -451,9 +451,9 @@ fn refuse<T>(why: CallError) -> Response<T> {
 }
 
 /// The group, service and method of a call, for errors and warnings.
-struct Name(Gid, Text, Text);
+struct CallName(Gid, Text, Text);
 
-impl fmt::Display for Name {
+impl fmt::Display for CallName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{}.{}", self.0, self.1, self.2)
     }

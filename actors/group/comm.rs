@@ -35,7 +35,7 @@ use crate::{
 pub(crate) fn service() -> AnyService {
     let comm = Service::new("comm", |_| ()).raw("send", |(), scope, arguments, _| {
         Box::pin(async move {
-            let Options { with, reduce } = Options::read(arguments.get(2))?;
+            let CommOptions { with, reduce } = CommOptions::read(arguments.get(2))?;
             match message_and_remote("comm.send", &arguments) {
                 Ok((message, remote)) => {
                     let members = tagged(&scope, members(&scope).await?, &with);
@@ -56,15 +56,15 @@ pub(crate) fn service() -> AnyService {
 }
 
 #[derive(Default)]
-struct Options {
+struct CommOptions {
     /// The tags of the members to call.
     with: Vec<(Text, Value)>,
     reduce: Option<Reduce>,
 }
 
-impl Options {
-    fn read(given: Option<&Value>) -> Result<Options, CallError> {
-        let mut read = Options::default();
+impl CommOptions {
+    fn read(given: Option<&Value>) -> Result<CommOptions, CallError> {
+        let mut read = CommOptions::default();
         options::read("comm.send", 3, given, &["with", "reduce"], |key, value| {
             match key {
                 "with" => read.with = options::tags(value)?,

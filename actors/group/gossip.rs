@@ -53,7 +53,7 @@ const JITTER: f64 = 0.1;
 
 /// Returns the definition of the service.
 pub(crate) fn service() -> AnyService {
-    Service::new("gossip", |_| Timers::default())
+    Service::new("gossip", |_| GroupTimers::default())
         .raw("send", |_, scope, arguments, _| Box::pin(send(scope, arguments)))
         .raw("at", |timers, scope, arguments, _| {
             let timers = timers.clone();
@@ -62,11 +62,13 @@ pub(crate) fn service() -> AnyService {
                 timers.start(&scope, interval, keep(&function)).await
             })
         })
-        .try_method("del", |timers: &mut Timers, (name,): (String,)| {
+        .try_method("del", |timers: &mut GroupTimers, (name,): (String,)| {
             let unknown = CallError::new(ErrorKind::NotFound, format!("no timer is named {name:?}"));
             timers.running.end(name).map_err(|_| unknown)
         })
-        .method("list", |timers: &mut Timers, ()| Value::Object(timers.running.list().into_iter().collect::<Object>()))
+        .method("list", |timers: &mut GroupTimers, ()| {
+            Value::Object(timers.running.list().into_iter().collect::<Object>())
+        })
         .into()
 }
 
@@ -142,19 +144,19 @@ fn filtered(scope: &Scope, remote: &Remote, message: Vec<Value>, with: &[(Text, 
 
 /// The timers of one group on this node.
 #[derive(Clone)]
-struct Timers {
+struct GroupTimers {
     /// Each with its interval.
     running: Held<f64>,
     places: Limiter,
 }
 
-impl Default for Timers {
-    fn default() -> Timers {
-        Timers { running: Held::default(), places: Limiter::new(defaults::TIMERS) }
+impl Default for GroupTimers {
+    fn default() -> GroupTimers {
+        GroupTimers { running: Held::default(), places: Limiter::new(defaults::TIMERS) }
     }
 }
 
-impl Timers {
+impl GroupTimers {
     async fn start(&self, scope: &Scope, interval: f64, function: Function) -> Reply {
         if !(MIN_INTERVAL..=MAX_INTERVAL).contains(&interval) {
             let why = format!("an interval must be from {MIN_INTERVAL} to {MAX_INTERVAL} milliseconds, not {interval}");

@@ -21,31 +21,31 @@ use crate::{
 };
 
 /// Tasks by name, each with a `T`. They end with the service.
-pub(super) struct Held<T>(Rc<RefCell<BTreeMap<String, Task<T>>>>);
+pub(super) struct Held<T>(Rc<RefCell<BTreeMap<String, HeldTask<T>>>>);
 
-struct Task<T> {
+struct HeldTask<T> {
     running: AbortHandle,
     with: T,
     _memory: Permit,
 }
 
-impl<T> Drop for Task<T> {
+impl<T> Drop for HeldTask<T> {
     fn drop(&mut self) {
         self.running.abort();
     }
 }
 
 /// Counts a function of this program while it follows events.
-struct Follower(watch::Sender<usize>);
+struct EventFollower(watch::Sender<usize>);
 
-impl Follower {
-    fn new(count: watch::Sender<usize>) -> Follower {
+impl EventFollower {
+    fn new(count: watch::Sender<usize>) -> EventFollower {
         count.send_modify(|count| *count += 1);
-        Follower(count)
+        EventFollower(count)
     }
 }
 
-impl Drop for Follower {
+impl Drop for EventFollower {
     fn drop(&mut self) {
         self.0.send_modify(|count| *count -= 1);
     }
@@ -88,7 +88,7 @@ impl<T: Clone + 'static> Held<T> {
             task.await;
             drop(held.upgrade().and_then(|held| held.borrow_mut().remove(&own)));
         });
-        self.0.borrow_mut().insert(name.clone(), Task { running: running.abort_handle(), with, _memory: memory });
+        self.0.borrow_mut().insert(name.clone(), HeldTask { running: running.abort_handle(), with, _memory: memory });
         value(name)
     }
 
@@ -102,7 +102,7 @@ impl<T: Clone + 'static> Held<T> {
     ) -> Reply {
         let caller = scope.caller().on_its_own();
         let kept = keep(function);
-        let counted = scope.peer().is_none().then(|| Follower::new(caller.wiring().hubs.followers.clone()));
+        let counted = scope.peer().is_none().then(|| EventFollower::new(caller.wiring().hubs.followers.clone()));
         let following = async move {
             caller.run_with_each(kept, events).await;
             drop(counted);

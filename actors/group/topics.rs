@@ -30,7 +30,7 @@ use crate::{
 const LEASE: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Default)]
-struct State {
+struct TopicsState {
     subscriptions: Held<()>,
     /// Each with what renews it.
     entries: Held<Rc<(Tracked, Notify)>>,
@@ -51,7 +51,7 @@ struct TrackOptions {
 
 /// Returns the definition of the service.
 pub(super) fn service() -> AnyService {
-    Service::new("topics", |_| State::default())
+    Service::new("topics", |_| TopicsState::default())
         .refusing_method("publish", |_, scope, (topic, message): (String, Value)| async move {
             scope.group().topic(topic).publish(data(message)?).await
         })
@@ -77,7 +77,7 @@ pub(super) fn service() -> AnyService {
         .into()
 }
 
-async fn subscribe(state: State, scope: Scope, arguments: Vec<Value>) -> Reply {
+async fn subscribe(state: TopicsState, scope: Scope, arguments: Vec<Value>) -> Reply {
     let function = function_at("topics.subscribe", &arguments, 1)?.clone();
     let (topic, _, options) =
         <(String, Value, Option<SubscribeOptions>)>::from_arguments("topics.subscribe", arguments)?;
@@ -89,7 +89,7 @@ async fn subscribe(state: State, scope: Scope, arguments: Vec<Value>) -> Reply {
     state.subscriptions.follow(&scope, (), &function, stream::select(changes, messages)).await
 }
 
-async fn track(state: State, scope: Scope, arguments: Vec<Value>) -> Reply {
+async fn track(state: TopicsState, scope: Scope, arguments: Vec<Value>) -> Reply {
     let (topic, key, said, options) =
         <(String, String, Option<Value>, Option<TrackOptions>)>::from_arguments("topics.track", arguments)?;
     let tracked = scope.group().topic::<Value>(topic).track(key, data(said.unwrap_or(Value::Null))?).await?;

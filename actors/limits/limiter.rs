@@ -79,7 +79,7 @@ impl Limiter {
             if let Ok(place) = asked {
                 return self.permit(place);
             }
-            let mut waiting = Waiting { limiter: self, client, turn: Some(turn) };
+            let mut waiting = WaitingClient { limiter: self, client, turn: Some(turn) };
             if let Some(permit) = waiting.turn().await {
                 return permit;
             }
@@ -224,14 +224,14 @@ impl Drop for RoomWait<'_> {
 }
 
 /// A client that waits for its turn. It leaves the queue when it gives up.
-struct Waiting<'a> {
+struct WaitingClient<'a> {
     limiter: &'a Limiter,
     client: Client,
     /// `None` after the client's turn.
     turn: Option<oneshot::Receiver<Permit>>,
 }
 
-impl Waiting<'_> {
+impl WaitingClient<'_> {
     async fn turn(&mut self) -> Option<Permit> {
         let permit = self.turn.as_mut()?.await.ok();
         self.turn = None;
@@ -239,7 +239,7 @@ impl Waiting<'_> {
     }
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for WaitingClient<'_> {
     fn drop(&mut self) {
         if let Some(turn) = &mut self.turn {
             turn.close();

@@ -29,7 +29,7 @@ use tokio::time::Instant;
 
 use super::{
     manner::Manner,
-    outgoing::{Link, Unsent, Waiting},
+    outgoing::{Link, UnsentContent, UnsentItem},
     socket::{Dialled, Network, Peer},
 };
 use crate::{
@@ -66,7 +66,7 @@ pub enum Carried<I> {
 /// The links of a transport. They close when it is dropped and their calls have ended.
 pub struct Links<N: Network>(Rc<Pool<N>>);
 
-type Key = (u16, Text, Text);
+type LinkKey = (u16, Text, Text);
 
 struct Pool<N: Network> {
     network: N,
@@ -75,7 +75,7 @@ struct Pool<N: Network> {
     kept: (usize, Duration),
     most: Cell<usize>,
     began: Instant,
-    links: RefCell<BTreeMap<Key, Rc<Link<N::Identity>>>>,
+    links: RefCell<BTreeMap<LinkKey, Rc<Link<N::Identity>>>>,
     /// The peers of those that are open.
     linked: RefCell<Rc<Ring<Nid>>>,
     /// The link that was found last, which is among these.
@@ -85,11 +85,11 @@ struct Pool<N: Network> {
     /// The [grace](chinwag_protocol::link::CallerEnd::grace) that the last link had when it opened.
     grace: Cell<Duration>,
     /// Until when each peer gets plain requests, and whether typed messages are among these.
-    refusals: RefCell<BTreeMap<Key, (Instant, bool)>>,
+    refusals: RefCell<BTreeMap<LinkKey, (Instant, bool)>>,
     count: RefCell<Option<CountBytes>>,
 }
 
-fn key(to: &NodeAddr) -> Key {
+fn key(to: &NodeAddr) -> LinkKey {
     (to.port(), to.ip().into(), to.prefix().into())
 }
 
@@ -253,7 +253,7 @@ impl<N: Network> Links<N> {
                     break (first, peer);
                 }
                 let (replier, turn) = Replier::new();
-                first.waiting.borrow_mut().push(Waiting { what: Unsent::Call, deadline, replier });
+                first.waiting.borrow_mut().push(UnsentItem { what: UnsentContent::Call, deadline, replier });
                 first.task.wake();
                 turn.await?;
                 link = pool.find(&first.to);
@@ -286,7 +286,7 @@ impl<N: Network> Links<N> {
         match self.0.link(to, Sequencing::Ordered) {
             Some(link) => {
                 let time_left = typed.call.context.time_left;
-                link.send(Unsent::Message(typed), time_left, replier);
+                link.send(UnsentContent::Message(typed), time_left, replier);
             }
             None => self.0.network.send_plain(to, typed, replier),
         }
@@ -295,7 +295,7 @@ impl<N: Network> Links<N> {
     /// Replies once the peer has begun with the messages of a lane.
     pub fn flush(&self, to: &NodeAddr, lane: Lane, replier: Replier) {
         match self.0.find(to) {
-            Some(link) => link.send(Unsent::Flush(lane), FLUSH_DEADLINE, replier),
+            Some(link) => link.send(UnsentContent::Flush(lane), FLUSH_DEADLINE, replier),
             None => replier.reply(Ok(Bytes::new())),
         }
     }
@@ -350,7 +350,7 @@ impl<N: Network> Pool<N> {
         let link = Rc::new(Link::new(to.bare(), self.began, self.longest, idle));
         link.end.borrow_mut().expect_grace(self.grace.get());
         links.insert(key, link.clone());
-        spawn(Running { link: link.clone(), pool: Rc::downgrade(self) }.run(self.clone()));
+        spawn(LinkTask { link: link.clone(), pool: Rc::downgrade(self) }.run(self.clone()));
         Some(link)
     }
 
@@ -377,20 +377,20 @@ impl<N: Network> Pool<N> {
     }
 
     /// Lets something that has waited go on without a link.
-    fn without_link(&self, to: &NodeAddr, Waiting { what, deadline, replier }: Waiting) {
-        let Unsent::Message(mut typed) = what else { return replier.reply(Ok(Bytes::new())) };
+    fn without_link(&self, to: &NodeAddr, UnsentItem { what, deadline, replier }: UnsentItem) {
+        let UnsentContent::Message(mut typed) = what else { return replier.reply(Ok(Bytes::new())) };
         typed.call.context.time_left = deadline.saturating_duration_since(Instant::now());
         self.network.send_plain(to, typed, replier);
     }
 }
 
 /// The task of a link. Dropping it ends the calls, also when the runtime ends.
-struct Running<N: Network> {
+struct LinkTask<N: Network> {
     link: Rc<Link<N::Identity>>,
     pool: Weak<Pool<N>>,
 }
 
-impl<N: Network> Drop for Running<N> {
+impl<N: Network> Drop for LinkTask<N> {
     fn drop(&mut self) {
         self.remove();
         self.link.health.set(Health::Over);
@@ -405,7 +405,7 @@ impl<N: Network> Drop for Running<N> {
     }
 }
 
-impl<N: Network> Running<N> {
+impl<N: Network> LinkTask<N> {
     /// Makes the next call open another link.
     fn remove(&self) {
         let Some(pool) = self.pool.upgrade() else { return };

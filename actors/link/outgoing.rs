@@ -37,7 +37,7 @@ pub(super) struct Link<I> {
     pub began: Instant,
     pub end: RefCell<CallerEnd<Replier>>,
     /// What has not been sent because the link opens, is stale or is silent. The next link takes it over.
-    pub waiting: RefCell<Vec<Waiting>>,
+    pub waiting: RefCell<Vec<UnsentItem>>,
     /// `None` while the link opens.
     pub peer: RefCell<Option<Peer<I>>>,
     pub health: Cell<Health>,
@@ -48,14 +48,14 @@ pub(super) struct Link<I> {
     pub task: AtomicWaker,
 }
 
-pub(super) struct Waiting {
-    pub what: Unsent,
+pub(super) struct UnsentItem {
+    pub what: UnsentContent,
     pub deadline: Instant,
     pub replier: Replier,
 }
 
 #[allow(clippy::large_enum_variant, reason = "few calls wait")]
-pub(super) enum Unsent {
+pub(super) enum UnsentContent {
     Message(Typed),
     Flush(Lane),
     /// A call that needs no order. Its caller is told when it can go on.
@@ -79,12 +79,12 @@ impl<I> Link<I> {
     }
 
     /// Sends something after all that waits.
-    pub(super) fn send(&self, what: Unsent, time_left: Duration, replier: Replier) {
+    pub(super) fn send(&self, what: UnsentContent, time_left: Duration, replier: Replier) {
         let now = self.began.elapsed();
         if self.waiting.borrow().is_empty() && self.admits(now, Manner::Once) {
             self.write(now, what, time_left, replier);
         } else {
-            self.waiting.borrow_mut().push(Waiting { what, deadline: self.began + now + time_left, replier });
+            self.waiting.borrow_mut().push(UnsentItem { what, deadline: self.began + now + time_left, replier });
         }
         self.task.wake();
     }
@@ -94,11 +94,11 @@ impl<I> Link<I> {
         self.peer.borrow().is_some() && self.end.borrow_mut().admits(now, is_repeatable)
     }
 
-    fn write(&self, now: Duration, what: Unsent, time_left: Duration, replier: Replier) {
+    fn write(&self, now: Duration, what: UnsentContent, time_left: Duration, replier: Replier) {
         match what {
-            Unsent::Call => replier.reply(Ok(Bytes::new())),
-            Unsent::Flush(lane) => self.end.borrow_mut().flush(now, lane, time_left, replier),
-            Unsent::Message(Typed { mut call, message, lane }) => {
+            UnsentContent::Call => replier.reply(Ok(Bytes::new())),
+            UnsentContent::Flush(lane) => self.end.borrow_mut().flush(now, lane, time_left, replier),
+            UnsentContent::Message(Typed { mut call, message, lane }) => {
                 call.context.time_left = time_left;
                 let parcel = Parcel { call, body: message.into(), is_packed: true };
                 self.end.borrow_mut().call(now, Some(lane), parcel, replier);
@@ -198,7 +198,7 @@ impl<I> Link<I> {
             self.expire_waiting();
         }
         let has_waited = !self.waiting.borrow().is_empty() && self.admits(now, Manner::Once);
-        for Waiting { what, deadline, replier } in has_waited.then(|| self.take_waiting()).into_iter().flatten() {
+        for UnsentItem { what, deadline, replier } in has_waited.then(|| self.take_waiting()).into_iter().flatten() {
             self.write(now, what, deadline.saturating_duration_since(self.began + now), replier);
         }
         self.health.set(self.end.borrow().health(now, self.idle.get()));
@@ -240,7 +240,7 @@ impl<I> Link<I> {
     }
 
     /// Takes what waits and has time left.
-    pub(super) fn take_waiting(&self) -> Vec<Waiting> {
+    pub(super) fn take_waiting(&self) -> Vec<UnsentItem> {
         self.expire_waiting();
         self.waiting.take()
     }

@@ -57,7 +57,7 @@ pub trait Host {
 }
 
 type PackedReply = Result<Packed, CallError>;
-type Answering = LocalBoxFuture<'static, PackedReply>;
+type PendingAnswer = LocalBoxFuture<'static, PackedReply>;
 
 /// The number of the latest link of each caller that has links to a node. Clones share the numbers.
 #[derive(Clone, Debug, Default)]
@@ -79,13 +79,13 @@ impl Callers {
 }
 
 /// The answers that have not left.
-struct Answers {
+struct UnsentAnswers {
     frames: Frames,
     /// The calls whose receipts wait, and the timer after which they leave alone.
     receipts: Option<(Vec<u32>, Pin<Box<Sleep>>)>,
 }
 
-impl Answers {
+impl UnsentAnswers {
     fn add(&mut self, id: u32, answer: PackedReply) {
         if id != NOTICE {
             write_answer(&mut self.frames, id, answer.map(Bytes::from));
@@ -116,10 +116,10 @@ impl Answers {
 
 /// The calls that have arrived over a link.
 pub struct Serving {
-    answers: Answers,
+    answers: UnsentAnswers,
     longest_deadline: Duration,
     /// The calls that were begun in the last turn. Most have their answers now, and need no place among the pending ones.
-    fresh: Vec<(u32, Answering)>,
+    fresh: Vec<(u32, PendingAnswer)>,
     pending: FuturesUnordered<Abortable<LocalBoxFuture<'static, (u32, PackedReply)>>>,
     handles: BTreeMap<u32, AbortHandle>,
     /// Whether the turn is over, so that the actors run before the link goes on.
@@ -153,7 +153,7 @@ impl std::fmt::Debug for Serving {
 impl Serving {
     /// Begins a link whose messages have at most `longest` bytes.
     pub fn new(longest: usize, longest_deadline: Duration, callers: Callers) -> Serving {
-        let answers = Answers { frames: Frames::new(longest), receipts: None };
+        let answers = UnsentAnswers { frames: Frames::new(longest), receipts: None };
         Serving {
             answers,
             longest_deadline,

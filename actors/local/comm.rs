@@ -29,7 +29,7 @@ use super::{
 };
 use crate::{
     dispatch::inbox::Inbox,
-    outbound::{keys, lanes::Lanes},
+    outbound::{keys, peer_calls::PeerCalls},
     request::{Invoke, Request, Response, arguments::message_and_remote, value},
     wiring::{caller::Caller, node_wiring::NodeWiring, state::NodeState},
 };
@@ -38,8 +38,8 @@ use crate::{
 pub(crate) const METHODS: [&str; 12] =
     ["compare", "deliver", "down", "drain", "feed", "follow", "keys", "merge", "monitor", "post", "relay", "send"];
 
-struct Comm {
-    lanes: Rc<Lanes>,
+struct CommService {
+    peer_calls: Rc<PeerCalls>,
     posts: Rc<Posts>,
     relay: Relay,
     sharing: Sharing,
@@ -49,14 +49,14 @@ struct Comm {
 pub(crate) fn service(
     state: Rc<NodeState>,
     wiring: Arc<NodeWiring>,
-    lanes: Rc<Lanes>,
+    peer_calls: Rc<PeerCalls>,
     inbox: Rc<Inbox>,
 ) -> Rc<dyn Invoke> {
     let sharing = Sharing { state: state.clone(), wiring };
-    Rc::new(Comm { lanes, sharing, relay: Relay::default(), posts: Rc::new(Posts::new(state, inbox)) })
+    Rc::new(CommService { peer_calls, sharing, relay: Relay::default(), posts: Rc::new(Posts::new(state, inbox)) })
 }
 
-impl Invoke for Comm {
+impl Invoke for CommService {
     fn invoke(&self, request: Request) -> Response {
         let blob = || request.call.arguments.first().and_then(Packed::blob_of_value);
         if sharing::METHODS.contains(&request.call.method.as_str()) {
@@ -90,7 +90,7 @@ impl Invoke for Comm {
             return Response::Now(Err(CallError::new(ErrorKind::Busy, "comm.follow needs a link")));
         }
         let sent = read_send(&request, self.sharing.state.settings.longest_deadline)
-            .map(|(to, call)| self.lanes.send(&to, call));
+            .map(|(to, call)| self.peer_calls.send(&to, call));
         match sent {
             Ok(reply) => Response::Later(reply),
             Err(why) => Response::Now(Err(why)),

@@ -17,7 +17,7 @@ use crate::{
     dispatch::{inbox::Inbox, table::Table},
     lifecycle::{PartReport, part::Parts},
     limits::load::{Fill, Load, is_limit_of_node},
-    outbound::lanes::Lanes,
+    outbound::peer_calls::PeerCalls,
     runtime::owner::Published,
     wiring::{
         node_wiring::{NodeWiring, ReportsLoad},
@@ -32,7 +32,7 @@ pub(crate) struct LoadSources {
     pub gossip: Rc<GossipState>,
     pub membership: Option<PublishedMembership>,
     pub wiring: Arc<NodeWiring>,
-    pub lanes: Rc<Lanes>,
+    pub peer_calls: Rc<PeerCalls>,
     pub parts: Weak<Parts>,
     pub inbox: Weak<Inbox>,
 }
@@ -62,7 +62,7 @@ impl LoadSources {
         }
         let [.., posts] = state.admission.limiters();
         put("postCalls", posts.fill());
-        let (under_way, waiting) = self.lanes.fullest();
+        let (under_way, waiting) = self.peer_calls.fullest();
         put("peer.calls", Fill::new(under_way, state.settings.calls_to_a_peer));
         put("peer.waitingCalls", Fill::new(waiting, state.settings.calls_waiting_for_a_peer));
         if let Some(interpreter) = &state.scripts.interpreter {

@@ -39,7 +39,7 @@ struct Page {
 
 /// A map or a counter in a list.
 #[derive(Serialize)]
-struct Named {
+struct ListedValue {
     name: String,
     kind: &'static str,
     sum: Option<i64>,
@@ -91,7 +91,7 @@ pub(super) async fn values(caller: Caller, page: Value) -> Reply {
         if all.len() > most && all.get(most).map(|next| &next.name) != all.get(most - 1).map(|last| &last.name) {
             all.pop();
         }
-        let named = |Listed { name, sum, entries, bytes, .. }| Named {
+        let named = |Listed { name, sum, entries, bytes, .. }| ListedValue {
             name,
             kind: if sum.is_some() { "counter" } else { "map" },
             sum: if may_read && !partial { sum } else { None },

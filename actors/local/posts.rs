@@ -58,14 +58,14 @@ pub(super) struct Posts {
     /// The post of each stream that waits until further letters are with their actor. The next post takes its place.
     held: RefCell<BTreeMap<u32, oneshot::Sender<()>>>,
     /// The calls that wait for the letters before them. Each has been admitted.
-    followers: RefCell<BTreeMap<Position, Follower>>,
+    followers: RefCell<BTreeMap<Position, WaitingFollower>>,
     arrivals: Cell<u64>,
 }
 
 /// A stream, the number of the letters in it that a call follows, and the order of that call's arrival.
 type Position = (u32, u64, u64);
 
-struct Follower {
+struct WaitingFollower {
     request: Request,
     message: Packed,
     begun: oneshot::Sender<Response<Packed>>,
@@ -215,7 +215,7 @@ impl Posts {
         let (begun, beginning) = oneshot::channel();
         let admission =
             if self.window(stream)?.taken() >= post.first { self.admit(&request.call.service) } else { None };
-        self.followers.borrow_mut().insert(position, Follower { request, message, begun, admission });
+        self.followers.borrow_mut().insert(position, WaitingFollower { request, message, begun, admission });
         let withdrawal = Withdrawal(self.clone(), position);
         Ok(Response::Later(Box::pin(async move {
             let response = timeout_at(due, beginning).await.ok().and_then(Result::ok);
@@ -233,7 +233,7 @@ impl Posts {
         let due = Vec::from_iter(self.followers.borrow().range(positions).map(|(position, _)| *position));
         for position in due {
             let follower = self.followers.borrow_mut().remove(&position);
-            let Some(Follower { request, message, begun, admission }) = follower else { continue };
+            let Some(WaitingFollower { request, message, begun, admission }) = follower else { continue };
             drop(begun.send(self.inbox.pipeline.clone().run_admitted(request, message, admission.is_some()).polled()));
         }
     }

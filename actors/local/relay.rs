@@ -28,7 +28,7 @@ use crate::{
 const MAX_BYTES: usize = 16 << 20;
 
 /// What the members of a part have answered, or will.
-type Kept = Shared<LocalBoxFuture<'static, Result<Gathered, CallError>>>;
+type KeptAnswers = Shared<LocalBoxFuture<'static, Result<Gathered, CallError>>>;
 
 /// Names a kept answer.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,7 +49,7 @@ impl AnswerKey {
 /// The answers that this node keeps.
 #[derive(Clone, Default)]
 pub(super) struct Relay {
-    answers: Rc<RefCell<BTreeMap<AnswerKey, Kept>>>,
+    answers: Rc<RefCell<BTreeMap<AnswerKey, KeptAnswers>>>,
     repeats: Rc<RefCell<Repeats>>,
 }
 
@@ -89,7 +89,7 @@ impl Relay {
     }
 
     /// Performs the task on this node, unless it may have done so.
-    fn perform(&self, caller: &Caller, id: String, task: Task) -> Result<Kept, CallError> {
+    fn perform(&self, caller: &Caller, id: String, task: Task) -> Result<KeptAnswers, CallError> {
         let own = caller.clone();
         let wiring = caller.wiring();
         let member = MemberTime {
@@ -157,7 +157,7 @@ impl Relay {
         key: AnswerKey,
         lasts: Duration,
         work: impl Future<Output = Result<Gathered, CallError>> + 'static,
-    ) -> Result<Kept, CallError> {
+    ) -> Result<KeptAnswers, CallError> {
         if let Some(kept) = self.answers.borrow().get(&key) {
             return Ok(kept.clone());
         }

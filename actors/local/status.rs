@@ -111,7 +111,7 @@ impl Status {
             Some("rumors") => {
                 value(overview::rumors(state, &self.load_sources.gossip.heard(), argument.and_then(Value::as_str)))
             }
-            Some("links") if is_free("links") => overview::written(&self.load_sources.lanes.transport.links()),
+            Some("links") if is_free("links") => overview::written(&self.load_sources.peer_calls.transport.links()),
             Some("heapTotal") => heap(|heap| heap.total),
             Some("heapUsed") => heap(|heap| heap.used.min(heap.total)),
             Some(other) => match state.me.extra(other) {

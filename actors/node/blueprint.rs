@@ -68,11 +68,11 @@ pub type StartSingleton =
 pub struct FirstOffers {
     actors: Vec<AnyOffer>,
     singletons: Vec<StartSingleton>,
-    /// Dropping this ends the wait of [`Offering`].
+    /// Dropping this ends the wait of [`FirstOffersPart`].
     pending: watch::Sender<()>,
 }
 
-struct Offering(watch::Receiver<()>);
+struct FirstOffersPart(watch::Receiver<()>);
 
 impl FirstOffers {
     /// Returns the actors, and the part that waits for them if there are any.
@@ -85,8 +85,8 @@ impl FirstOffers {
     pub fn with_singletons(actors: Vec<AnyOffer>, singletons: Vec<StartSingleton>) -> (FirstOffers, Option<NewPart>) {
         let pending = watch::Sender::new(());
         let offering = pending.subscribe();
-        let part =
-            (!actors.is_empty() || !singletons.is_empty()).then(|| NewPart::new("offers", |_| Offering(offering)));
+        let part = (!actors.is_empty() || !singletons.is_empty())
+            .then(|| NewPart::new("offers", |_| FirstOffersPart(offering)));
         (FirstOffers { actors, singletons, pending }, part)
     }
 
@@ -106,7 +106,7 @@ impl FirstOffers {
     }
 }
 
-impl Part for Offering {
+impl Part for FirstOffersPart {
     async fn catch_up(&self, progress: &Progress) {
         progress.waits_for("the actors that the node starts with");
         // nothing is ever sent

@@ -19,7 +19,7 @@ use crate::{
     service::{AnyService, Scope},
     wiring::{
         messages::{
-            AddPart, Advance, Close, Deleted, FinishSaving, Keep, Observed, Reconcile, RemoveGroup, Save, Stop,
+            AddPart, Advance, Close, Deleted, FinishSaving, Keep, Observed, Reconcile, RemoveGroup, SaveChanges, Stop,
         },
         state::NodeState,
     },
@@ -31,14 +31,14 @@ pub(crate) struct Lifecycle {
     node: NodeHandle,
     /// The services of every group, and its fallbacks.
     services: [Arc<[AnyService]>; 2],
-    running: Rc<RefCell<Running>>,
+    running: Rc<RefCell<RunningActors>>,
     phases: Rc<Phases>,
     inbox: Rc<Inbox>,
 }
 
 /// What runs. It is kept outside the actor, so that a panic loses none of it.
 #[derive(Default)]
-pub(crate) struct Running {
+pub(crate) struct RunningActors {
     groups: BTreeMap<Gid, Supervised<Supervisor>>,
     /// Called once, when the node is told to stop.
     on_stop: Option<Box<dyn FnOnce()>>,
@@ -46,10 +46,10 @@ pub(crate) struct Running {
     closers: Vec<Box<dyn Fn()>>,
 }
 
-impl Running {
+impl RunningActors {
     /// Nothing runs yet. `on_stop` is called once, when the node is told to stop.
-    pub(crate) fn new(on_stop: Box<dyn FnOnce()>) -> Running {
-        Running { on_stop: Some(on_stop), ..Running::default() }
+    pub(crate) fn new(on_stop: Box<dyn FnOnce()>) -> RunningActors {
+        RunningActors { on_stop: Some(on_stop), ..RunningActors::default() }
     }
 
     /// Adds closures that are called when the node is closed. Each ends one of the node's own actors.
@@ -69,7 +69,7 @@ impl Lifecycle {
         state: Rc<NodeState>,
         node: NodeHandle,
         services: [Arc<[AnyService]>; 2],
-        running: Rc<RefCell<Running>>,
+        running: Rc<RefCell<RunningActors>>,
         phases: Rc<Phases>,
         inbox: Rc<Inbox>,
     ) -> Lifecycle {
@@ -177,10 +177,10 @@ impl Handler<Stop> for Lifecycle {
     }
 }
 
-impl Handler<Save> for Lifecycle {
+impl Handler<SaveChanges> for Lifecycle {
     type Result = ResponseFuture<bool>;
 
-    fn handle(&mut self, _: Save, _: &mut Context<Lifecycle>) -> Self::Result {
+    fn handle(&mut self, _: SaveChanges, _: &mut Context<Lifecycle>) -> Self::Result {
         let Some(saving) = self.state.saving.clone() else { return Box::pin(std::future::ready(true)) };
         Box::pin(async move {
             saving.saved().await;
@@ -225,7 +225,7 @@ impl Handler<Close> for Lifecycle {
             // wakes the callers that wait for a change: there will be none
             wiring.cluster.group_changes.report();
             state.scripts.close();
-            let Running { groups, closers, .. } = running.take();
+            let RunningActors { groups, closers, .. } = running.take();
             for supervisor in groups.into_values() {
                 supervisor.close();
             }

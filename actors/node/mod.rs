@@ -57,7 +57,7 @@ use crate::{
     },
     node::{
         environment::{Environment, NewPart, OnLost},
-        lifecycle::{Lifecycle, Running},
+        lifecycle::{Lifecycle, RunningActors},
         phases::{EndGuard, Phases},
         remembering::{Restored, keep_saving, put_again, restore},
     },
@@ -68,7 +68,7 @@ use crate::{
             self,
             parts::{TopicsPart, ValuesPart},
         },
-        lanes::{Comm, Lanes},
+        peer_calls::{Comm, PeerCalls},
         threads::CommHere,
     },
     request::{Invoke, Request, Response},
@@ -90,11 +90,11 @@ use crate::{
         keys::Keys,
         messages::StartService,
         node_time::NodeTime,
-        node_wiring::{NodeWiring, PostQueue, SharedSettings, Shortcuts, Threads},
+        node_wiring::{NodeWiring, PostQueue, SharedSettings, Shortcuts, ThreadComms},
         outboxes::Outboxes,
         peers::{ClusterView, PeerTraffic},
         stage::Stage,
-        standing::Standing,
+        standing::OwnStanding,
         state::{Given, NodeState},
     },
 };
@@ -127,7 +127,7 @@ pub fn start(environment: Environment) -> NodeHandle {
     let uptime = Uptime::start(clock, environment.boot_clock);
     let group_map = Rc::new(GroupMap::new(known, rosters, group_changes.clone(), uptime));
     let has_joined = !settings.membership.on || settings.membership.seeds.is_empty();
-    let standing = Owner::new(Standing::new(environment.incarnation, has_joined, group_changes.clone()));
+    let standing = Owner::new(OwnStanding::new(environment.incarnation, has_joined, group_changes.clone()));
     let facts = Owner::new(Facts::new(&me, environment.zones));
     let founded = Published::owned(founded);
     let offers = Owner::new(Offers::default());
@@ -197,7 +197,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         }),
         shortcuts: Shortcuts {
             pipeline: OnceLock::new(),
-            comm_here: environment.transports.map(|transports| -> Box<dyn Threads> {
+            comm_here: environment.transports.map(|transports| -> Box<dyn ThreadComms> {
                 Box::new(CommHere { node: thread::current().id(), transports })
             }),
             transport: ThreadBound::new(state.transport.clone()),
@@ -250,7 +250,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         |caller, call, unknown| Box::pin(call_one_member(caller, call, unknown)),
     ));
     let inbox = Rc::new(Inbox::new(pipeline.clone()));
-    let lanes = Rc::new(Lanes::new(state.transport.clone(), caller.clone()));
+    let peer_calls = Rc::new(PeerCalls::new(state.transport.clone(), caller.clone()));
     let parts = Rc::<Parts>::default();
     let sources = Rc::new(LoadSources {
         state: state.clone(),
@@ -259,7 +259,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         gossip: gossip_state.clone(),
         membership: published_membership.clone(),
         wiring: wiring.clone(),
-        lanes: lanes.clone(),
+        peer_calls: peer_calls.clone(),
         inbox: Rc::downgrade(&inbox),
     });
     wiring.shortcuts.load.get_or_init(|| ThreadBound::new(sources.clone()));
@@ -274,7 +274,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         let caller = caller.clone();
         move || Status::new(state.clone(), caller.clone(), sources.clone())
     });
-    let of_comm = lanes.clone();
+    let of_comm = peer_calls.clone();
     let starters: Starters =
         Rc::new([("groups", start_groups.clone()), ("comm", starter(&comm, move || Comm::new(of_comm.clone())))]);
     let methods = RouteMethods::new(pipeline, table, offers);
@@ -282,7 +282,7 @@ pub fn start(environment: Environment) -> NodeHandle {
     let add = |name: &str, names: &[&str], service| methods.add_built_in(name, names, service);
     add("routes", &routes::METHODS, Rc::new(methods.clone()));
     add("groups", &groups::METHODS, through_mailbox(&groups, start_groups));
-    add("comm", &comm::METHODS, comm::service(state.clone(), wiring.clone(), lanes, inbox.clone()));
+    add("comm", &comm::METHODS, comm::service(state.clone(), wiring.clone(), peer_calls, inbox.clone()));
     add("status", &status::METHODS, through_mailbox(&status, start_status));
     // the pipeline passes the requests of peers on before it looks into the table, so this route only lists the methods
     let mut gossip_methods = gossip::METHODS.to_vec();
@@ -353,7 +353,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         start();
         add("membership", &membership::METHODS, phases.around_membership(through_mailbox(members, start)));
     }
-    let running = Rc::new(RefCell::new(Running::new(on_stop)));
+    let running = Rc::new(RefCell::new(RunningActors::new(on_stop)));
     let definitions = [group_services.definitions, group_services.fallbacks];
     let make_lifecycle = {
         let state = state.clone();

@@ -48,13 +48,13 @@ pub(crate) struct Phases {
     /// Makes the calls of `leave` and `rejoin` take effect in the order of their arrival.
     turn: Mutex<()>,
     /// The key `None` is that of the timer.
-    tasks: RefCell<BTreeMap<Option<Task>, Running>>,
+    tasks: RefCell<BTreeMap<Option<Task>, PhaseTask>>,
 }
 
 /// A task that ends when this is dropped.
-struct Running(AbortHandle);
+struct PhaseTask(AbortHandle);
 
-impl Drop for Running {
+impl Drop for PhaseTask {
     fn drop(&mut self) {
         self.0.abort();
     }
@@ -180,7 +180,7 @@ impl Phases {
                 phases.give(input);
             }
         });
-        self.tasks.borrow_mut().insert(key, Running(running.abort_handle()));
+        self.tasks.borrow_mut().insert(key, PhaseTask(running.abort_handle()));
     }
 
     fn forget(&self, key: Option<Task>) {

@@ -21,7 +21,7 @@ use chinwag_protocol::{
 #[cfg(doc)]
 use chinwag_protocol::{outliers::Outliers, spilling::Spilling};
 
-use super::gauges::{Candidate, Gauges};
+use super::gauges::{EligibleMember, Gauges};
 use crate::{
     cluster::{
         calls::{MethodTimes, locked},
@@ -60,7 +60,7 @@ impl Balancer {
         gauges: Gauges<'_>,
         count: usize,
         mode: SendMode,
-        member: &dyn Fn(usize) -> Candidate<'a>,
+        member: &dyn Fn(usize) -> EligibleMember<'a>,
     ) -> Option<usize> {
         if count < 2 {
             return count.checked_sub(1);
@@ -85,7 +85,7 @@ impl Balancer {
         MethodTimes { spilling, outliers }: &mut MethodTimes,
         count: usize,
         mode: SendMode,
-        member: &dyn Fn(usize) -> Candidate<'a>,
+        member: &dyn Fn(usize) -> EligibleMember<'a>,
     ) -> Option<usize> {
         if self.zone.is_none() {
             return least_loaded(count, |index| gauges.load_of(member(index)), gauges.random.draw());
@@ -110,7 +110,7 @@ impl Balancer {
         if mode == SendMode::Call && outliers.explores(key(near), any_far) {
             return best_far().filter(|far| !is_shunned(*far)).or(Some(near));
         }
-        let Candidate { provider, calls } = member(near);
+        let EligibleMember { provider, calls } = member(near);
         let near_load = gauges.load_of(member(near));
         let silence = locked(&calls.silence).length(now);
         let lag =
@@ -137,7 +137,7 @@ impl Balancer {
     }
 
     /// Begins to time a call on `member`, one of `members` candidates. It is not yet counted among those under way.
-    pub(super) fn time<'a>(&'a self, gauges: Gauges<'a>, member: Candidate<'a>, members: usize) -> Timing<'a> {
+    pub(super) fn time<'a>(&'a self, gauges: Gauges<'a>, member: EligibleMember<'a>, members: usize) -> Timing<'a> {
         let began = self.zone.as_ref().map(|_| gauges.time.now());
         let ahead = began.map_or(0, |_| gauges.load_of(member));
         if let Some(began) = began {
@@ -159,7 +159,7 @@ impl Balancer {
 pub(super) struct Timing<'a> {
     time: &'a NodeTime,
     balancer: &'a Balancer,
-    member: Candidate<'a>,
+    member: EligibleMember<'a>,
     call: NumberedCall,
     /// The calls that it had ahead.
     ahead: u64,

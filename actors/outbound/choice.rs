@@ -18,7 +18,7 @@ use serde::Serialize;
 
 use super::{
     balancer::{Balancer, SendMode},
-    gauges::{Candidate, Gauges},
+    gauges::{EligibleMember, Gauges},
 };
 use crate::{
     cluster::{
@@ -88,8 +88,8 @@ impl<A> Offerer<A> {
         self.calls.count()
     }
 
-    pub(super) fn candidate(&self) -> Candidate<'_> {
-        Candidate { provider: &self.provider, calls: &self.calls }
+    pub(super) fn candidate(&self) -> EligibleMember<'_> {
+        EligibleMember { provider: &self.provider, calls: &self.calls }
     }
 }
 

@@ -19,18 +19,18 @@ use tokio::{sync::oneshot, time::timeout_at};
 use crate::{
     platform::transport::Typed,
     runtime::clock::Clock,
-    wiring::outboxes::{Follower, Queued},
+    wiring::outboxes::{Follower, QueuedCall},
 };
 
 /// What passes the answer to a follower on.
 pub(super) struct Following {
-    call: Arc<Mutex<Option<Queued>>>,
+    call: Arc<Mutex<Option<QueuedCall>>>,
     settled: oneshot::Receiver<()>,
 }
 
 impl Following {
     /// Returns the two ends of a call that leaves now, behind the numbers of a stream before `first`, and the request that carries it.
-    pub(super) fn new(call: Queued, stream: u32, first: u64, clock: Clock) -> (Follower, Following, Call, Packed) {
+    pub(super) fn new(call: QueuedCall, stream: u32, first: u64, clock: Clock) -> (Follower, Following, Call, Packed) {
         let Typed { call: inner, message, .. } = &call.typed;
         let letter = Letter { method: inner.method.clone(), message: message.clone() };
         let post = Post { stream: Some(stream), first, actor: inner.service.clone(), letters: vec![letter] };

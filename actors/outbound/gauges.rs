@@ -19,7 +19,7 @@ use crate::{
 
 /// A member that can take a message.
 #[derive(Clone, Copy)]
-pub(super) struct Candidate<'a> {
+pub(super) struct EligibleMember<'a> {
     pub provider: &'a Provider,
     /// The calls that this node has under way on the member.
     pub calls: &'a Arc<CallsOn>,
@@ -43,7 +43,7 @@ impl Gauges<'_> {
     }
 
     /// Returns the load of a member: what it last said, and the calls that this node has under way there.
-    pub(super) fn load_of(&self, member: Candidate<'_>) -> u64 {
+    pub(super) fn load_of(&self, member: EligibleMember<'_>) -> u64 {
         u64::from(self.facts.load_of(&member.provider.key).unwrap_or_default()) + member.calls.under_way() as u64
     }
 

@@ -24,7 +24,7 @@ use chinwag_protocol::{
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use tokio::sync::oneshot;
 
-use super::requests::{Request, send};
+use super::requests::{MemberRequest, send};
 use crate::{
     cluster::{
         events::{Event, Events},
@@ -214,6 +214,6 @@ async fn request(
     let member = node.key();
     let target = Arc::new(Target::new(node.clone(), format!("comm/{method}").into()));
     let request =
-        Request { member, target, method, sealed, answer_bytes: 0, time_left: DEFAULT_DEADLINE, follows: false };
+        MemberRequest { member, target, method, sealed, answer_bytes: 0, time_left: DEFAULT_DEADLINE, follows: false };
     if wiring.has_member(&member) { send(wiring, request, || {}).await } else { request.send_directly(wiring).await }
 }

@@ -24,7 +24,7 @@ use crate::{
     telemetry::reports::{MessageKind, Reports},
     wiring::{
         node_wiring::NodeWiring,
-        outboxes::{Batch, Outbox, Outgoing, Queue, Stream, Target, bytes_of, can_follow, runs_of},
+        outboxes::{Outbox, Outgoing, PostBatch, Queue, Stream, Target, bytes_of, can_follow, runs_of},
     },
 };
 
@@ -38,7 +38,7 @@ pub(super) struct OwnStream<'a> {
 }
 
 impl Mailbag for OwnStream<'_> {
-    type Batch = Batch;
+    type Batch = PostBatch;
 
     const NEEDS_EACH_ANSWER: bool = false;
 
@@ -46,11 +46,11 @@ impl Mailbag for OwnStream<'_> {
         self.outbox.is_of_unnamed
     }
 
-    fn with_stream<T>(&self, work: impl FnOnce(&mut Stream<Batch>) -> T) -> Option<T> {
+    fn with_stream<T>(&self, work: impl FnOnce(&mut Stream<PostBatch>) -> T) -> Option<T> {
         self.with(|queue| queue.stream.as_deref_mut().map(work))
     }
 
-    fn take_stream(&self) -> Option<Stream<Batch>> {
+    fn take_stream(&self) -> Option<Stream<PostBatch>> {
         self.with(|queue| queue.stream.take()).map(|stream| *stream)
     }
 
@@ -63,7 +63,7 @@ impl Mailbag for OwnStream<'_> {
         ))
     }
 
-    fn note_opened(&self, stream: Stream<Batch>, _: Option<Verdict>) {
+    fn note_opened(&self, stream: Stream<PostBatch>, _: Option<Verdict>) {
         self.with(|queue| queue.stream = Some(Box::new(stream)));
     }
 
@@ -76,17 +76,17 @@ impl Mailbag for OwnStream<'_> {
         })
     }
 
-    fn note_acknowledged(&self, batches: Vec<Batch>, _: Option<Verdict>) {
+    fn note_acknowledged(&self, batches: Vec<PostBatch>, _: Option<Verdict>) {
         if self.outbox.is_of_unnamed && !batches.is_empty() {
             self.with(|queue| queue.note_own_stream(self.wiring.time.now()));
         }
     }
 
-    fn report(&self, batch: &mut Batch, why: &CallError) {
+    fn report(&self, batch: &mut PostBatch, why: &CallError) {
         self.give_up_letters(std::mem::take(&mut batch.letters), why);
     }
 
-    fn put_back(&self, batches: Vec<Batch>) {
+    fn put_back(&self, batches: Vec<PostBatch>) {
         self.with(|queue| {
             for batch in batches.into_iter().rev() {
                 queue.put_back(batch);
@@ -117,7 +117,11 @@ impl OwnStream<'_> {
         give_up(self.wiring, self.target, self.outbox, letters, why);
     }
 
-    fn next_of(&self, queue: &mut Queue, &mut Stream { id, is_windowed, ref mut window }: &mut Stream<Batch>) -> Next {
+    fn next_of(
+        &self,
+        queue: &mut Queue,
+        &mut Stream { id, is_windowed, ref mut window }: &mut Stream<PostBatch>,
+    ) -> Next {
         // Only within this node does a context also say who the client is. A post for `comm` is refused as a whole if it is too deep.
         let has_causes = is_windowed && !self.target.is_of(&self.wiring.me) && self.target.key.actor != "comm";
         let shares = |first: &Outgoing, next: &Outgoing| {
@@ -128,7 +132,7 @@ impl OwnStream<'_> {
             let letters = Some(queue.take_letters(shares)).filter(|letters| !letters.is_empty())?;
             let count: usize = letters.iter().map(|outgoing| outgoing.letters.count()).sum();
             let bytes = bytes_of(&letters);
-            Some((Batch { letters, followers: Vec::new() }, count as u64, bytes + count * size_of::<Letter>()))
+            Some((PostBatch { letters, followers: Vec::new() }, count as u64, bytes + count * size_of::<Letter>()))
         };
         let write = |ticket: Ticket, batch: &[Outgoing], context: &CallContext| {
             let letters = Vec::new();
@@ -161,7 +165,7 @@ impl OwnStream<'_> {
     }
 
     /// Sends the call at the front of the queue behind the last batch.
-    fn follow(&self, queue: &mut Queue, stream: u32, window: &mut SendWindow<Batch>) -> Option<Next> {
+    fn follow(&self, queue: &mut Queue, stream: u32, window: &mut SendWindow<PostBatch>) -> Option<Next> {
         let (batch, first) = window.last_mut()?;
         let (follower, following, call, post) =
             Following::new(queue.take_call(can_follow)?, stream, first, self.wiring.time.clock);
@@ -211,7 +215,7 @@ fn report_lost(reports: &Reports, Target { key, node, .. }: &Target, count: usiz
 }
 
 /// Returns what ends once a queue has the letters for a batch that its window lets leave. Returns `None` if only an answer helps.
-fn next_letters(queue: &mut Queue, window: &SendWindow<Batch>, now: Duration) -> Option<oneshot::Receiver<()>> {
+fn next_letters(queue: &mut Queue, window: &SendWindow<PostBatch>, now: Duration) -> Option<oneshot::Receiver<()>> {
     let is_behind_other_item = !queue.items.is_empty() && queue.first_letter().is_none();
     if window.is_empty() || is_behind_other_item {
         None

@@ -16,8 +16,8 @@ use tokio::{
 
 use super::{
     lag::Lag,
-    lanes::note_answer,
     own_stream::OwnStream,
+    peer_calls::note_answer,
     posting::{FlowEnd, Posting},
 };
 use crate::{
@@ -28,7 +28,7 @@ use crate::{
     wiring::{
         messages::DispatchPacked,
         node_wiring::NodeWiring,
-        outboxes::{Item, OF_NODE, Outbox, Queue, Queued, Target},
+        outboxes::{Item, OF_NODE, Outbox, Queue, QueuedCall, Target},
     },
 };
 
@@ -39,7 +39,7 @@ const RARE_CHECK: Duration = Duration::from_millis(50);
 /// The same for an unnamed actor that has kept its messages waiting, as thousands can.
 pub(super) const RAREST_CHECK: Duration = Duration::from_millis(400);
 
-pub(super) type Destination<'a> = (&'a Arc<NodeWiring>, &'a Arc<Target>, &'a Arc<Outbox>);
+pub(super) type TargetOutbox<'a> = (&'a Arc<NodeWiring>, &'a Arc<Target>, &'a Arc<Outbox>);
 
 /// Puts a call on an actor of this node into the pipeline.
 pub(super) fn to_itself(wiring: &NodeWiring, call: Call, message: Packed) -> Delivery<Result<Packed, CallError>> {
@@ -111,7 +111,7 @@ impl Drop for Pump {
 
 impl Pump {
     /// Starts the task of a queue, on the node's thread unless the queue has the transport of this one.
-    pub(super) fn start((wiring, target, outbox): Destination<'_>, index: usize, here: Option<&Rc<dyn Transport>>) {
+    pub(super) fn start((wiring, target, outbox): TargetOutbox<'_>, index: usize, here: Option<&Rc<dyn Transport>>) {
         let own = if index == OF_NODE { None } else { here.cloned().map(ThreadBound::new) };
         let arbiter = own.as_ref().and_then(|_| Arbiter::try_current());
         let node = wiring.clone();
@@ -126,7 +126,7 @@ impl Pump {
     }
 
     /// Starts the task of a queue that the shared stream still has. Until that is `released`, the task only ends the calls whose time is over.
-    pub(super) fn start_after((wiring, target, outbox): Destination<'_>, released: oneshot::Receiver<()>) {
+    pub(super) fn start_after((wiring, target, outbox): TargetOutbox<'_>, released: oneshot::Receiver<()>) {
         let target = target.clone();
         let outbox = outbox.clone();
         let pump = Pump { wiring: wiring.clone(), target, outbox, index: OF_NODE, own: None, is_done: false };
@@ -174,7 +174,7 @@ impl Pump {
                         queue.items.front().is_some_and(is_call).then(|| queue.items.pop_front())
                     });
                     if let Some(Some(Item::Call(queued))) = first {
-                        let Queued { mut typed, deadline, mut replier, .. } = *queued;
+                        let QueuedCall { mut typed, deadline, mut replier, .. } = *queued;
                         typed.call.context.time_left = self.wiring.time.clock.until(deadline);
                         replier.permit = Some(permit);
                         self.send_now(typed, replier);

@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// A request to a member.
-pub(super) struct Request {
+pub(super) struct MemberRequest {
     pub member: Nid,
     pub target: Arc<Target>,
     /// The method of `local.comm`.
@@ -48,7 +48,7 @@ fn is_indirect(wiring: &NodeWiring, member: Nid) -> bool {
 /// Sends a request now, and returns the future of its answer. `on_progress` is called from time to time while a slow link carries it.
 pub(super) fn send<P: Fn() + Send + Sync>(
     wiring: &Arc<NodeWiring>,
-    request: Request,
+    request: MemberRequest,
     on_progress: P,
 ) -> impl Future<Output = Result<String, CallError>> + Send + use<P> {
     let sent = (request.follows || !is_indirect(wiring, request.member)).then(|| request.send_directly(wiring));
@@ -79,7 +79,7 @@ pub(super) fn send<P: Fn() + Send + Sync>(
     }
 }
 
-impl Request {
+impl MemberRequest {
     pub(super) fn send_directly(
         &self,
         wiring: &Arc<NodeWiring>,

@@ -31,7 +31,7 @@ use super::{
     lag::Lag,
     own_stream::give_up,
     posting::{FlowEnd, Mailbag, Next, Posting, call_for, is_node_gone},
-    pump::{Destination, Pump, RAREST_CHECK, await_answer, send_now},
+    pump::{Pump, RAREST_CHECK, TargetOutbox, await_answer, send_now},
 };
 use crate::{
     cluster::calls::locked,
@@ -52,7 +52,7 @@ const REFUSAL_TIME: Duration = Duration::from_secs(10);
 const BACKLOG_SHARE: usize = MAX_SHARED_BYTES / 2;
 
 /// Lets an outbox wait for its turn in the shared stream of its actor's node, from any thread.
-pub(super) fn list(to: Destination<'_>) {
+pub(super) fn list(to: TargetOutbox<'_>) {
     let (wiring, target, outbox) = to;
     let needs_task = wiring.traffic.outboxes.shared.with(&target.key.of_its_node(), |shared| {
         shared.refused_until.take_if(|until| *until <= wiring.time.now());

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A call that crosses to the node's thread wakes two threads, which costs as much as the call. The actor on the caller's thread
-//! starts with the first call from there. Its lanes are its own, so that each thread may have as many calls under way as the node.
+//! starts with the first call from there. Its slots for calls are its own, so that each thread may have as many calls under way as the node.
 
 use std::{
     cell::RefCell,
@@ -18,13 +18,13 @@ use std::{
 use actix::{Actor, Arbiter, Recipient};
 use tokio::runtime::{Handle, Id};
 
-use super::lanes::{Comm, Lanes};
+use super::peer_calls::{Comm, PeerCalls};
 use crate::{
     platform::transport::{MakeTransport, Transport},
     wiring::{
         caller::Caller,
         messages::SendCall,
-        node_wiring::{NodeWiring, Threads},
+        node_wiring::{NodeWiring, ThreadComms},
     },
 };
 
@@ -35,7 +35,7 @@ pub(crate) struct CommHere {
 }
 
 /// The actor of a node's `comm` on this thread.
-struct Here {
+struct ThreadComm {
     node: Weak<NodeWiring>,
     comm: Recipient<SendCall>,
     /// The runtime that runs the actor, and the actor's transport, once it runs. The thread may have left that runtime since.
@@ -43,10 +43,10 @@ struct Here {
 }
 
 thread_local! {
-    static HERE: RefCell<Vec<Here>> = const { RefCell::new(Vec::new()) };
+    static HERE: RefCell<Vec<ThreadComm>> = const { RefCell::new(Vec::new()) };
 }
 
-impl Threads for CommHere {
+impl ThreadComms for CommHere {
     fn comm(&self, wiring: &Arc<NodeWiring>) -> Option<Recipient<SendCall>> {
         self.find(wiring, |here, _| here.comm.clone())
     }
@@ -58,13 +58,14 @@ impl Threads for CommHere {
 
 impl CommHere {
     /// Looks at the actor of `comm` on this thread and at its transport, if they can be used now. Starts the actor if there is none.
-    fn find<T>(&self, wiring: &Arc<NodeWiring>, look: impl FnOnce(&Here, Rc<dyn Transport>) -> T) -> Option<T> {
+    fn find<T>(&self, wiring: &Arc<NodeWiring>, look: impl FnOnce(&ThreadComm, Rc<dyn Transport>) -> T) -> Option<T> {
         if thread::current().id() == self.node {
             return None;
         }
         let runtime = Handle::try_current().ok()?.id();
         HERE.with_borrow_mut(|here| {
-            let is_of_node = |here: &Here| Weak::as_ptr(&here.node) == Arc::as_ptr(wiring) && here.comm.connected();
+            let is_of_node =
+                |here: &ThreadComm| Weak::as_ptr(&here.node) == Arc::as_ptr(wiring) && here.comm.connected();
             if let Some(found) = here.iter().find(|here| is_of_node(here)) {
                 let (_, transport) = found.running.as_ref().filter(|(of, _)| *of == runtime)?;
                 return Some(look(found, transport.upgrade()?));
@@ -77,7 +78,7 @@ impl CommHere {
         })
     }
 
-    fn start(&self, wiring: &Arc<NodeWiring>) -> Option<Here> {
+    fn start(&self, wiring: &Arc<NodeWiring>) -> Option<ThreadComm> {
         let node = wiring.clone();
         let transports = self.transports.clone();
         let comm = Comm::start_in_arbiter(&Arbiter::try_current()?, move |context| {
@@ -87,13 +88,13 @@ impl CommHere {
             transport.count_bytes(node.traffic.zone_meter.counter());
             HERE.with_borrow_mut(|here| {
                 let is_new =
-                    |here: &&mut Here| Weak::as_ptr(&here.node) == Arc::as_ptr(&node) && here.running.is_none();
+                    |here: &&mut ThreadComm| Weak::as_ptr(&here.node) == Arc::as_ptr(&node) && here.running.is_none();
                 for here in here.iter_mut().filter(is_new) {
                     here.running = runtime.as_ref().map(|runtime| (runtime.id(), Rc::downgrade(&transport)));
                 }
             });
-            Comm::new(Rc::new(Lanes::new(transport, Caller::new(node))))
+            Comm::new(Rc::new(PeerCalls::new(transport, Caller::new(node))))
         });
-        Some(Here { node: Arc::downgrade(wiring), comm: comm.recipient(), running: None })
+        Some(ThreadComm { node: Arc::downgrade(wiring), comm: comm.recipient(), running: None })
     }
 }

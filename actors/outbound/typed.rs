@@ -21,8 +21,8 @@ use futures_util::{FutureExt as _, future::Either};
 use tokio::sync::oneshot;
 
 use super::{
-    lanes::note_answer,
-    pump::{Destination, Pump, to_itself},
+    peer_calls::note_answer,
+    pump::{Pump, TargetOutbox, to_itself},
     shared_stream,
 };
 use crate::{
@@ -35,39 +35,39 @@ use crate::{
     },
     wiring::{
         node_wiring::NodeWiring,
-        outboxes::{Item, OF_NODE, Outbox, Outgoing, Pacing, Queue, Queued, Target},
+        outboxes::{Item, OF_NODE, Outbox, Outgoing, Pacing, Queue, QueuedCall, Target},
     },
 };
 
 /// The transport of the thread that sends a message.
-enum Here {
+enum ThreadTransport {
     Node(Rc<dyn Transport>),
     Own(Rc<dyn Transport>),
     None,
 }
 
-impl Here {
-    fn of(wiring: &Arc<NodeWiring>, target: &Target) -> Here {
+impl ThreadTransport {
+    fn of(wiring: &Arc<NodeWiring>, target: &Target) -> ThreadTransport {
         if let Some(transport) = wiring.shortcuts.transport.get() {
-            return Here::Node(transport);
+            return ThreadTransport::Node(transport);
         }
-        let Some(threads) = &wiring.shortcuts.comm_here else { return Here::None };
+        let Some(threads) = &wiring.shortcuts.comm_here else { return ThreadTransport::None };
         if target.is_of(&wiring.me) || forwarding() == Some(Author::OtherThread) {
-            return Here::None;
+            return ThreadTransport::None;
         }
-        threads.transport(wiring).map_or(Here::None, Here::Own)
+        threads.transport(wiring).map_or(ThreadTransport::None, ThreadTransport::Own)
     }
 
     fn carrier(&self) -> Option<usize> {
-        if let Here::Own(transport) = self { Some(Rc::as_ptr(transport).addr()) } else { None }
+        if let ThreadTransport::Own(transport) = self { Some(Rc::as_ptr(transport).addr()) } else { None }
     }
 
     /// Returns the transport, if this thread empties the queue with this index.
     fn carrying(&self, index: usize) -> Option<&Rc<dyn Transport>> {
         match self {
-            Here::Node(transport) => Some(transport),
-            Here::Own(transport) => (index != OF_NODE).then_some(transport),
-            Here::None => None,
+            ThreadTransport::Node(transport) => Some(transport),
+            ThreadTransport::Own(transport) => (index != OF_NODE).then_some(transport),
+            ThreadTransport::None => None,
         }
     }
 }
@@ -145,7 +145,7 @@ impl Summons {
         }
     }
 
-    fn issue(self, to: Destination<'_>, here: &Here) {
+    fn issue(self, to: TargetOutbox<'_>, here: &ThreadTransport) {
         if let Some(index) = self.pump {
             Pump::start(to, index, here.carrying(index));
         }
@@ -158,10 +158,10 @@ impl Summons {
     }
 }
 
-pub(super) fn enqueue_call(to: Destination<'_>, typed: Typed, mut replier: Replier) {
+pub(super) fn enqueue_call(to: TargetOutbox<'_>, typed: Typed, mut replier: Replier) {
     let (wiring, target, outbox) = to;
     let client = typed.call.context.client();
-    let here = Here::of(wiring, target);
+    let here = ThreadTransport::of(wiring, target);
     if outbox.is_of_unnamed {
         replier.tidying = Some(Tidying(outbox.clone()));
     }
@@ -184,7 +184,7 @@ pub(super) fn enqueue_call(to: Destination<'_>, typed: Typed, mut replier: Repli
         match if is_next { Ok(queue.waiting().charge(client, 1)) } else { queue.waiting().take(client, 1) } {
             Ok(permit) => {
                 let deadline = wiring.time.clock.after(typed.call.context.time_left);
-                let call = Item::Call(Box::new(Queued { typed, deadline, replier, waiting: Some(permit) }));
+                let call = Item::Call(Box::new(QueuedCall { typed, deadline, replier, waiting: Some(permit) }));
                 let may_share = false;
                 Either::Right(Summons::after_push(queue, index, call, may_share))
             }
@@ -215,7 +215,7 @@ pub(crate) fn post(
         return Err(stopping(&"this message"));
     }
     let outbox = target.outbox(&wiring.traffic.outboxes)?;
-    let here = Here::of(wiring, target);
+    let here = ThreadTransport::of(wiring, target);
     let may_share = outbox.is_of_unnamed && (outgoing.place.is_some() || !target.is_of(&wiring.me));
     let (room, summons) = outbox.with_next(here.carrier(), false, |queue, index| {
         (queue.room(pacing), Summons::after_push(queue, index, Item::Letter(outgoing), may_share))

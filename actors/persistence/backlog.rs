@@ -1,4 +1,4 @@
-//! [`Backlog`]: the rumors that a node with a folder for its state has accepted and not begun.
+//! [`RumorBacklog`]: the rumors that a node with a folder for its state has accepted and not begun.
 //!
 //! ```text
 //! accepted -> has its turn: stored as seen -> its service has room: begun -> ended
@@ -35,16 +35,16 @@ use crate::runtime::errors::stopping;
 pub(crate) type Reserve = Box<dyn Fn(&Gid, &Id<Nid>)>;
 
 /// The rumors that a node has accepted and not begun.
-pub(crate) struct Backlog {
+pub(crate) struct RumorBacklog {
     pub saving: Rc<Saving>,
     reserve: Reserve,
     /// By the order of their acceptance.
-    waiting: RefCell<BTreeMap<u64, Rc<Waiting>>>,
+    waiting: RefCell<BTreeMap<u64, Rc<BacklogRumor>>>,
     last_number: Cell<u64>,
-    services: RefCell<BTreeMap<Text, Rc<Service>>>,
+    services: RefCell<BTreeMap<Text, Rc<ServiceBacklog>>>,
 }
 
-struct Waiting {
+struct BacklogRumor {
     number: u64,
     gid: Gid,
     id: Id<Nid>,
@@ -61,7 +61,7 @@ struct Waiting {
     left_from: Cell<Option<usize>>,
 }
 
-impl Waiting {
+impl BacklogRumor {
     fn rest(&self) -> usize {
         self.count.saturating_sub(self.begun.get())
     }
@@ -75,17 +75,17 @@ impl Waiting {
 
 /// What the rumors for one service share.
 #[derive(Default)]
-struct Service {
+struct ServiceBacklog {
     intake: RefCell<Intake>,
     /// Held by the rumor that waits for room, so that origins take turns.
     turn: Mutex<()>,
     freed: Notify,
 }
 
-impl Backlog {
+impl RumorBacklog {
     /// Creates the backlog of a node whose file has rumors up to this number.
-    pub(crate) fn new(saving: Rc<Saving>, last_number: u64, reserve: Reserve) -> Backlog {
-        Backlog {
+    pub(crate) fn new(saving: Rc<Saving>, last_number: u64, reserve: Reserve) -> RumorBacklog {
+        RumorBacklog {
             saving,
             reserve,
             waiting: Default::default(),
@@ -102,7 +102,7 @@ impl Backlog {
 
     /// Accepts a rumor. `left` is its number and how many of its messages have begun, if the former process has left it.
     pub(crate) fn accept(
-        self: &Rc<Backlog>,
+        self: &Rc<RumorBacklog>,
         gid: &Gid,
         id: Id<Nid>,
         message: Shared,
@@ -112,7 +112,7 @@ impl Backlog {
         let (name, _, count) = message.calls();
         let service = self.services.borrow_mut().entry(name.into()).or_default().clone();
         let count = count as usize;
-        let waiting = Rc::new(Waiting {
+        let waiting = Rc::new(BacklogRumor {
             number,
             gid: gid.clone(),
             id,
@@ -136,7 +136,7 @@ impl Backlog {
             let first = waiting.first_to_leave();
             first < waiting.count && waiting.left_from.replace(Some(first)) != Some(first)
         });
-        let leave = |waiting: Rc<Waiting>| {
+        let leave = |waiting: Rc<BacklogRumor>| {
             if waiting.is_at_risk.take() {
                 self.saving.performed(waiting.rest());
             }
@@ -160,9 +160,9 @@ impl Backlog {
 
 /// A rumor in the backlog. Dropping it gives up the messages that have not begun, unless the node stops.
 pub(crate) struct Receipt {
-    backlog: Rc<Backlog>,
-    waiting: Rc<Waiting>,
-    service: Rc<Service>,
+    backlog: Rc<RumorBacklog>,
+    waiting: Rc<BacklogRumor>,
+    service: Rc<ServiceBacklog>,
 }
 
 impl Receipt {
@@ -208,8 +208,8 @@ impl Receipt {
     ///
     /// # Errors
     /// [`Stopping`](chinwag_protocol::call::ErrorKind::Stopping) if they are left to the next process.
-    pub(crate) async fn begin(self: &Rc<Receipt>, most: usize) -> Result<Vec<Running>, CallError> {
-        let Service { intake, turn, freed } = &*self.service;
+    pub(crate) async fn begin(self: &Rc<Receipt>, most: usize) -> Result<Vec<RunningMessage>, CallError> {
+        let ServiceBacklog { intake, turn, freed } = &*self.service;
         let saving = &self.backlog.saving;
         let _turn = turn.lock().await;
         while intake.borrow().room() == 0 && !saving.is_closed() {
@@ -223,7 +223,7 @@ impl Receipt {
         self.waiting.begun.set(self.begun() + count);
         let begin = |_| {
             intake.borrow_mut().begun();
-            Running { receipt: self.clone(), began }
+            RunningMessage { receipt: self.clone(), began }
         };
         Ok((0..count).map(begin).collect())
     }
@@ -256,12 +256,12 @@ impl Drop for Receipt {
 }
 
 /// A message that its service has and has not finished.
-pub(crate) struct Running {
+pub(crate) struct RunningMessage {
     receipt: Rc<Receipt>,
     began: Instant,
 }
 
-impl Running {
+impl RunningMessage {
     /// Leaves the message with this index to the next process if the node stops. Its service has refused it.
     ///
     /// # Errors
@@ -273,7 +273,7 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for RunningMessage {
     fn drop(&mut self) {
         let Receipt { backlog, service, waiting } = &*self.receipt;
         let others_wait = waiting.rest() > 0 || service.turn.try_lock().is_err();

@@ -4,7 +4,7 @@ use chinwag_protocol::{call::Answer, packed::Packed};
 
 use super::{Invoke, Request, Response};
 
-/// The form of a call: [`Values`] from HTTP and JavaScript, or a [`Packed`] message from a typed sender. The pipeline passes either on
+/// The form of a call: [`ValueForm`] from HTTP and JavaScript, or a [`Packed`] message from a typed sender. The pipeline passes either on
 /// unchanged, and the handler converts it once, to what it takes.
 pub(crate) trait Form: Sized + 'static {
     type Answer: 'static;
@@ -19,9 +19,9 @@ pub(crate) trait Form: Sized + 'static {
 }
 
 /// The arguments are those of the call.
-pub(crate) struct Values;
+pub(crate) struct ValueForm;
 
-impl Form for Values {
+impl Form for ValueForm {
     type Answer = Answer;
 
     fn invoke(self, service: &dyn Invoke, request: Request) -> Response {

@@ -40,11 +40,11 @@ pub(crate) struct Outcomes {
     pub poll: Box<PollEnded>,
 }
 
-type PollEnded = dyn FnMut(&mut Context<'_>, &mut Ended) -> Poll<()>;
+type PollEnded = dyn FnMut(&mut Context<'_>, &mut EndedMessages) -> Poll<()>;
 
 /// Messages that have ended.
 #[derive(Default)]
-pub(crate) struct Ended {
+pub(crate) struct EndedMessages {
     /// How many have run, and have no result.
     pub succeeded: usize,
     /// The others, each with its index.

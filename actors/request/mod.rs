@@ -32,7 +32,7 @@ use futures_util::FutureExt as _;
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use tokio::time::Instant;
 
-use self::letters::{Ended, Letters, Outcomes};
+use self::letters::{EndedMessages, Letters, Outcomes};
 use crate::runtime::{clock::Clock, errors::crashed, supervise::Delivery};
 
 /// A call on its way to the actor that answers it.
@@ -267,7 +267,7 @@ impl Outcomes {
     pub(crate) fn of(call: &Call, mut fresh: Vec<(usize, Response)>) -> Outcomes {
         let service = call.service.clone();
         let mut pending = None::<FuturesUnordered<_>>;
-        let poll = move |task: &mut std::task::Context<'_>, ended: &mut Ended| {
+        let poll = move |task: &mut std::task::Context<'_>, ended: &mut EndedMessages| {
             let mut note = |index, reply| match reply {
                 Ok(Answer::Value(Value::Null)) => ended.succeeded += 1,
                 reply => ended.others.push((index, reply)),

@@ -5,10 +5,10 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-type Values = Vec<Arc<dyn Any + Send + Sync>>;
+type ExtensionList = Vec<Arc<dyn Any + Send + Sync>>;
 
 /// `None` once the node has ended. The values hold handles, and would otherwise keep the node in memory.
-pub(crate) struct Extensions(Mutex<Option<Values>>);
+pub(crate) struct Extensions(Mutex<Option<ExtensionList>>);
 
 impl Default for Extensions {
     fn default() -> Extensions {
@@ -19,7 +19,8 @@ impl Default for Extensions {
 impl Extensions {
     pub(crate) fn find_or_add<T: Send + Sync + 'static>(&self, make: impl FnOnce() -> T) -> Arc<T> {
         let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let find = |values: &Option<Values>| values.iter().flatten().find_map(|value| value.clone().downcast().ok());
+        let find =
+            |values: &Option<ExtensionList>| values.iter().flatten().find_map(|value| value.clone().downcast().ok());
         if let Some(found) = find(&lock()) {
             return found;
         }

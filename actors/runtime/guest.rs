@@ -46,13 +46,13 @@ pub(super) fn current() -> Option<Rc<dyn SimulatedProcess>> {
 
 /// Runs code within a simulated process.
 pub fn within<T>(process: Rc<dyn SimulatedProcess>, run: impl FnOnce() -> T) -> T {
-    struct Restore(Option<Rc<dyn SimulatedProcess>>);
-    impl Drop for Restore {
+    struct RestoreProcess(Option<Rc<dyn SimulatedProcess>>);
+    impl Drop for RestoreProcess {
         fn drop(&mut self) {
             drop(CURRENT.replace(self.0.take()));
         }
     }
-    let _restore = Restore(CURRENT.replace(Some(process)));
+    let _restore = RestoreProcess(CURRENT.replace(Some(process)));
     run()
 }
 

@@ -54,12 +54,12 @@ pub(crate) enum InstanceEnd<A: Actor> {
 }
 
 /// Code that runs in the place of a handler.
-type Step<A> = dyn FnOnce(&mut A, &mut Context<A>) + Send;
+type ActorFn<A> = dyn FnOnce(&mut A, &mut Context<A>) + Send;
 
 /// Code that sees a dismissed actor after its last message, and before its `stopped`.
 pub(crate) type LastLook<A> = Arc<dyn Fn(&mut A) + Send + Sync>;
 
-struct StepInMailbox<A: Actor<Context = Context<A>>>(Option<Box<Step<A>>>);
+struct StepInMailbox<A: Actor<Context = Context<A>>>(Option<Box<ActorFn<A>>>);
 
 impl<A: Actor<Context = Context<A>>> EnvelopeProxy<A> for StepInMailbox<A> {
     fn handle(&mut self, actor: &mut A, context: &mut Context<A>) {
@@ -91,7 +91,7 @@ impl<A: Actor<Context = Context<A>>> ActorInstance<A> {
             is_replacement,
             is_starting: Cell::new(true),
         });
-        context.spawn(Reader { mailbox: Rc::downgrade(&mailbox), is_last: false });
+        context.spawn(MailboxReader { mailbox: Rc::downgrade(&mailbox), is_last: false });
         let actor = catch_unwind(AssertUnwindSafe(|| Box::new(context.into_future(make())))).ok();
         ActorInstance { actor, mailbox: Some(mailbox) }
     }
@@ -102,7 +102,7 @@ impl<A: Actor<Context = Context<A>>> ActorInstance<A> {
     }
 
     /// Lets the actor take a step after the messages that it has now. It needs a turn afterwards.
-    pub(crate) async fn enqueue(&mut self, step: Box<Step<A>>) {
+    pub(crate) async fn enqueue(&mut self, step: Box<ActorFn<A>>) {
         let mut step = Some(step);
         let enqueue = |task: &mut task::Context<'_>| {
             if let Some(mailbox) = &self.mailbox {
@@ -161,7 +161,7 @@ impl<A: Actor<Context = Context<A>>> ActorInstance<A> {
         loop {
             // A handler can cancel the reader, because `Context::handle` names it. An abandoned actor can get a new address.
             if Rc::weak_count(mailbox) == 0 {
-                actor.ctx().spawn(Reader { mailbox: Rc::downgrade(mailbox), is_last: true });
+                actor.ctx().spawn(MailboxReader { mailbox: Rc::downgrade(mailbox), is_last: true });
             }
             let polled = catch_unwind(AssertUnwindSafe(|| actor.poll_unpin(task)));
             mailbox.note_start(task);
@@ -228,13 +228,13 @@ impl<A: Actor<Context = Context<A>>> Drop for ActorInstance<A> {
 }
 
 /// Gives an actor its messages. It ends with the actor's last address, so that an actor without other futures stops, as in actix.
-struct Reader<A: Actor> {
+struct MailboxReader<A: Actor> {
     mailbox: Weak<LentMailbox<A>>,
     /// Whether the context polls it after its other futures, which can still make an address.
     is_last: bool,
 }
 
-impl<A: Actor<Context = Context<A>>> ActorFuture<A> for Reader<A> {
+impl<A: Actor<Context = Context<A>>> ActorFuture<A> for MailboxReader<A> {
     type Output = ();
 
     fn poll(
@@ -263,7 +263,7 @@ impl<A: Actor<Context = Context<A>>> ActorFuture<A> for Reader<A> {
             return Poll::Pending;
         }
         if !is_last {
-            context.spawn(Reader { mailbox: self.mailbox.clone(), is_last: true });
+            context.spawn(MailboxReader { mailbox: self.mailbox.clone(), is_last: true });
         }
         Poll::Ready(())
     }

@@ -4,9 +4,9 @@ use std::hash::{Hash, Hasher};
 
 /// Returns the location of an actor's mailbox, which is all that actix hashes of an address.
 pub(crate) fn mailbox_of(address: &impl Hash) -> Option<u64> {
-    struct Location(Option<u64>);
+    struct LocationHasher(Option<u64>);
 
-    impl Hasher for Location {
+    impl Hasher for LocationHasher {
         fn write_usize(&mut self, location: usize) {
             self.0 = Some(location as u64);
         }
@@ -18,7 +18,7 @@ pub(crate) fn mailbox_of(address: &impl Hash) -> Option<u64> {
         }
     }
 
-    let mut location = Location(None);
+    let mut location = LocationHasher(None);
     address.hash(&mut location);
     location.0
 }

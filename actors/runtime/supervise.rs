@@ -89,10 +89,10 @@ struct Slot<A: Actor> {
     observer: Option<Box<Observer>>,
     last_look: Option<LastLook<A>>,
     /// Empty until the actor has been started.
-    instance: OnceLock<Mutex<Instance<A>>>,
+    instance: OnceLock<Mutex<LiveActor<A>>>,
 }
 
-struct Instance<A: Actor> {
+struct LiveActor<A: Actor> {
     addr: AddressSender<A>,
     /// Ends the actor, and the task that would replace it.
     task: AbortHandle,
@@ -153,7 +153,7 @@ impl<A: Actor> Supervised<A> {
         }))
     }
 
-    fn instance(&self) -> Option<MutexGuard<'_, Instance<A>>> {
+    fn instance(&self) -> Option<MutexGuard<'_, LiveActor<A>>> {
         self.0.instance.get().map(|instance| instance.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
@@ -292,7 +292,7 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
         let supervising = Box::pin(self.clone().supervise(Box::new(make), LastingMailbox::new(mailbox, resident)));
         let running = spawn_boxed(if is_offered { guest::future(supervising) } else { supervising });
         // this cannot fail: only the node's thread asks for actors to start
-        let _ = self.0.instance.set(Mutex::new(Instance {
+        let _ = self.0.instance.set(Mutex::new(LiveActor {
             addr,
             task: running.abort_handle(),
             has_stopped: false,

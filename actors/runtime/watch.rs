@@ -18,7 +18,7 @@ pub type Ref<'a, T> = RwLockReadGuard<'a, T>;
 pub struct Closed;
 
 #[derive(Debug)]
-struct Shared<T> {
+struct WatchedValue<T> {
     value: RwLock<T>,
     /// Changes only while `value` is locked for writing.
     version: AtomicUsize,
@@ -28,7 +28,7 @@ struct Shared<T> {
     event: Notify,
 }
 
-impl<T> Shared<T> {
+impl<T> WatchedValue<T> {
     fn read(&self) -> Ref<'_, T> {
         self.value.read().unwrap_or_else(PoisonError::into_inner)
     }
@@ -58,12 +58,12 @@ impl<T> Shared<T> {
 
 /// Changes the value.
 #[derive(Debug)]
-pub struct Sender<T>(Arc<Shared<T>>);
+pub struct Sender<T>(Arc<WatchedValue<T>>);
 
 impl<T> Sender<T> {
     /// Creates a channel without receivers.
     pub fn new(value: T) -> Sender<T> {
-        Sender(Arc::new(Shared {
+        Sender(Arc::new(WatchedValue {
             value: RwLock::new(value),
             version: Default::default(),
             senders: 1.into(),
@@ -142,12 +142,12 @@ impl<T> Drop for Sender<T> {
 /// Reads the value, and waits for changes. Its futures can be dropped without missing one.
 #[derive(Debug)]
 pub struct Receiver<T> {
-    shared: Arc<Shared<T>>,
+    shared: Arc<WatchedValue<T>>,
     seen: usize,
 }
 
 impl<T> Receiver<T> {
-    fn new(shared: &Arc<Shared<T>>, seen: usize) -> Receiver<T> {
+    fn new(shared: &Arc<WatchedValue<T>>, seen: usize) -> Receiver<T> {
         shared.receivers.fetch_add(1, SeqCst);
         Receiver { shared: shared.clone(), seen }
     }

@@ -14,11 +14,11 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug)]
 pub struct Directory {
     enabled: bool,
-    state: Arc<RwLock<State>>,
+    state: Arc<RwLock<DirectoryState>>,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct DirectoryState {
     names: Names,
     /// The changes since they were last taken, if an engine in another process needs them.
     log: Option<Vec<Change>>,
@@ -45,7 +45,7 @@ pub type Names = BTreeMap<String, BTreeMap<String, Vec<String>>>;
 /// The number of changes that wait for an engine, beyond those that state all names. A guess.
 const MAX_CHANGES: usize = 1_024;
 
-impl State {
+impl DirectoryState {
     /// Replaces the recorded changes by the present names once they are longer. No code may run for a long time, while services
     /// are put and removed.
     fn shorten_log(&mut self) {
@@ -209,7 +209,7 @@ impl Directory {
 
 /// The names, which cannot change while this is held.
 #[derive(Debug)]
-pub struct Ref<'a>(RwLockReadGuard<'a, State>);
+pub struct Ref<'a>(RwLockReadGuard<'a, DirectoryState>);
 
 impl std::ops::Deref for Ref<'_> {
     type Target = Names;

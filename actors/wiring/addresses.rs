@@ -14,8 +14,8 @@ use super::messages::{
     AddCallback, AddGroup, AddOffer, AddPart, Advance, Apply, Broadcast, Close, Configuration, ConfirmMembers, Cross,
     Deleted, Dispatch, DispatchPacked, Enter, Evaluate, Farewell, FinishSaving, Greet, GroupChanged, Inputs, Install,
     InterruptScripts, Keep, LatestLife, Meet, Members, NameAndChance, Observed, OwnGroups, Reconcile, RemoveGroup,
-    RemoveOffer, Returned, Save, ScriptsIdle, SendCall, SetFanout, ShareFacts, StampAgain, StampEdit, StartService,
-    StatedHashes, Stop, Subscribe, Unreachable,
+    RemoveOffer, Returned, SaveChanges, ScriptsIdle, SendCall, SetFanout, ShareFacts, StampAgain, StampEdit,
+    StartService, StatedHashes, Stop, Subscribe, Unreachable,
 };
 use crate::{
     request::{FromPeer, Request},
@@ -58,7 +58,7 @@ address! {
 }
 address! {
     /// The actor that starts and ends what the node runs.
-    LifecycleAddress: Reconcile, Keep, AddPart, Advance, Stop, Save, FinishSaving, Close
+    LifecycleAddress: Reconcile, Keep, AddPart, Advance, Stop, SaveChanges, FinishSaving, Close
 }
 
 /// The addresses of a node's actors, for any thread.

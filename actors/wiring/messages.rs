@@ -410,7 +410,7 @@ pub(crate) struct AddPart(pub Text, pub Box<dyn AnyPart + Send>);
 /// Waits until all that has changed so far is on the disk. The result is false if the disk takes no changes.
 #[derive(Debug, Message)]
 #[rtype(result = "bool")]
-pub(crate) struct Save;
+pub(crate) struct SaveChanges;
 
 /// Waits for the messages of gossip that the node performs, and saves its state for the last time.
 #[derive(Debug, Message)]

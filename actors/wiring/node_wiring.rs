@@ -221,7 +221,7 @@ pub(crate) struct Shortcuts {
     /// Set once the actor of the route table has started.
     pub pipeline: OnceLock<ThreadBound<dyn Ingress>>,
     /// Finds the actor of `comm` on the thread that asks, if calls on other nodes do not go through the node's thread.
-    pub comm_here: Option<Box<dyn Threads>>,
+    pub comm_here: Option<Box<dyn ThreadComms>>,
     /// The transport, for the node's own thread.
     pub transport: ThreadBound<dyn Transport>,
     /// Set while the actor of gossip runs.
@@ -258,7 +258,7 @@ pub(crate) trait AnswersPeers {
 }
 
 /// Finds what calls other nodes on the thread that asks, if that is not the node's.
-pub(crate) trait Threads: Send + Sync {
+pub(crate) trait ThreadComms: Send + Sync {
     /// Returns the thread's actor of `comm`.
     fn comm(&self, wiring: &Arc<NodeWiring>) -> Option<Recipient<SendCall>>;
 

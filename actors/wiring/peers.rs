@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use chinwag_protocol::{group::Groups, identity::Nid, path::Paths};
 
-use super::{group_changes::GroupChanges, outboxes::Outboxes, standing::Standing};
+use super::{group_changes::GroupChanges, outboxes::Outboxes, standing::OwnStanding};
 use crate::{
     cluster::{calls::Calls, facts::Facts, zone_meter::ZoneMeter},
     runtime::owner::PublishedToAll,
@@ -18,7 +18,7 @@ pub(crate) struct ClusterView {
     pub views: Arc<PublishedToAll<Groups>>,
     /// Reports that the map of groups may have changed.
     pub group_changes: Arc<GroupChanges>,
-    pub standing: Arc<Standing>,
+    pub standing: Arc<OwnStanding>,
 }
 
 /// What this node has under way to its peers, and how they respond.

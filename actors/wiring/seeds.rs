@@ -24,7 +24,7 @@ const CACHE_TIME: Duration = Duration::from_secs(1);
 pub(crate) type Listed = (Rc<[(Nid, Seed)]>, Option<CallError>);
 
 /// Until when the answer of a function is used, and the answer.
-type Found = (Option<Instant>, Listed);
+type CachedSeeds = (Option<Instant>, Listed);
 
 /// The seeds of a node.
 pub(crate) struct Seeds {
@@ -32,7 +32,7 @@ pub(crate) struct Seeds {
     own_port: u16,
     clock: Clock,
     /// By the place among the seeds: what a function has answered. It runs once at a time.
-    found: Box<[Mutex<Found>]>,
+    found: Box<[Mutex<CachedSeeds>]>,
     /// By the same place: the nodes that were last tried, which are all unless there are many.
     samples: RefCell<Vec<Vec<(Nid, Seed)>>>,
 }

@@ -1,4 +1,4 @@
-//! [`Standing`]: what the membership publishes of this node's place in its cluster.
+//! [`OwnStanding`]: what the membership publishes of this node's place in its cluster.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -21,7 +21,7 @@ const MAX_FAREWELLS: usize = 1_024;
 const MAX_FOREIGNERS: usize = 1_024;
 
 /// This node's place in its cluster. The membership owns it.
-pub(crate) struct Standing {
+pub(crate) struct OwnStanding {
     life: AtomicU64,
     joined: AtomicBool,
     unheard: AtomicBool,
@@ -32,9 +32,9 @@ pub(crate) struct Standing {
     changes: Arc<GroupChanges>,
 }
 
-impl Standing {
-    pub(crate) fn new(life: u64, has_joined: bool, changes: Arc<GroupChanges>) -> Standing {
-        Standing {
+impl OwnStanding {
+    pub(crate) fn new(life: u64, has_joined: bool, changes: Arc<GroupChanges>) -> OwnStanding {
+        OwnStanding {
             life: life.into(),
             joined: has_joined.into(),
             unheard: false.into(),
@@ -77,7 +77,7 @@ impl Standing {
     }
 }
 
-impl Owner<Standing> {
+impl Owner<OwnStanding> {
     /// Gives up a life that a wrong clock has made too late.
     pub(crate) fn lower_life(&self, life: u64) {
         self.life.store(life, Ordering::Relaxed);

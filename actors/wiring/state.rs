@@ -43,7 +43,7 @@ use crate::{
     scripts::{MakeInterpreter, Scripts, Setup},
     settings::Settings,
     telemetry::meters::Meters,
-    wiring::{seeds::Seeds, standing::Standing},
+    wiring::{seeds::Seeds, standing::OwnStanding},
 };
 
 /// What is fixed at the start of a node, and what the owners of its state publish on its thread.
@@ -68,7 +68,7 @@ pub(crate) struct NodeState {
     pub returning: Option<Returning>,
     /// Saves the node's state, if it is to remember it after a restart.
     pub saving: Option<Rc<Saving>>,
-    pub standing: Arc<Standing>,
+    pub standing: Arc<OwnStanding>,
     /// The groups that the node has been in since their beginning. Gossip owns them.
     pub founded: Arc<Published<Vec<Gid>>>,
     pub facts: Arc<Facts>,
@@ -207,12 +207,12 @@ impl NodeState {
         steps.count() + u64::from(self.returning.as_ref().is_some_and(|returning| returning.was_clock_set_back))
     }
 
-    /// Makes a call past the lanes of `comm` and on behalf of no other call, as membership does on nodes that do not take part.
+    /// Makes a call past the bounds of `comm` and on behalf of no other call, as membership does on nodes that do not take part.
     pub(crate) fn call(&self, to: &NodeAddr, call: Call, time_left: Duration) -> ReplyFuture {
         self.transport.call(to, call.within(CallContext::new(time_left)))
     }
 
-    /// Makes a request of gossip or membership, past the lanes of `comm`.
+    /// Makes a request of gossip or membership, past the bounds of `comm`.
     pub(crate) fn ask(
         &self,
         to: &NodeAddr,
@@ -287,7 +287,7 @@ pub(crate) struct Given {
     pub uptime: Uptime,
     pub acquainted: Option<u64>,
     pub returning: Option<Returning>,
-    pub standing: Arc<Standing>,
+    pub standing: Arc<OwnStanding>,
     pub saving: Option<Rc<Saving>>,
     pub reachable: Option<watch::Receiver<bool>>,
     pub groups: Arc<PublishedToAll<Groups>>,

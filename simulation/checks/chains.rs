@@ -10,7 +10,7 @@ use crate::{
     checks::{
         exemptions::Exemption,
         history::History,
-        timeline::{Process, Timeline},
+        timeline::{ProcessId, Timeline},
     },
     workloads::chains::{Chains, Leg},
 };
@@ -46,12 +46,12 @@ pub(super) fn broken_chains<'a>(net: &'a Net, history: &'a History) -> CheckFutu
 
 fn audit(
     legs: &[Leg],
-    accounts: &BTreeMap<Process, Account>,
+    accounts: &BTreeMap<ProcessId, Account>,
     timeline: &Timeline,
     history: &History,
 ) -> Result<(), String> {
-    let involved = |from: Process, to: Option<usize>| {
-        let is_involved = move |process: &Process| *process == from || to.is_none_or(|to| to == process.0);
+    let involved = |from: ProcessId, to: Option<usize>| {
+        let is_involved = move |process: &ProcessId| *process == from || to.is_none_or(|to| to == process.0);
         accounts.iter().filter(move |(process, _)| is_involved(process)).map(|(_, account)| account)
     };
     let mut missing = BTreeMap::<_, u64>::new();

@@ -8,14 +8,14 @@ use crate::{
     checks::{
         exemptions::Exemption,
         history::History,
-        timeline::{Life, Process, REMOVED_WITHIN, SAVED_WITHIN, SPREAD, Span},
+        timeline::{Life, ProcessId, REMOVED_WITHIN, SAVED_WITHIN, SPREAD, Span},
     },
     edits::chronicle::Chronicle,
     records::sightings::{Fate, Notice, Sightings},
 };
 
 /// A process that has ended, and the time in which its address had no other one.
-struct Death<'a> {
+struct EndedProcess<'a> {
     net: &'a Net,
     history: &'a History,
     node: usize,
@@ -25,7 +25,11 @@ struct Death<'a> {
     notices: Vec<Notice>,
 }
 
-fn find_in_deaths<'a>(net: &'a Net, history: &'a History, find: fn(&Death<'a>) -> Option<String>) -> CheckFuture<'a> {
+fn find_in_deaths<'a>(
+    net: &'a Net,
+    history: &'a History,
+    find: fn(&EndedProcess<'a>) -> Option<String>,
+) -> CheckFuture<'a> {
     let timeline = net.timeline();
     let sightings = net.state::<Sightings>();
     let notices = sightings.notices.borrow();
@@ -35,8 +39,14 @@ fn find_in_deaths<'a>(net: &'a Net, history: &'a History, find: fn(&Death<'a>) -
             return None;
         }
         let notices = notices.iter().filter(|notice| notice.peer == node && (life.started..next).contains(&notice.at));
-        let what =
-            find(&Death { net, history, node, life, vacant: life.ended..next, notices: notices.copied().collect() })?;
+        let what = find(&EndedProcess {
+            net,
+            history,
+            node,
+            life,
+            vacant: life.ended..next,
+            notices: notices.copied().collect(),
+        })?;
         Some(format!("{what}; node {node} had ended at {:?}", life.ended))
     })))
 }
@@ -46,14 +56,14 @@ pub(super) fn wrong_reports<'a>(net: &'a Net, history: &'a History) -> CheckFutu
 }
 
 pub(super) fn revivals<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
-    find_in_deaths(net, history, Death::revival)
+    find_in_deaths(net, history, EndedProcess::revival)
 }
 
 pub(super) fn unnoticed_deaths<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     find_in_deaths(net, history, |death| death.missing_report().or_else(|| death.lingering()))
 }
 
-impl Death<'_> {
+impl EndedProcess<'_> {
     fn reports(&self) -> impl Iterator<Item = &Notice> {
         self.notices.iter().filter(|notice| notice.fate != Fate::Present)
     }
@@ -154,7 +164,7 @@ impl Death<'_> {
     }
 
     /// Returns the report of the end that a process has made before some time, or has on its disk.
-    fn known_report(&self, (viewer, life): Process, at: Duration) -> Option<&Notice> {
+    fn known_report(&self, (viewer, life): ProcessId, at: Duration) -> Option<&Notice> {
         let timeline = self.net.timeline();
         let remembered = (viewer, timeline.lives.get(&(viewer, life))?.remembers)..(viewer, life);
         self.reports().filter(|report| (self.life.stopping.min(self.life.ended)..at).contains(&report.at)).find(

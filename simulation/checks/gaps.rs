@@ -25,7 +25,7 @@ const DATED_RUMORS: usize = 1_024;
 
 /// The messages of one origin, as they concern one node.
 #[derive(Clone, Copy, Default)]
-struct Counts {
+struct OriginCounts {
     /// Those that the node may have missed during its stay.
     missed: u64,
     /// Those that it has not performed, and is not owed.
@@ -33,7 +33,7 @@ struct Counts {
     performed: u64,
 }
 
-impl Counts {
+impl OriginCounts {
     fn add(&mut self, is_performed: bool, is_due: bool) {
         match (is_performed, is_due) {
             (true, _) => self.performed += 1,
@@ -87,7 +87,12 @@ impl GapAudit<'_> {
     }
 
     /// Checks what the node has reported of some origins.
-    fn check_count(&self, reported: u64, origins: &[(usize, Counts)], gaps: &[&ReportedGap]) -> Result<(), String> {
+    fn check_count(
+        &self,
+        reported: u64,
+        origins: &[(usize, OriginCounts)],
+        gaps: &[&ReportedGap],
+    ) -> Result<(), String> {
         let GapAudit { net, history, node, began } = *self;
         let missed: u64 = origins.iter().map(|(_, counts)| counts.missed).sum();
         let mut excess = reported.saturating_sub(missed);
@@ -114,7 +119,7 @@ impl GapAudit<'_> {
     }
 
     /// Whether an origin may not have told this node which of its rumors precede the stay.
-    fn is_undated(&self, origin: usize, counts: Counts, gaps: &[&ReportedGap]) -> bool {
+    fn is_undated(&self, origin: usize, counts: OriginCounts, gaps: &[&ReportedGap]) -> bool {
         let GapAudit { net, history, node, began } = *self;
         let timeline = net.timeline();
         if !timeline.lives.contains_key(&(node, net.life(node))) {
@@ -135,13 +140,13 @@ impl GapAudit<'_> {
         })
     }
 
-    fn count_by_origin(&self) -> BTreeMap<usize, Counts> {
+    fn count_by_origin(&self) -> BTreeMap<usize, OriginCounts> {
         let GapAudit { net, history, node, began } = *self;
         let heard = net.heard(node).into_iter().filter(|heard| heard.life >= net.remembers(node));
         let heard = BTreeSet::from_iter(heard.map(|heard| heard.message));
         let has_started_since =
             |message: &str| net.reach(message).curve.first().is_none_or(|(first, _)| *first >= began);
-        let mut all = BTreeMap::<usize, Counts>::new();
+        let mut all = BTreeMap::<usize, OriginCounts>::new();
         let told = history.told.iter().map(|told| (told.node, told.message.clone()));
         for (origin, message) in told.chain(history.canaries.borrow().iter().cloned()) {
             all.entry(origin).or_default().add(heard.contains(message.as_str()), has_started_since(&message));

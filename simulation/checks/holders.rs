@@ -10,7 +10,7 @@ use crate::{
     checks::{
         exemptions::Exemption,
         history::History,
-        timeline::{Fault, Process, ReportedGap, SPREAD},
+        timeline::{Fault, ProcessId, ReportedGap, SPREAD},
     },
     edits::periods::Standing,
     workloads::{
@@ -38,7 +38,7 @@ pub(super) fn excuse_of_gap(
     if holders.is_empty() {
         return Ok(Exemption::WithinGap);
     }
-    let is_in_reach = |holder: &&Process| {
+    let is_in_reach = |holder: &&ProcessId| {
         let timeline = net.timeline();
         let ends = [node, holder.0];
         let mut faults = timeline.faults_among(&ends, gap.at.saturating_sub(SPREAD), gap.at);
@@ -80,9 +80,9 @@ fn may_be_dropped(net: &Net, history: &History, entry: &Entry, by: Duration) -> 
 }
 
 /// Returns the other processes that have run since they have performed all rumors of an operation, until after a gap.
-fn holders(net: &Net, entry: &Entry, gap: &ReportedGap) -> Vec<Process> {
+fn holders(net: &Net, entry: &Entry, gap: &ReportedGap) -> Vec<ProcessId> {
     let streams = Streams::of(net);
-    let had_them_by = |(node, life): Process| {
+    let had_them_by = |(node, life): ProcessId| {
         if entry.what.is_spread() {
             let all = 0..streams.length(entry.number);
             let has_all = streams.performed(entry.number, node, life..=life) == [all];

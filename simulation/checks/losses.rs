@@ -12,7 +12,7 @@ use crate::{
     checks::{
         exemptions::Exemption,
         history::History,
-        timeline::{Losses, Process},
+        timeline::{Losses, ProcessId},
     },
     workloads::clients::Entry,
 };
@@ -28,7 +28,7 @@ pub(super) fn until_delivered(net: &Net, entry: &Entry, sent: Duration, receiver
 pub(super) struct Counters<'a> {
     net: &'a Net,
     history: &'a History,
-    losses: BTreeMap<Process, Losses>,
+    losses: BTreeMap<ProcessId, Losses>,
 }
 
 impl<'a> Counters<'a> {

@@ -16,7 +16,7 @@ use crate::{
     checks::{
         exemptions::Exemption,
         history::{History, Sent, Told},
-        timeline::{Losses, Process, SPREAD},
+        timeline::{Losses, ProcessId, SPREAD},
     },
     edits::chronicle::Chronicle,
     gid,
@@ -71,14 +71,14 @@ pub(super) fn unperformed_own_messages<'a>(net: &'a Net, history: &'a History) -
 pub(super) fn unreported_messages<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
         let timeline = net.timeline();
-        let has_ended_with = |process: Process, told: &Told, if_killed: Exemption| {
+        let has_ended_with = |process: ProcessId, told: &Told, if_killed: Exemption| {
             let ended = timeline.losses.get(&process).filter(|losses| losses.at < told.at + MAX_WAITING_TIME);
             ended.is_some_and(|losses| {
                 history.exempts(if_killed, losses.was_killed)
                     || history.exempts(Exemption::ReportedByDrain, losses.has_kept_some)
             })
         };
-        let mut open: BTreeMap<(Process, &str), u64> = BTreeMap::new();
+        let mut open: BTreeMap<(ProcessId, &str), u64> = BTreeMap::new();
         for Sent { told, to: (to, life), how, handler } in &history.sent {
             let sender = (told.node, told.life);
             let has_run = net.heard(*to).iter().any(|heard| *heard.message == *told.message);

@@ -4,16 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::future::CheckFuture;
 use crate::{
-    checks::{exemptions::Exemption, history::History, timeline::Process},
+    checks::{exemptions::Exemption, history::History, timeline::ProcessId},
     net::Net,
     workloads::sharing::{Ledger, Subscriber},
 };
 
 /// For each node that runs, the nodes in its view of the group.
-type Views = BTreeMap<usize, BTreeSet<usize>>;
+type ViewsByNode = BTreeMap<usize, BTreeSet<usize>>;
 
-async fn views(net: &Net) -> Views {
-    let mut views = Views::new();
+async fn views(net: &Net) -> ViewsByNode {
+    let mut views = ViewsByNode::new();
     for node in (0..net.len()).filter(|node| net.is_up(*node) && !net.node(*node).is_stopping()) {
         let members = net.node(node).group(net.group()).members().await.unwrap_or_default();
         views.insert(node, (0..net.len()).filter(|other| members.contains(&net.addr(*other).nid())).collect());
@@ -23,13 +23,13 @@ async fn views(net: &Net) -> Views {
 }
 
 /// Whether a process runs, and it and a node count each other as members.
-fn are_together(net: &Net, views: &Views, (owner, life): Process, node: usize) -> bool {
+fn are_together(net: &Net, views: &ViewsByNode, (owner, life): ProcessId, node: usize) -> bool {
     let sees = |one, other| views.get(&one).is_some_and(|view| view.contains(&other));
     net.life(owner) == life && sees(owner, node) && sees(node, owner)
 }
 
 /// Returns for each publisher the number of the message that a subscriber has to get next, or `None` after a gap.
-fn follow(net: &Net, ledger: &Ledger, subscriber: &Subscriber) -> Result<BTreeMap<Process, Option<u32>>, String> {
+fn follow(net: &Net, ledger: &Ledger, subscriber: &Subscriber) -> Result<BTreeMap<ProcessId, Option<u32>>, String> {
     let publishers =
         ledger.publishers.keys().filter(|(topic, _)| *topic == subscriber.topic).map(|(_, publisher)| *publisher);
     let mut next: BTreeMap<_, _> =
@@ -39,7 +39,7 @@ fn follow(net: &Net, ledger: &Ledger, subscriber: &Subscriber) -> Result<BTreeMa
     for (_, item) in &subscriber.got {
         match item {
             Err(gap) => {
-                let is_meant = |(node, _): &Process| gap.publisher.is_none_or(|nid| nid == net.addr(*node).nid());
+                let is_meant = |(node, _): &ProcessId| gap.publisher.is_none_or(|nid| nid == net.addr(*node).nid());
                 for (_, next) in next.iter_mut().filter(|(publisher, _)| is_meant(publisher)) {
                     *next = None;
                 }
@@ -105,16 +105,17 @@ pub(super) fn wrong_presence<'a>(net: &'a Net, history: &'a History) -> CheckFut
         let views = views(net).await;
         let ledger = history.ledger.borrow();
         for (node, topic) in views.keys().flat_map(|node| ledger.names.iter().map(move |topic| (*node, topic))) {
-            let present = net.node(node).group(net.group()).topic::<()>(topic).present::<Process>();
+            let present = net.node(node).group(net.group()).topic::<()>(topic).present::<ProcessId>();
             let tracked = ledger.tracked.iter().filter(|(of, ..)| of == topic).map(|(_, process, _)| *process);
-            let mut expected: Vec<Process> = tracked.filter(|owner| are_together(net, &views, *owner, node)).collect();
+            let mut expected: Vec<ProcessId> =
+                tracked.filter(|owner| are_together(net, &views, *owner, node)).collect();
             // without membership, nobody notices that a node has ended
-            let is_decided = |owner: &Process| {
+            let is_decided = |owner: &ProcessId| {
                 let has_ended = !net.lives(owner.0) || net.life(owner.0) != owner.1;
                 are_together(net, &views, *owner, node)
                     || has_ended && !history.exempts(Exemption::NoMembership, !history.watched)
             };
-            let mut found: Vec<Process> = present.iter().map(|present| present.state).filter(is_decided).collect();
+            let mut found: Vec<ProcessId> = present.iter().map(|present| present.state).filter(is_decided).collect();
             expected.sort_unstable();
             found.sort_unstable();
             if found != expected {
@@ -138,14 +139,14 @@ pub(super) fn diverged_values<'a>(net: &'a Net, history: &'a History) -> CheckFu
         };
         let values: BTreeMap<_, _> = views.keys().map(read).collect();
         values.iter().find_map(|(node, own @ (entries, count))| {
-            let is_together = |process: &Process| are_together(net, &views, *process, *node);
+            let is_together = |process: &ProcessId| are_together(net, &views, *process, *node);
             if let Some((other, theirs)) =
                 values.iter().find(|(other, theirs)| is_together(&(**other, net.life(**other))) && *theirs != own)
             {
                 return Some(format!("node {node} has {own:?}, and node {other} has {theirs:?}"));
             }
             let is_back =
-                |(by, value): &&(Process, u32)| is_together(by) && entries.iter().any(|(_, held)| held == value);
+                |(by, value): &&(ProcessId, u32)| is_together(by) && entries.iter().any(|(_, held)| held == value);
             if let Some((by, value)) = ledger.replaced.iter().find(is_back) {
                 return Some(format!("node {node} has the value {value}, which {by:?} has read and then replaced"));
             }

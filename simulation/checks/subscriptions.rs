@@ -8,7 +8,7 @@ use crate::{
     checks::{
         exemptions::Exemption,
         history::History,
-        timeline::{Fault, Process, REMOVED_WITHIN},
+        timeline::{Fault, ProcessId, REMOVED_WITHIN},
     },
     workloads::{
         clients::{Seen, TOPIC},
@@ -61,7 +61,7 @@ pub(super) fn silent_subscriptions<'a>(net: &'a Net, history: &'a History) -> Ch
 }
 
 /// Returns the number of the last message that a subscriber had of a publisher at some time, and whether a gap had followed it.
-fn progress(net: &Net, subscriber: &Subscriber, publisher: Process, until: Duration) -> (Option<u32>, bool) {
+fn progress(net: &Net, subscriber: &Subscriber, publisher: ProcessId, until: Duration) -> (Option<u32>, bool) {
     let nid = net.addr(publisher.0).nid();
     let mut last = None;
     let mut has_gap = false;

@@ -6,7 +6,7 @@ use chinwag_actors::handle::NodeHandle;
 use chinwag_protocol::identity::{Gid, Nid};
 
 /// A node, and its life.
-pub(crate) type Process = (usize, u32);
+pub(crate) type ProcessId = (usize, u32);
 
 /// How long a healthy cluster takes at most to spread a write, and to repair one that it has missed. Comparisons pause for up to 16 s.
 pub(crate) const SPREAD: Duration = Duration::from_secs(3);
@@ -93,7 +93,7 @@ pub(crate) struct Life {
 #[derive(Clone, Debug)]
 pub(crate) struct ReportedGap {
     pub group: Gid,
-    pub process: Process,
+    pub process: ProcessId,
     pub origin: Nid,
     pub at: Duration,
     pub missed: u64,
@@ -134,12 +134,12 @@ impl Losses {
 #[derive(Debug, Default)]
 pub(crate) struct Timeline {
     pub seeds: Vec<usize>,
-    pub lives: BTreeMap<Process, Life>,
+    pub lives: BTreeMap<ProcessId, Life>,
     /// When the first nodes had become one cluster.
     pub formed: Duration,
     pub gaps: Vec<ReportedGap>,
     /// Those of the processes that have ended.
-    pub losses: BTreeMap<Process, Losses>,
+    pub losses: BTreeMap<ProcessId, Losses>,
     /// When the sides of the network have changed, and the side of each node since. Without a partition, there are none.
     pub sides: Vec<(Duration, Vec<u32>)>,
     /// The longest delay that a lagging link has added.
@@ -217,7 +217,7 @@ impl Timeline {
         self.spans.retain(|span| span.to == Duration::MAX);
     }
 
-    pub(crate) fn start(&mut self, now: Duration, process: Process, remembers: u32) {
+    pub(crate) fn start(&mut self, now: Duration, process: ProcessId, remembers: u32) {
         if !self.seeds.is_empty() {
             let never = Duration::MAX;
             let life = Life {
@@ -236,7 +236,7 @@ impl Timeline {
         }
     }
 
-    pub(crate) fn ready(&mut self, now: Duration, process: Process) {
+    pub(crate) fn ready(&mut self, now: Duration, process: ProcessId) {
         if let Some(life) = self.lives.get_mut(&process).filter(|life| life.stopping.min(life.ended) > now) {
             life.ready = life.ready.min(now);
             self.end_fault(now, Fault::Drain(process.0));
@@ -245,16 +245,16 @@ impl Timeline {
     }
 
     /// Notes that a node is told to drain.
-    pub(crate) fn drain(&mut self, now: Duration, process: Process) {
+    pub(crate) fn drain(&mut self, now: Duration, process: ProcessId) {
         self.note_stopping(now, process, Fault::Drain(process.0));
     }
 
     /// Notes that a node is told to stop without a drain.
-    pub(crate) fn stop(&mut self, now: Duration, process: Process) {
+    pub(crate) fn stop(&mut self, now: Duration, process: ProcessId) {
         self.note_stopping(now, process, Fault::Down(process.0));
     }
 
-    fn note_stopping(&mut self, now: Duration, process: Process, fault: Fault) {
+    fn note_stopping(&mut self, now: Duration, process: ProcessId, fault: Fault) {
         if let Some(life) = self.lives.get_mut(&process) {
             life.stopping = life.stopping.min(now);
             self.begin_fault(now, fault);
@@ -262,7 +262,7 @@ impl Timeline {
     }
 
     /// Notes that a node ends, by itself or not.
-    pub(crate) fn end(&mut self, now: Duration, process: Process, is_killed: bool) {
+    pub(crate) fn end(&mut self, now: Duration, process: ProcessId, is_killed: bool) {
         let node = process.0;
         let has_drained = !is_killed && self.has(Fault::Drain(node)) && !self.has(Fault::Down(node));
         if let Some(life) = self.lives.get_mut(&process).filter(|life| life.ended == Duration::MAX) {
@@ -283,7 +283,7 @@ impl Timeline {
     }
 
     /// Whether a process has run without a pause during a time.
-    pub(crate) fn has_run(&self, process: Process, from: Duration, to: Duration) -> bool {
+    pub(crate) fn has_run(&self, process: ProcessId, from: Duration, to: Duration) -> bool {
         self.lives.get(&process).is_some_and(|life| life.started <= from && to <= life.ended)
             && self.faults(from, to).all(|span| span.fault != Fault::Pause(process.0))
     }

@@ -34,7 +34,7 @@ struct Started {
 }
 
 /// Runs the tasks of an action within the process, and drops them when it is dropped.
-struct Runner(Rc<RefCell<Started>>);
+struct TaskRunner(Rc<RefCell<Started>>);
 
 impl ActionTasks {
     pub(crate) fn new(process: Rc<Process>, clients: Weak<LocalSet>) -> Rc<ActionTasks> {
@@ -56,7 +56,7 @@ impl ActionTasks {
     /// Drops the tasks, and those that follow, so that a wait for them fails.
     pub(crate) fn cancel(&self) {
         self.is_cancelled.set(true);
-        drop(Runner(self.started.clone()));
+        drop(TaskRunner(self.started.clone()));
     }
 }
 
@@ -76,8 +76,8 @@ impl SimulatedProcess for ActionTasks {
         }
         if started.tasks.is_none() {
             match self.process.ending() {
-                None => drop(self.process.enter(|| guest::run(|| spawn_local(Runner(self.started.clone()).run())))),
-                Some(Ending::Kill) => self.process.discard(Box::new(Runner(self.started.clone()))),
+                None => drop(self.process.enter(|| guest::run(|| spawn_local(TaskRunner(self.started.clone()).run())))),
+                Some(Ending::Kill) => self.process.discard(Box::new(TaskRunner(self.started.clone()))),
                 Some(Ending::Exit) => {}
             }
         }
@@ -89,7 +89,7 @@ impl SimulatedProcess for ActionTasks {
     }
 }
 
-impl Runner {
+impl TaskRunner {
     async fn run(self) {
         poll_fn(|task| {
             let mut started = self.0.borrow_mut();
@@ -100,7 +100,7 @@ impl Runner {
     }
 }
 
-impl Drop for Runner {
+impl Drop for TaskRunner {
     fn drop(&mut self) {
         let tasks = self.0.borrow_mut().tasks.take();
         drop_in_isolation(tasks);

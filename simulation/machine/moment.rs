@@ -75,12 +75,12 @@ impl Drop for Running {
 
 /// Runs code as that of a node.
 pub(crate) fn on_node<T>(node: Option<usize>, run: impl FnOnce() -> T) -> T {
-    struct Restore(Option<usize>);
-    impl Drop for Restore {
+    struct RestoreNode(Option<usize>);
+    impl Drop for RestoreNode {
         fn drop(&mut self) {
             NODE.set(self.0);
         }
     }
-    let _restore = Restore(NODE.replace(node));
+    let _restore = RestoreNode(NODE.replace(node));
     run()
 }

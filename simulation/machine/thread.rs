@@ -37,13 +37,13 @@ impl PretendedThread {
 
     /// Runs code as that of the thread.
     pub(super) fn run<T>(&self, code: impl FnOnce() -> T) -> T {
-        struct Restore<'a>(&'a Cell<bool>, bool);
-        impl Drop for Restore<'_> {
+        struct RestoreFlag<'a>(&'a Cell<bool>, bool);
+        impl Drop for RestoreFlag<'_> {
             fn drop(&mut self) {
                 self.0.set(self.1);
             }
         }
-        let _restore = Restore(&self.is_running, self.is_running.replace(true));
+        let _restore = RestoreFlag(&self.is_running, self.is_running.replace(true));
         code()
     }
 

@@ -161,7 +161,7 @@ impl Drill {
             };
             tokio::select! {
                 biased;
-                recovery = Cluster::new(self, net.clone()).go_through() => recovery,
+                recovery = DrillCluster::new(self, net.clone()).go_through() => recovery,
                 never = ticking => never,
             }
         })
@@ -169,7 +169,7 @@ impl Drill {
 }
 
 /// The cluster of a drill that runs.
-struct Cluster {
+struct DrillCluster {
     net: Net,
     incident: Incident,
     keys: Vec<Nid>,
@@ -184,8 +184,8 @@ struct Cluster {
     told: RefCell<Vec<(String, Duration)>>,
 }
 
-impl Cluster {
-    fn new(drill: &Drill, net: Net) -> Rc<Cluster> {
+impl DrillCluster {
+    fn new(drill: &Drill, net: Net) -> Rc<DrillCluster> {
         let nodes = drill.nodes;
         let incident = drill.incident;
         let keys: Vec<Nid> = (0..nodes).map(|node| net.addr(node).key()).collect();
@@ -205,7 +205,7 @@ impl Cluster {
         for node in &drawn[..affected] {
             is_affected[*node] = true;
         }
-        Rc::new(Cluster {
+        Rc::new(DrillCluster {
             net,
             incident,
             keys,

@@ -17,7 +17,7 @@ use chinwag_protocol::{group::GroupConfig, identity::Gid, wire::Limits};
 use futures_util::{FutureExt as _, future::join_all};
 use rand::RngExt as _;
 
-use super::{Net, Views};
+use super::{Net, StartViews};
 use crate::{
     checks::timeline::{Fault, ReportedGap},
     disk::Contents,
@@ -139,8 +139,8 @@ impl Net {
         let own_group = [self.0.group.gid.clone()];
         let (through, groups) = if is_seeded { (&seeds[..], &own_group[..]) } else { (through, groups) };
         let view = match &self.0.views {
-            Views::Shared(view) => Some(view),
-            Views::Own(views) => views.get(index),
+            StartViews::Shared(view) => Some(view),
+            StartViews::Own(views) => views.get(index),
         };
         settings.membership.zone = self.0.network.places.start(index).or(settings.membership.zone);
         if !through.is_empty() {

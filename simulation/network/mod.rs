@@ -92,7 +92,7 @@ use self::{
 };
 use super::{
     latency::Latency,
-    line::Line,
+    line::Uplink,
     machine::{
         keys::Keys,
         process::{Ending, Process},
@@ -145,7 +145,7 @@ pub(super) struct Network {
     pub places: Places,
     pub slots: RefCell<Vec<NodeSlot>>,
     /// The links that differ from the others, by sender and receiver.
-    pub links: RefCell<BTreeMap<(usize, usize), Link>>,
+    pub links: RefCell<BTreeMap<(usize, usize), LinkSettings>>,
     /// The side of the partition that each node is on. It is empty if there is no partition.
     pub sides: RefCell<Vec<u32>>,
     /// The receivers and methods of the calls that are lost.
@@ -158,7 +158,7 @@ pub(super) struct Network {
     pub keys: Keys,
     pub pipes: Pipes,
     /// The line of each node that has sent something, if nodes have lines.
-    pub lines: RefCell<BTreeMap<usize, Line>>,
+    pub lines: RefCell<BTreeMap<usize, Uplink>>,
     /// Notified when a way or a node may have begun to take bytes again.
     pub mended: Notify,
     pub payloads: Payloads,
@@ -183,7 +183,7 @@ pub(super) const OPENING: u32 = 4;
 
 /// The settings of one link that differ from those of the network.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Link {
+pub(super) struct LinkSettings {
     pub latency: Option<Latency>,
     pub loss: Option<f64>,
     pub cut: bool,
@@ -316,9 +316,9 @@ impl Network {
         }
     }
 
-    pub(super) fn link(&self, from: usize, to: usize) -> Link {
+    pub(super) fn link(&self, from: usize, to: usize) -> LinkSettings {
         let links = self.links.borrow();
-        if links.is_empty() { Link::default() } else { links.get(&(from, to)).copied().unwrap_or_default() }
+        if links.is_empty() { LinkSettings::default() } else { links.get(&(from, to)).copied().unwrap_or_default() }
     }
 
     fn latency(&self, from: usize, to: usize) -> Latency {

@@ -16,7 +16,7 @@ use send_wrapper::SendWrapper;
 
 use super::{Network, NodeTransport, address::index, outbound::Outbound};
 use crate::records::{
-    contents::{self, Contents},
+    contents::{self, RequestContents},
     trace::{Direction, MessageFate},
 };
 
@@ -61,15 +61,15 @@ impl Noted {
     }
 }
 
-struct Observer(SendWrapper<Noted>);
+struct NotingObserver(SendWrapper<Noted>);
 
-impl fmt::Debug for Observer {
+impl fmt::Debug for NotingObserver {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Observer")
     }
 }
 
-impl AnswerObserver for Observer {
+impl AnswerObserver for NotingObserver {
     fn see(self: Box<Self>, answer: &Result<Bytes, CallError>) {
         self.0.take().end(answer.as_ref().err(), |_| contents::of_result(answer));
     }
@@ -86,7 +86,7 @@ impl NodeTransport {
         if let Some(noted) =
             self.note(to, &typed.call, typed.message.bytes(), || typed.call.to_string(), || contents::of_typed(typed))
         {
-            replier.observe(Observer(SendWrapper::new(noted)));
+            replier.observe(NotingObserver(SendWrapper::new(noted)));
         }
     }
 
@@ -96,7 +96,7 @@ impl NodeTransport {
         call: &Call,
         body: &[u8],
         name: impl FnOnce() -> String,
-        contents: impl FnOnce() -> Contents,
+        contents: impl FnOnce() -> RequestContents,
     ) -> Option<Noted> {
         let network = &self.network;
         if !network.trace.wanted() && network.recording.is_none() {

@@ -8,7 +8,7 @@ use rand::{RngExt as _, rngs::ChaCha8Rng, seq::index};
 use super::tree::Tree;
 use crate::{
     Latency, SimulationError,
-    line::{Line, sending_time},
+    line::{Uplink, sending_time},
     records::senders::Senders,
     seeds::{NETWORK, SCENARIO, generator},
     spread::{Run, Spread, TICK, TICKS},
@@ -84,7 +84,7 @@ struct World {
     seed: u64,
     /// When each node may have its next round.
     next_round: Vec<u64>,
-    lines: Vec<Line>,
+    lines: Vec<Uplink>,
     senders: Senders,
     run: Run,
 }
@@ -275,7 +275,7 @@ impl Spread {
             origin,
             seed,
             next_round: vec![0; nodes],
-            lines: vec![Line::default(); nodes],
+            lines: vec![Uplink::default(); nodes],
             senders: Senders::new(nodes),
             run: Run::empty(),
         };

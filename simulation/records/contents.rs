@@ -26,7 +26,7 @@ use crate::network::{address::address, outbound::Outbound};
 const MAX_CONTENT_BYTES: usize = 1_000;
 
 /// What one request carries.
-pub(crate) struct Contents {
+pub(crate) struct RequestContents {
     /// The name and the content of each message. There is at least one.
     pub messages: Vec<(String, String)>,
     /// Whether the messages have no results of their own, so that the answer only acknowledges them.
@@ -35,33 +35,33 @@ pub(crate) struct Contents {
     pub gid: Gid,
 }
 
-impl Contents {
-    fn call(name: String, body: String, gid: Gid) -> Contents {
-        Contents { messages: vec![(name, body)], is_one_way: false, gid }
+impl RequestContents {
+    fn call(name: String, body: String, gid: Gid) -> RequestContents {
+        RequestContents { messages: vec![(name, body)], is_one_way: false, gid }
     }
 
     /// Returns `None` if there are no messages.
-    fn one_way(messages: Vec<(String, String)>) -> Option<Contents> {
-        (!messages.is_empty()).then(|| Contents { messages, is_one_way: true, gid: Gid::local() })
+    fn one_way(messages: Vec<(String, String)>) -> Option<RequestContents> {
+        (!messages.is_empty()).then(|| RequestContents { messages, is_one_way: true, gid: Gid::local() })
     }
 }
 
-pub(crate) fn of(outbound: &Outbound) -> Contents {
+pub(crate) fn of(outbound: &Outbound) -> RequestContents {
     let (arguments, gid) = match outbound {
         Outbound::Call(call) => (call.arguments.clone(), call.gid.clone()),
         Outbound::Request(request, _) => {
             if let Body::Gossip(Gossip { request: rumor::Request::Push(rumor), .. }) = &request.request().body
-                && let Some(bundle) = Contents::one_way(of_bundle(&rumor.message))
+                && let Some(bundle) = RequestContents::one_way(of_bundle(&rumor.message))
             {
                 return bundle;
             }
             (request.call().arguments, request.request().gid())
         }
     };
-    Contents::call(outbound.name(), written(&Value::from(arguments)), gid)
+    RequestContents::call(outbound.name(), written(&Value::from(arguments)), gid)
 }
 
-pub(crate) fn of_typed(Typed { call, message, .. }: &Typed) -> Contents {
+pub(crate) fn of_typed(Typed { call, message, .. }: &Typed) -> RequestContents {
     let unpacked = || {
         let blob = message.as_blob()?;
         if call.service != "comm" {
@@ -71,27 +71,27 @@ pub(crate) fn of_typed(Typed { call, message, .. }: &Typed) -> Contents {
             "post" if SharedPost::is_in(&blob) => {
                 let post = SharedPost::read(&blob).ok()?;
                 let of_part = |(_, actor, indices)| of_letters(actor, &post.letters[indices], " (one way)");
-                Contents::one_way(post.parts().flat_map(of_part).collect())
+                RequestContents::one_way(post.parts().flat_map(of_part).collect())
             }
             "post" => {
                 let (post, _) = Post::read_with_causes(&blob).ok()?;
-                Contents::one_way(of_letters(&post.actor, &post.letters, " (one way)"))
+                RequestContents::one_way(of_letters(&post.actor, &post.letters, " (one way)"))
             }
             "follow" => {
                 let post = Post::read(&blob).ok()?;
                 let (name, body) = of_letters(&post.actor, &post.letters, "").pop()?;
-                Some(Contents::call(name, body, Gid::local()))
+                Some(RequestContents::call(name, body, Gid::local()))
             }
             "feed" => {
                 let (_, _, request): (_, _, topics::Request) = envelope::open(&blob).ok()?;
-                Contents::one_way(
+                RequestContents::one_way(
                     request.messages().map(|(topic, message)| (format!("topic {topic}"), shown(&message))).collect(),
                 )
             }
             _ => None,
         }
     };
-    unpacked().unwrap_or_else(|| Contents::call(call.to_string(), shown(message), call.gid.clone()))
+    unpacked().unwrap_or_else(|| RequestContents::call(call.to_string(), shown(message), call.gid.clone()))
 }
 
 fn of_letters(actor: &str, letters: &[Letter], way: &str) -> Vec<(String, String)> {

@@ -14,7 +14,7 @@ use chinwag_protocol::{value::Value, wire};
 use serde::Serialize;
 use tokio::{sync::Notify, time::Instant};
 
-use super::senders::{Senders, Sent};
+use super::senders::{Senders, SentByNode};
 use crate::network::address::index;
 
 /// Counts of messages on the network since the start.
@@ -115,7 +115,7 @@ struct Records {
     counts: Counts,
     names: BTreeMap<Arc<str>, usize>,
     messages: Vec<(Arc<str>, Reach)>,
-    nodes: Vec<Vec<Entry>>,
+    nodes: Vec<Vec<LogEntry>>,
     /// How many nodes a message need not reach.
     absent: usize,
     /// What each node has sent since [`Recorder::count_senders`], until a message has reached its last node.
@@ -123,7 +123,7 @@ struct Records {
     counts_senders: bool,
 }
 
-struct Entry {
+struct LogEntry {
     at: Duration,
     life: u32,
     message: usize,
@@ -175,7 +175,7 @@ impl Recorder {
                 self.completed.notify_waiters();
             }
         }
-        entries.push(Entry { at, life, message });
+        entries.push(LogEntry { at, life, message });
     }
 
     pub(crate) fn expect_without(&self, absent: usize) {
@@ -193,7 +193,7 @@ impl Recorder {
         records.counts_senders = true;
     }
 
-    pub(crate) fn count_sent(&self, node: usize, count: impl FnOnce(&mut Sent)) {
+    pub(crate) fn count_sent(&self, node: usize, count: impl FnOnce(&mut SentByNode)) {
         let mut records = self.lock();
         if records.counts_senders {
             records.senders.count(node, count);
@@ -223,7 +223,7 @@ impl Recorder {
 
     pub(crate) fn heard(&self, node: usize) -> Vec<Delivery> {
         let records = self.lock();
-        let delivery = |entry: &Entry| {
+        let delivery = |entry: &LogEntry| {
             let (message, _) = records.messages.get(entry.message)?;
             Some(Delivery { at: entry.at, life: entry.life, message: message.clone() })
         };

@@ -18,7 +18,7 @@ use flate2::{Compression, write::GzEncoder};
 use serde::Serialize;
 
 use super::{
-    contents::Contents,
+    contents::RequestContents,
     labels::Labels,
     trace::{Direction, MessageFate},
 };
@@ -86,8 +86,8 @@ fn hash(call: &Call, body: &[u8]) -> u64 {
 
 impl Recording {
     /// Notes a request that leaves its node. Returns its number.
-    pub(crate) fn sent(&mut self, at: Duration, from: usize, to: usize, contents: Contents) -> usize {
-        let Contents { messages, is_one_way, gid } = contents;
+    pub(crate) fn sent(&mut self, at: Duration, from: usize, to: usize, contents: RequestContents) -> usize {
+        let RequestContents { messages, is_one_way, gid } = contents;
         self.requests.push(Request {
             messages: self.messages.len()..self.messages.len() + messages.len(),
             is_one_way,
@@ -116,7 +116,7 @@ impl Recording {
         to: usize,
         call: &Call,
         body: &[u8],
-        contents: Contents,
+        contents: RequestContents,
     ) -> usize {
         let number = self.sent(at, from, to, contents);
         self.on_links.entry(((from, to), hash(call, body))).or_default().push_back(number);

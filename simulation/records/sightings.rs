@@ -9,7 +9,7 @@ use std::{
 use chinwag_actors::{handle::NodeHandle, prelude::Event};
 use chinwag_protocol::{identity::Gid, swim::Incarnation};
 
-use crate::{checks::timeline::Process, network::address};
+use crate::{checks::timeline::ProcessId, network::address};
 
 /// A view, which lasts until the next one of its node.
 #[derive(Clone, Debug)]
@@ -32,7 +32,7 @@ pub(crate) enum Fate {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Notice {
     pub at: Duration,
-    pub observer: Process,
+    pub observer: ProcessId,
     pub peer: usize,
     pub incarnation: Incarnation,
     pub fate: Fate,
@@ -49,7 +49,7 @@ pub(crate) struct Sightings {
 
 impl Sightings {
     /// Notes a node's view of a group, if it has changed.
-    pub(crate) fn note_view(&self, at: Duration, (viewer, life): Process, node: &NodeHandle, gid: &Gid) {
+    pub(crate) fn note_view(&self, at: Duration, (viewer, life): ProcessId, node: &NodeHandle, gid: &Gid) {
         let view = node.view(gid).unwrap_or_default();
         let members = view.iter().filter_map(|(_, member)| address::index(&member.node)).collect();
         let mut views = self.views.borrow_mut();
@@ -59,7 +59,7 @@ impl Sightings {
         }
     }
 
-    pub(crate) fn note_event(&self, at: Duration, observer: Process, node: &NodeHandle, event: &Event) {
+    pub(crate) fn note_event(&self, at: Duration, observer: ProcessId, node: &NodeHandle, event: &Event) {
         let (about, fate) = match event {
             Event::GroupChanged { gid } => return self.note_view(at, observer, node, gid),
             Event::Joined(peer) | Event::Rejoined(peer) => (peer, Fate::Present),

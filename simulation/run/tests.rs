@@ -45,7 +45,7 @@ fn assert_can_fail(name: &str, scenario: Scenario, spoil: impl AsyncFnOnce(&Net,
     let application = Application::default();
     let trial = scenario.simulation_with(&application).trial(Verbosity::default(), |net, witness| {
         Box::pin(async move {
-            let mut progress = Progress { history: scenario.history(), ..Progress::default() };
+            let mut progress = RunProgress { history: scenario.history(), ..RunProgress::default() };
             scenario.happen(&net, &witness, &mut progress, &application).await;
             assert_eq!(progress.results.violations, []);
             spoil(&net, &mut progress.history).await;

@@ -116,7 +116,7 @@ impl Swarm {
         testing::test(seeds, &|seed, saved| {
             let swarm = Swarm::described(&describe)?;
             let scenario = saved.cloned().unwrap_or_else(|| swarm.scenario(seed));
-            Ok(Box::new(Day { describe: &describe, swarm, scenario }))
+            Ok(Box::new(TestDay { describe: &describe, swarm, scenario }))
         });
     }
 
@@ -433,14 +433,14 @@ impl Swarm {
 }
 
 /// One day of the test of a swarm.
-struct Day<'a> {
+struct TestDay<'a> {
     /// Makes the swarm again for other threads, because it cannot leave its own.
     describe: &'a (dyn Fn(Swarm) -> Swarm + Sync),
     swarm: Swarm,
     scenario: Scenario,
 }
 
-impl Case for Day<'_> {
+impl Case for TestDay<'_> {
     fn run(&self, verbosity: Verbosity) -> Result<Trial, SimulationError> {
         self.scenario.trial(&self.swarm.application, verbosity)
     }

@@ -39,7 +39,7 @@ impl fmt::Display for Activity {
 }
 
 /// An activity that is under way.
-struct Open {
+struct OpenActivity {
     activity: Activity,
     began: Duration,
     /// When it last ran.
@@ -48,7 +48,7 @@ struct Open {
 
 #[derive(Default)]
 pub(crate) struct Activities {
-    open: RefCell<BTreeMap<u64, Open>>,
+    open: RefCell<BTreeMap<u64, OpenActivity>>,
     count: Cell<u64>,
     ended: Notify,
 }
@@ -72,7 +72,9 @@ impl Activities {
     ) -> LocalBoxFuture<'a, Option<T>> {
         let node = if let Activity::Start(node) | Activity::Action(_, node) = activity { Some(node) } else { None };
         let closing = Closing(self.clone(), self.count.replace(self.count.get() + 1));
-        self.open.borrow_mut().insert(closing.1, Open { activity, began: Moment::elapsed(), ran: Moment::elapsed() });
+        self.open
+            .borrow_mut()
+            .insert(closing.1, OpenActivity { activity, began: Moment::elapsed(), ran: Moment::elapsed() });
         let noted = poll_fn(move |task| {
             let Closing(activities, number) = &closing;
             activities.open.borrow_mut().entry(*number).and_modify(|open| open.ran = Moment::elapsed());
@@ -121,7 +123,7 @@ impl Activities {
     pub(crate) fn describe(&self) -> Vec<String> {
         const SHOWN: usize = 6;
         let open = self.open.borrow();
-        let line = |Open { activity, began, ran }: &Open| {
+        let line = |OpenActivity { activity, began, ran }: &OpenActivity| {
             format!("{activity} began at {}, and last ran at {}", Seconds(*began), Seconds(*ran))
         };
         let more = (open.len() > SHOWN).then(|| format!("{} later ones have not ended either", open.len() - SHOWN));

@@ -16,7 +16,7 @@ const WIDTH: usize = 170;
 const CONTEXT: usize = 4;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Line {
+pub(super) struct StoryLine {
     /// In milliseconds.
     pub at: u64,
     node: Option<usize>,
@@ -25,7 +25,7 @@ pub(super) struct Line {
     pub is_notable: bool,
 }
 
-impl Line {
+impl StoryLine {
     /// Shows the line without the first `skipped` characters of its text.
     fn show(&self, skipped: usize) -> String {
         let node = self.node.map(|node| format!("node {node}")).unwrap_or_default();
@@ -36,7 +36,7 @@ impl Line {
     }
 }
 
-impl fmt::Display for Line {
+impl fmt::Display for StoryLine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.show(0))
     }
@@ -47,11 +47,11 @@ pub(super) fn escaped(text: &str) -> String {
     text.chars().map(|one| if one.is_control() { one.escape_default().to_string() } else { one.to_string() }).collect()
 }
 
-fn of_message(message: &Message) -> impl Iterator<Item = Line> {
+fn of_message(message: &Message) -> impl Iterator<Item = StoryLine> {
     let Message { from, to, method, sent, arrived, returned, reply, body, answer, .. } = message;
     let name = method.strip_prefix("local.").unwrap_or(method);
     let is_notable = !["gossip.", "comm.", "membership.", "status."].iter().any(|own| name.starts_with(own));
-    let line = |at, node, text, is_notable| Line { at, node: Some(node), text, is_notable };
+    let line = |at, node, text, is_notable| StoryLine { at, node: Some(node), text, is_notable };
     let result = if answer.is_empty() { reply } else { answer };
     [
         Some(line(*sent, *from, format!("sends {name} to node {to}: {body}"), is_notable)),
@@ -64,23 +64,23 @@ fn of_message(message: &Message) -> impl Iterator<Item = Line> {
     .flatten()
 }
 
-fn of_event((at, text): &(u64, String)) -> Line {
-    Line { at: *at, node: None, text: text.clone(), is_notable: !text.starts_with("closed") }
+fn of_event((at, text): &(u64, String)) -> StoryLine {
+    StoryLine { at: *at, node: None, text: text.clone(), is_notable: !text.starts_with("closed") }
 }
 
 /// Returns the faults and actions of a run.
-pub(super) fn events(recording: &Recording) -> Vec<Line> {
+pub(super) fn events(recording: &Recording) -> Vec<StoryLine> {
     recording.events.iter().map(of_event).filter(|line| line.is_notable).collect()
 }
 
-pub(super) fn lines(recording: &Recording) -> Vec<Line> {
-    let logged = |(at, node, text): &(u64, Option<usize>, String)| Line {
+pub(super) fn lines(recording: &Recording) -> Vec<StoryLine> {
+    let logged = |(at, node, text): &(u64, Option<usize>, String)| StoryLine {
         at: *at,
         node: *node,
         text: text.clone(),
         is_notable: true,
     };
-    let found = |(at, check, what): &(u64, &str, String)| Line {
+    let found = |(at, check, what): &(u64, &str, String)| StoryLine {
         at: *at,
         node: None,
         text: format!("fails: {check}: {what}"),
@@ -109,7 +109,7 @@ impl Difference {
         // two long lines can differ only near their ends
         let skipped = left.zip(right).position(|(left, right)| left != right).unwrap_or(0).saturating_sub(WIDTH / 2);
         Some(Difference {
-            before: one[place.saturating_sub(CONTEXT)..place].iter().map(Line::to_string).collect(),
+            before: one[place.saturating_sub(CONTEXT)..place].iter().map(StoryLine::to_string).collect(),
             next: next.map(|line| line.map_or_else(|| "the run ends".to_owned(), |line| line.show(skipped))),
         })
     }

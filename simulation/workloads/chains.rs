@@ -22,7 +22,7 @@ use chinwag_protocol::{
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-use crate::{checks::timeline::Process, machine::moment::Moment, net::Net, network::address};
+use crate::{checks::timeline::ProcessId, machine::moment::Moment, net::Net, network::address};
 
 const ACTOR: &str = "runner";
 const METHOD: &str = "run";
@@ -60,7 +60,7 @@ enum LegSource {
 /// One message of a chain.
 #[derive(Clone, Debug)]
 pub(crate) struct Leg {
-    pub from: Process,
+    pub from: ProcessId,
     /// `None` if any member may get it.
     pub to: Option<usize>,
     pub at: Duration,
@@ -74,8 +74,8 @@ pub(crate) struct Leg {
 pub(crate) struct ChainRecord {
     pub legs: Vec<Leg>,
     /// The node of each process, and the panics of its runner.
-    pub nodes: BTreeMap<Process, NodeHandle>,
-    pub panics: BTreeMap<Process, u64>,
+    pub nodes: BTreeMap<ProcessId, NodeHandle>,
+    pub panics: BTreeMap<ProcessId, u64>,
 }
 
 /// What has become of the chains of a run.
@@ -94,7 +94,7 @@ impl Chains {
     /// Records a message. `send` gets the index of its leg.
     fn send(
         &self,
-        from: Process,
+        from: ProcessId,
         to: Option<&NodeAddr>,
         source: LegSource,
         send: impl FnOnce(usize) -> Result<(), CallError>,
@@ -110,7 +110,7 @@ impl Chains {
 #[derive(Clone)]
 struct Runner {
     chains: Chains,
-    process: Process,
+    process: ProcessId,
     node: NodeAddr,
     runners: GroupActor<Baton>,
 }
@@ -178,7 +178,7 @@ pub(crate) async fn start(net: Net, index: usize) {
 }
 
 /// Opens a session, and starts its batons.
-pub(crate) async fn send(net: &Net, from: Process) -> Result<(), CallError> {
+pub(crate) async fn send(net: &Net, from: ProcessId) -> Result<(), CallError> {
     let chains = Chains::of(net);
     let node = net.node(from.0);
     let reply_to = node.address_of(Session { chains: chains.clone(), replies: 0 }.start()).await?;

@@ -19,7 +19,7 @@ use super::{
     sharing::{self, Ledger, Share},
     singletons, streams,
 };
-use crate::{checks::timeline::Process, machine::runtime, net::Net};
+use crate::{checks::timeline::ProcessId, machine::runtime, net::Net};
 
 /// The topic of clients.
 pub(crate) const TOPIC: &str = "news";
@@ -169,7 +169,7 @@ pub(crate) enum Seen {
     /// The answer of each member.
     Replies(GroupReply),
     /// The other processes that held its write when that was acknowledged.
-    Holders(Vec<Process>),
+    Holders(Vec<ProcessId>),
 }
 
 /// What a node has of the map and the counter that only grow. A key, and its value, is the number of an operation.
@@ -186,7 +186,7 @@ pub(crate) struct Entry {
     pub number: usize,
     pub what: Operation,
     pub group: Gid,
-    pub process: Process,
+    pub process: ProcessId,
     pub start: Duration,
     /// [`Duration::MAX`] until there is a result.
     pub end: Duration,
@@ -271,7 +271,7 @@ impl Client {
         }
     }
 
-    async fn attempt(&self, process: Process) {
+    async fn attempt(&self, process: ProcessId) {
         let net = &self.net;
         net.read_overflows_at_times();
         let number = self.journal.borrow().entries.len();
@@ -302,7 +302,7 @@ impl Client {
 fn share(
     net: &Net,
     ledger: &Rc<RefCell<Ledger>>,
-    process: Process,
+    process: ProcessId,
     what: Share,
 ) -> impl Future<Output = Result<(), CallError>> + use<> {
     sharing::act(net.node(process.0).group(net.group()), ledger.clone(), process, what, TOPIC.to_owned())

@@ -19,7 +19,7 @@ use tokio::time::sleep;
 
 use super::streams::receiver_of;
 use crate::{
-    checks::timeline::Process,
+    checks::timeline::ProcessId,
     machine::runtime,
     net::Net,
     seeds::{generator, pick},
@@ -58,7 +58,7 @@ pub(crate) struct Crowds {
     /// The sessions that have stopped themselves.
     pub stopped: RefCell<BTreeSet<Guest>>,
     /// The process that monitors each session, and what it has heard.
-    pub monitors: RefCell<BTreeMap<Guest, (Process, Option<Down>)>>,
+    pub monitors: RefCell<BTreeMap<Guest, (ProcessId, Option<Down>)>>,
 }
 
 /// Asks a gate for the sessions of an operation.
@@ -212,7 +212,7 @@ impl Speaker {
         }
     }
 
-    fn monitor(&self, process: Process) {
+    fn monitor(&self, process: ProcessId) {
         let down = self.address.monitor();
         let crowds = self.crowds.clone();
         let guest = self.guest;
@@ -225,7 +225,7 @@ impl Speaker {
 }
 
 /// Talks to new sessions on the next node, and ends once even those that hang can have handled all.
-pub(crate) async fn mingle(net: &Net, process: Process, operation: usize) -> Result<(), CallError> {
+pub(crate) async fn mingle(net: &Net, process: ProcessId, operation: usize) -> Result<(), CallError> {
     let (from, _) = process;
     let gate = net.node(from).recipient(&net.addr(receiver_of(net, from)), ACTOR, "admit");
     let addresses = gate.send(Admit(operation)).await?.ok_or_else(|| CallError::stopping("no address was given"))?;

@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 use super::singletons::Tenure;
 use crate::{
-    checks::timeline::Process,
+    checks::timeline::ProcessId,
     machine::{moment::Moment, runtime},
     net::Net,
     seeds::{generator, pick},
@@ -126,14 +126,14 @@ pub(crate) async fn start(net: Net, node: usize) {
 }
 
 /// A client's end of one room.
-struct Visitor {
+struct RoomVisitor {
     rooms: Rooms,
     visit: Visit,
     address: RemoteAddr<Room>,
     sent: u32,
 }
 
-impl Visitor {
+impl RoomVisitor {
     fn line(&mut self, effect: Effect, length: usize) -> Line {
         self.sent += 1;
         Line { operation: self.visit.0, number: self.sent, effect, padding: "~".repeat(length) }
@@ -182,9 +182,9 @@ impl Visitor {
 }
 
 /// Talks in all rooms for some seconds.
-pub(crate) async fn chat(net: &Net, (node, _): Process, operation: usize) {
+pub(crate) async fn chat(net: &Net, (node, _): ProcessId, operation: usize) {
     let rooms = net.node(node).group(net.group()).addr::<Room>(ACTOR);
-    let visitor = |key: String| Visitor {
+    let visitor = |key: String| RoomVisitor {
         rooms: Rooms::clone(&net.state()),
         address: rooms.key(key.as_str()),
         visit: (operation, key),

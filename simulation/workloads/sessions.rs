@@ -23,7 +23,7 @@ use super::{
     handlers::{Record, Work, batch},
     streams::receiver_of,
 };
-use crate::{checks::timeline::Process, net::Net};
+use crate::{checks::timeline::ProcessId, net::Net};
 
 const ACTOR: &str = "desk";
 
@@ -60,10 +60,10 @@ struct Echo(Option<RemoteRecipient<Work>>);
 
 /// The processes that have refused the goodbye of their desk.
 #[derive(Clone, Default)]
-pub(crate) struct RefusedGoodbyes(Arc<Mutex<BTreeSet<Process>>>);
+pub(crate) struct RefusedGoodbyes(Arc<Mutex<BTreeSet<ProcessId>>>);
 
 impl RefusedGoodbyes {
-    pub(crate) fn lock(&self) -> MutexGuard<'_, BTreeSet<Process>> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, BTreeSet<ProcessId>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

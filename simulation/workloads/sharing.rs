@@ -14,7 +14,7 @@ use chinwag_protocol::call::CallError;
 use serde::{Deserialize, Serialize};
 use tokio::{sync::Mutex, task::JoinHandle, time::Instant};
 
-use crate::{checks::timeline::Process, net::Net};
+use crate::{checks::timeline::ProcessId, net::Net};
 
 /// How many messages one event publishes.
 const BURST: u32 = 5;
@@ -43,14 +43,14 @@ pub enum Share {
 }
 
 /// A message: its publisher, and its number among those of that publisher on the topic.
-pub(crate) type Said = (Process, u32);
+pub(crate) type Said = (ProcessId, u32);
 
 #[derive(Debug)]
 pub(crate) struct Subscriber {
-    pub process: Process,
+    pub process: ProcessId,
     pub topic: String,
     /// How many messages each publisher had begun when `subscribe` returned.
-    pub begun: BTreeMap<Process, u32>,
+    pub begun: BTreeMap<ProcessId, u32>,
     /// When `subscribe` returned, and when the subscription ended.
     pub since: Instant,
     pub ended: Option<Instant>,
@@ -72,15 +72,15 @@ pub(crate) struct Ledger {
     /// The topics that entries were tracked in.
     pub names: BTreeSet<String>,
     pub subscribers: Vec<Subscriber>,
-    subscribing: Vec<(Process, String, JoinHandle<()>)>,
-    pub publishers: BTreeMap<(String, Process), Publisher>,
+    subscribing: Vec<(ProcessId, String, JoinHandle<()>)>,
+    pub publishers: BTreeMap<(String, ProcessId), Publisher>,
     /// The entries, each of which has its process as its state.
-    pub tracked: Vec<(String, Process, Tracked)>,
+    pub tracked: Vec<(String, ProcessId, Tracked)>,
     /// The values that a process has read and then replaced or removed.
-    pub replaced: Vec<(Process, u32)>,
+    pub replaced: Vec<(ProcessId, u32)>,
     /// How many additions were begun, and the process of each that has returned.
     pub additions: usize,
-    pub added: Vec<Process>,
+    pub added: Vec<ProcessId>,
     /// The number of writes that were begun, which is also the value of the last one.
     pub writes: u32,
     /// The node of each.
@@ -131,7 +131,7 @@ pub(crate) fn perform(net: &Net, shared: &Rc<RefCell<Ledger>>, node: usize, what
 pub(crate) async fn act(
     group: Group,
     ledger: Rc<RefCell<Ledger>>,
-    process: Process,
+    process: ProcessId,
     what: Share,
     name: String,
 ) -> Result<(), CallError> {

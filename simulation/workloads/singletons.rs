@@ -16,7 +16,7 @@ use chinwag_protocol::call::{CallError, ErrorKind};
 use tokio::time::sleep;
 
 use super::handlers::{Record, Work, batch};
-use crate::{checks::timeline::Process, machine::moment::Moment, net::Net};
+use crate::{checks::timeline::ProcessId, machine::moment::Moment, net::Net};
 
 pub(crate) const ACTOR: &str = "leader";
 pub(crate) const METHOD: &str = "work";
@@ -34,7 +34,7 @@ struct EarlyAddresses(RefCell<BTreeMap<usize, Vec<RemoteRecipient<Work>>>>);
 /// One instance of the singleton.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Tenure {
-    pub process: Process,
+    pub process: ProcessId,
     pub term: Term,
     pub from: Duration,
     /// [`Duration::MAX`] if it runs, or was killed.

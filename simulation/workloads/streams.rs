@@ -14,7 +14,7 @@ use chinwag_protocol::call::CallError;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-use crate::{checks::timeline::Process, machine::moment::Moment, net::Net};
+use crate::{checks::timeline::ProcessId, machine::moment::Moment, net::Net};
 
 /// How many messages a stream has, and how long each is. Together they exceed the queue of a sender, which then has to wait for room.
 pub(crate) const STREAM: (u32, usize) = (1_500, 1_000);
@@ -41,13 +41,13 @@ pub(crate) struct Streams {
     accepted_at: RefCell<BTreeMap<usize, Vec<Duration>>>,
     /// Those whose loops have not ended.
     pub running: RefCell<BTreeSet<usize>>,
-    performed: RefCell<BTreeMap<(usize, Process), Tally>>,
+    performed: RefCell<BTreeMap<(usize, ProcessId), Tally>>,
     /// For each message of a stream, when any process first performed it or a later one.
     first_performed: RefCell<BTreeMap<usize, Vec<Duration>>>,
     /// How long the actor of a process takes for each message, and until when.
-    pub throttled: RefCell<BTreeMap<Process, (Duration, Duration)>>,
+    pub throttled: RefCell<BTreeMap<ProcessId, (Duration, Duration)>>,
     /// The processes whose actors stop at their next message, or have stopped.
-    pub quitting: RefCell<BTreeSet<Process>>,
+    pub quitting: RefCell<BTreeSet<ProcessId>>,
 }
 
 /// What a process has performed of a stream.
@@ -91,12 +91,12 @@ impl Streams {
     }
 
     /// Returns when a process has last performed a message of a stream.
-    pub(crate) fn last_at(&self, stream: usize, process: Process) -> Duration {
+    pub(crate) fn last_at(&self, stream: usize, process: ProcessId) -> Duration {
         self.performed.borrow().get(&(stream, process)).map_or(Duration::ZERO, |tally| tally.last_at)
     }
 }
 
-struct Sink(Rc<Streams>, Process);
+struct Sink(Rc<Streams>, ProcessId);
 
 impl Actor for Sink {
     type Context = Context<Sink>;
@@ -172,7 +172,7 @@ pub(crate) async fn send(
 
 /// Records that a stream had one more message, which only one process has performed.
 #[cfg(test)]
-pub(crate) fn invent(net: &Net, stream: usize, process: Process) {
+pub(crate) fn invent(net: &Net, stream: usize, process: ProcessId) {
     let streams = Streams::of(net);
     let index = streams.length(stream);
     streams.accepted.borrow_mut().insert(stream, index + 1);

@@ -73,7 +73,7 @@ pub enum DataError {
 }
 
 /// The files of a node's state.
-pub(super) struct Folder {
+pub(super) struct DataFolder {
     path: PathBuf,
     /// The open file, or `None` until the first change. If somebody deletes the file, this handle can still read the state.
     file: Option<File>,
@@ -85,10 +85,11 @@ pub(super) struct Folder {
     compacted_length: u64,
 }
 
-impl Folder {
+impl DataFolder {
     /// Opens the folder, and reads the state if there is one. The caller holds the lock of the folder.
-    pub(super) fn open(path: &Path) -> Result<(Folder, Entries), DataError> {
-        let folder = Folder { path: path.to_owned(), file: None, has_failed: false, length: 0, compacted_length: 0 };
+    pub(super) fn open(path: &Path) -> Result<(DataFolder, Entries), DataError> {
+        let folder =
+            DataFolder { path: path.to_owned(), file: None, has_failed: false, length: 0, compacted_length: 0 };
         let entries = match folder.read() {
             Ok(contents) => contents?.entries,
             Err(why) if why.kind() == io::ErrorKind::NotFound => Entries::new(),

@@ -18,7 +18,7 @@ use chinwag_protocol::{
 };
 use tokio::sync::oneshot;
 
-use super::folder::{DataError, Folder};
+use super::folder::{DataError, DataFolder};
 use crate::replace::{check_folder, create_folder};
 
 /// The stack of the thread, in bytes. Reading a state nests as deeply as a message may.
@@ -107,7 +107,7 @@ pub(crate) fn open(folder: &Path, me: &NodeAddr) -> Result<(Durable, u64), DataE
     };
     let thread = std::thread::Builder::new().name("chinwag-data".to_owned()).stack_size(STACK);
     thread.spawn(run).map_err(failed)?;
-    let Found { memory, values, rumors, history, life } =
+    let FormerState { memory, values, rumors, history, life } =
         opened.recv().map_err(|_| failed(io::Error::other("the thread that reads it has ended")))??;
     let epoch = i64::try_from(now.as_micros()).unwrap_or(i64::MAX);
     let storage = Arc::new(Writer { jobs: send, rumors: Mutex::new(rumors), history: Mutex::new(history) });
@@ -145,7 +145,7 @@ fn lock_file(folder: &Path) -> Result<FolderLock, DataError> {
 }
 
 /// What the former process has left, and the life of this one.
-struct Found {
+struct FormerState {
     memory: Memory,
     values: BTreeMap<Gid, Saved>,
     rumors: Vec<LeftRumor>,
@@ -161,7 +161,7 @@ struct StoredState {
     rumors: Vec<LeftRumor>,
 }
 
-fn read_state(folder: &Folder, entries: &Entries, me: &NodeAddr) -> Result<StoredState, DataError> {
+fn read_state(folder: &DataFolder, entries: &Entries, me: &NodeAddr) -> Result<StoredState, DataError> {
     let unreadable = |why| DataError::Unreadable { file: folder.state(), why };
     let memory = Memory::read(entries).map_err(unreadable)?;
     let values = read_values(entries).map_err(unreadable)?;
@@ -177,7 +177,7 @@ fn read_state(folder: &Folder, entries: &Entries, me: &NodeAddr) -> Result<Store
 
 /// Makes the checks of [`open`] without the lock, and checks that the node can save. It writes nothing.
 pub(crate) fn check(path: &Path, me: &NodeAddr) -> Result<(), DataError> {
-    let (folder, entries) = Folder::open(path)?;
+    let (folder, entries) = DataFolder::open(path)?;
     read_state(&folder, &entries, me)?;
     let failed = |why| DataError::Folder { folder: path.to_owned(), why };
     match File::open(path.join(LOCK)) {
@@ -189,8 +189,8 @@ pub(crate) fn check(path: &Path, me: &NodeAddr) -> Result<(), DataError> {
 }
 
 /// Reads the state, and reserves the life of the process that begins.
-fn begin(path: &Path, me: &NodeAddr, now: u64) -> Result<(Folder, Found), DataError> {
-    let (mut folder, mut entries) = Folder::open(path)?;
+fn begin(path: &Path, me: &NodeAddr, now: u64) -> Result<(DataFolder, FormerState), DataError> {
+    let (mut folder, mut entries) = DataFolder::open(path)?;
     let StoredState { mut memory, values, rosters, rumors } = read_state(&folder, &entries, me)?;
     let written_at = modification_time(&folder.state());
     let is_new = memory.node.is_none();
@@ -209,7 +209,7 @@ fn begin(path: &Path, me: &NodeAddr, now: u64) -> Result<(Folder, Found), DataEr
         // the first batch reserves the life
         memory.life = reserved;
     }
-    Ok((folder, Found { memory, values, rumors, history, life }))
+    Ok((folder, FormerState { memory, values, rumors, history, life }))
 }
 
 /// Returns when a file was last written, in microseconds since 1970.
@@ -219,7 +219,7 @@ fn modification_time(file: &Path) -> Option<u64> {
 }
 
 /// Writes until the node has ended. Returns the sender that is dropped once the folder is free.
-fn write(mut folder: Folder, jobs: &mpsc::Receiver<Job>) -> Option<oneshot::Sender<()>> {
+fn write(mut folder: DataFolder, jobs: &mpsc::Receiver<Job>) -> Option<oneshot::Sender<()>> {
     loop {
         let job = match jobs.recv_timeout(CHECK_INTERVAL) {
             Ok(job) => job,

@@ -245,7 +245,7 @@ pub(crate) struct Accepted<T> {
     /// How many heads the server was given since it last had to wait.
     heads: usize,
     /// Set while the client does not read what it is sent.
-    unread: Option<Box<Unread>>,
+    unread: Option<Box<UnreadAnswer>>,
     /// Whether the server is told that nothing more arrives.
     has_ended: bool,
     /// Set once the server has ended its direction.
@@ -253,7 +253,7 @@ pub(crate) struct Accepted<T> {
 }
 
 /// An answer that the client does not read.
-struct Unread {
+struct UnreadAnswer {
     charge: Charge,
     timeout: Pin<Box<Sleep>>,
     /// Whether the client has read something since the timeout was set.
@@ -406,7 +406,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Accepted<T> {
         let slow = &this.slow;
         let unread = this.unread.get_or_insert_with(|| {
             let timeout = Box::pin(sleep(READ_TIMEOUT));
-            Box::new(Unread { charge: slow.charge(this.link.client), timeout, has_moved: true })
+            Box::new(UnreadAnswer { charge: slow.charge(this.link.client), timeout, has_moved: true })
         });
         if std::mem::take(&mut unread.has_moved) {
             unread.timeout.as_mut().reset(Instant::now() + READ_TIMEOUT);

@@ -75,7 +75,7 @@ struct Progress {
     /// Whether the exchange uses no idle connection.
     fresh: bool,
     /// The connection that the request was written to.
-    over: RefCell<Option<Rc<State>>>,
+    over: RefCell<Option<Rc<ConnectionState>>>,
 }
 
 impl Exchange {
@@ -137,7 +137,7 @@ fn stated_timeout(headers: &HeaderMap) -> Option<Duration> {
 
 /// The state of a connection.
 #[derive(Debug, Default)]
-struct State {
+struct ConnectionState {
     /// When the connection became idle. `None` while an exchange is under way, and before the first.
     idle_since: Cell<Option<Instant>>,
     /// How long the connection can be idle. `None` if the server does not say.
@@ -152,7 +152,7 @@ struct State {
     identity: Option<Identity>,
 }
 
-impl State {
+impl ConnectionState {
     /// Whether the connection is idle and must not be used again.
     fn is_spent(&self, now: Instant) -> bool {
         let idle = self.idle_since.get().map(|since| now.saturating_duration_since(since));
@@ -197,7 +197,7 @@ pub(crate) struct NotAdmitted(pub String);
 #[derive(Debug)]
 pub(super) struct Socket {
     stream: Box<dyn Wire>,
-    state: Rc<State>,
+    state: Rc<ConnectionState>,
 }
 
 impl AsyncRead for Socket {
@@ -290,7 +290,7 @@ where
             let (stream, connected) = connecting.await?.replace_io(());
             // a request must not wait until the one before it is acknowledged
             stream.tcp().set_nodelay(true).map_err(ConnectError::Io)?;
-            let state = Rc::new(State { identity: stream.identity(), ..State::default() });
+            let state = Rc::new(ConnectionState { identity: stream.identity(), ..ConnectionState::default() });
             Ok(connected.replace_io(Socket { stream: Box::new(stream), state }).1)
         })
     }
@@ -321,7 +321,7 @@ mod tests {
     #[test]
     fn an_idle_connection_is_spent_a_margin_before_its_server_closes_it() {
         let now = Instant::now();
-        let state = State::default();
+        let state = ConnectionState::default();
         state.idle_since.set(Some(now));
         assert!(!state.is_spent(now + Duration::from_secs(3_600)), "the server stated no timeout");
         state.most_idle.set(Some(Duration::from_secs(5) - MARGIN));

@@ -59,7 +59,7 @@ use super::{
     hosts::{from_browser, is_of_another_site},
     identity::check_sender,
     kept::keeper,
-    link::{CALLS, Link},
+    link::{CALLS, ServedLink},
     pages,
     reading::{self, Asked, call_of, read},
     request::Head,
@@ -369,16 +369,16 @@ fn open_link(
     prefix: &str,
     Served { node, crossing, state, .. }: &Served,
     asking: Option<RequestGuard>,
-) -> Result<(Link, actix_http::Response<()>), NoCall> {
+) -> Result<(ServedLink, actix_http::Response<()>), NoCall> {
     state.gate.check_signature(request, stated, prefix).map_err(|refused| NoCall::Unauthorized(Box::new(refused)))?;
-    Link::open(request, node, crossing, state, asking).map_err(NoCall::Refused)
+    ServedLink::open(request, node, crossing, state, asking).map_err(NoCall::Refused)
 }
 
 /// Returns the link that a request to the node's own server opens, or its refusal. [`serve`] answers any other request.
 pub(super) fn link_of(
     request: Head<'_>,
     served: &Served,
-) -> Result<(Link, actix_http::Response<()>), Option<Box<HttpResponse>>> {
+) -> Result<(ServedLink, actix_http::Response<()>), Option<Box<HttpResponse>>> {
     let stated = Stated::of(request.headers());
     let is_link = request.method() == Method::GET && request.path() == CALLS;
     let is_of_page = served.state.hosts.origins.of(request).is_some();

@@ -74,12 +74,12 @@ pub(super) async fn send(
 /// Signs requests, in one session with each peer.
 pub(super) struct Signer {
     keys: Arc<Keys>,
-    sessions: RefCell<LruCache<(Text, u16), Rc<Session>>>,
+    sessions: RefCell<LruCache<(Text, u16), Rc<PeerSession>>>,
 }
 
 /// The session with one peer. It is the default one until the peer has answered with a challenge.
 #[derive(Default)]
-struct Session {
+struct PeerSession {
     challenge: Cell<Challenge>,
     /// The number of the last request.
     number: Cell<u64>,
@@ -97,12 +97,13 @@ impl Signer {
 
     /// Signs a request that opens a stream of calls, for which no session is needed.
     pub(super) fn open(&self, url: &Uri, prefix: &str) -> Option<HeaderValue> {
-        let (stamp, _) = self.sign(&Session::default(), Method::GET.as_str(), url, prefix, &HeaderMap::new(), b"")?;
+        let (stamp, _) =
+            self.sign(&PeerSession::default(), Method::GET.as_str(), url, prefix, &HeaderMap::new(), b"")?;
         Some(stamp)
     }
 
     /// Returns the session with a peer.
-    fn session(&self, to: &NodeAddr) -> Rc<Session> {
+    fn session(&self, to: &NodeAddr) -> Rc<PeerSession> {
         let mut sessions = self.sessions.borrow_mut();
         let peer = (to.ip().into(), to.port());
         if sessions.len() >= MAX_SESSIONS && !sessions.contains(&peer) {
@@ -115,7 +116,7 @@ impl Signer {
     /// Returns `None` if there is no key.
     fn sign(
         &self,
-        session: &Session,
+        session: &PeerSession,
         method: &str,
         uri: &Uri,
         prefix: &str,
@@ -142,7 +143,7 @@ impl Signer {
     }
 
     /// Takes the challenge of a refused request. Returns whether the request can be sent again.
-    fn renew(&self, session: &Session, refused: Answered, headers: &HeaderMap) -> bool {
+    fn renew(&self, session: &PeerSession, refused: Answered, headers: &HeaderMap) -> bool {
         let stated = headers.get(WWW_AUTHENTICATE).and_then(|value| value.to_str().ok()?.strip_prefix(SCHEME));
         let Some(challenge) = stated.and_then(Challenge::parse) else {
             // the cluster may have changed its key while the request was on its way

@@ -34,14 +34,14 @@ const FEWEST_BODIES: usize = 4;
 /// The memory that slow clients of a node take. The workers of an application's server share it.
 #[derive(Debug)]
 pub(crate) struct SlowClients {
-    inner: Mutex<Inner>,
+    inner: Mutex<SlowState>,
     began: Instant,
     /// The turn of a large message to be decoded.
     decoding: Arc<Semaphore>,
 }
 
 #[derive(Debug)]
-struct Inner {
+struct SlowState {
     backlog: Backlog,
     /// Tells those who have to give way.
     notices: BTreeMap<Entry, Arc<Notice>>,
@@ -71,11 +71,11 @@ impl SlowClients {
 
     /// Lets slow clients take `most` bytes together.
     pub(super) fn new(most: usize) -> Arc<SlowClients> {
-        let inner = Inner { backlog: Backlog::new(most), notices: BTreeMap::new() };
+        let inner = SlowState { backlog: Backlog::new(most), notices: BTreeMap::new() };
         Arc::new(SlowClients { inner: Mutex::new(inner), began: Instant::now(), decoding: Arc::new(Semaphore::new(1)) })
     }
 
-    fn inner(&self) -> MutexGuard<'_, Inner> {
+    fn inner(&self) -> MutexGuard<'_, SlowState> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

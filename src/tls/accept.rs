@@ -17,11 +17,11 @@ use tokio_rustls::{
     server::TlsStream,
 };
 
-use super::current::{Credentials, Tls, reason};
+use super::current::{Tls, TlsCredentials, reason};
 use crate::http::identity::Identity;
 
 /// A connection from a client that has presented a certificate.
-pub(crate) type Accepted = TlsStream<TcpStream>;
+pub(crate) type AcceptedTls = TlsStream<TcpStream>;
 
 /// How long a handshake can take. It needs two messages from the client.
 const DEADLINE: Duration = Duration::from_secs(3);
@@ -35,9 +35,9 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The handshakes of one worker.
 #[derive(Clone)]
-pub(crate) struct Handshakes(Rc<Inner>);
+pub(crate) struct Handshakes(Rc<AcceptorState>);
 
-struct Inner {
+struct AcceptorState {
     tls: Tls,
     places: Places,
     warned: Cell<Option<Instant>>,
@@ -83,8 +83,8 @@ impl Drop for HandshakeSlot<'_> {
 
 impl Tls {
     /// Returns the program at the other end of a connection.
-    pub(crate) fn identity(&self, stream: &Accepted) -> Option<Identity> {
-        self.peer(stream.get_ref().1.peer_certificates()?, &self.credentials(), Credentials::check_client)
+    pub(crate) fn identity(&self, stream: &AcceptedTls) -> Option<Identity> {
+        self.peer(stream.get_ref().1.peer_certificates()?, &self.credentials(), TlsCredentials::check_client)
     }
 
     /// Returns the socket of a connection to an application's server, if that has TLS.
@@ -110,14 +110,14 @@ impl Tls {
 
 impl Handshakes {
     pub(crate) fn new(tls: Tls) -> Handshakes {
-        Handshakes(Rc::new(Inner { tls, places: Places::new(MAX_HANDSHAKES), warned: Cell::default() }))
+        Handshakes(Rc::new(AcceptorState { tls, places: Places::new(MAX_HANDSHAKES), warned: Cell::default() }))
     }
 
     /// Performs the handshake with a client, which must present a certificate.
     ///
     /// # Errors
     /// Why the client was refused. It has been logged.
-    pub(crate) async fn accept(&self, tcp: TcpStream) -> io::Result<Accepted> {
+    pub(crate) async fn accept(&self, tcp: TcpStream) -> io::Result<AcceptedTls> {
         let client = tcp.peer_addr();
         let accepted = self.perform(tcp).await;
         if let Err(why) = &accepted {
@@ -142,7 +142,7 @@ impl Handshakes {
         accepted
     }
 
-    async fn perform(&self, tcp: TcpStream) -> io::Result<Accepted> {
+    async fn perform(&self, tcp: TcpStream) -> io::Result<AcceptedTls> {
         let inner = &*self.0;
         let mut place = inner.places.take();
         let credentials = inner.tls.credentials();

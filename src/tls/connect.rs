@@ -20,7 +20,7 @@ use tokio_rustls::{
 
 use super::{
     certificate,
-    current::{Credentials, Tls, reason},
+    current::{Tls, TlsCredentials, reason},
     tickets::TicketsOf,
 };
 use crate::http::{
@@ -65,7 +65,7 @@ impl Tls {
         });
         checked.map_err(refused)?;
         let identity =
-            self.peer(session.peer_certificates().unwrap_or_default(), &credentials, Credentials::check_server);
+            self.peer(session.peer_certificates().unwrap_or_default(), &credentials, TlsCredentials::check_server);
         Ok(ClientStream { stream, identity })
     }
 

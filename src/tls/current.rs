@@ -48,9 +48,9 @@ const MAX_NAMED: usize = 256;
 
 /// The certificate, the key and the authorities of a program. Clones share what was read.
 #[derive(Clone)]
-pub(crate) struct Tls(Arc<Inner>);
+pub(crate) struct Tls(Arc<TlsState>);
 
-struct Inner {
+struct TlsState {
     files: TlsFiles,
     uri: Option<Arc<str>>,
     loaded: Mutex<Loaded>,
@@ -59,7 +59,7 @@ struct Inner {
 }
 
 struct Loaded {
-    credentials: Arc<Credentials>,
+    credentials: Arc<TlsCredentials>,
     stamp: Stamp,
     looked: Instant,
     /// Why the files could not be used when they were last read.
@@ -81,10 +81,10 @@ impl Tls {
     pub(crate) fn open(files: &TlsFiles) -> Result<Tls, TlsError> {
         // it is taken first, so that a file that changes now is read again
         let stamp = files.stamp();
-        let credentials = Arc::new(Credentials::read(files)?);
+        let credentials = Arc::new(TlsCredentials::read(files)?);
         let loaded = Mutex::new(Loaded { credentials, stamp, looked: Instant::now(), failure: None });
         let uri = files.uri.as_deref().map(Arc::from);
-        Ok(Tls(Arc::new(Inner { files: files.clone(), uri, loaded, named: Mutex::default() })))
+        Ok(Tls(Arc::new(TlsState { files: files.clone(), uri, loaded, named: Mutex::default() })))
     }
 
     /// Records that a name stands for these hosts, so that the nodes there may have certificates for the name. A node joins through
@@ -114,7 +114,7 @@ impl Tls {
     }
 
     /// Returns what the files contain. If they have changed and cannot be used, it is what they contained before.
-    pub(super) fn credentials(&self) -> Arc<Credentials> {
+    pub(super) fn credentials(&self) -> Arc<TlsCredentials> {
         let mut loaded = self.0.loaded.lock().unwrap_or_else(PoisonError::into_inner);
         if loaded.looked.elapsed() >= MIN_CHECK_INTERVAL {
             loaded.looked = Instant::now();
@@ -122,7 +122,7 @@ impl Tls {
             // files can become usable without a change: a certificate becomes valid, or their permissions are corrected
             if stamp != loaded.stamp || loaded.failure.is_some() {
                 loaded.stamp = stamp;
-                match Credentials::read(&self.0.files) {
+                match TlsCredentials::read(&self.0.files) {
                     Ok(credentials) => {
                         loaded.credentials = Arc::new(credentials);
                         loaded.failure = None;
@@ -217,7 +217,7 @@ fn valid_times(chain: &[CertificateDer<'_>], verifier: &dyn ClientCertVerifier) 
 }
 
 /// What connections need.
-pub(super) struct Credentials {
+pub(super) struct TlsCredentials {
     /// This program's certificate, and the intermediate ones.
     chain: Vec<CertificateDer<'static>>,
     /// When they are all valid, in seconds since 1970.
@@ -230,8 +230,8 @@ pub(super) struct Credentials {
     servers: Arc<Signed>,
 }
 
-impl Credentials {
-    fn read(files: &TlsFiles) -> Result<Credentials, TlsError> {
+impl TlsCredentials {
+    fn read(files: &TlsFiles) -> Result<TlsCredentials, TlsError> {
         let Read3 { chain, key, authorities } = files.read()?;
         let unusable = |path: &std::path::Path, why: &rustls::Error| TlsError::Unusable(path.to_owned(), reason(why));
         // It is deprecated because it has no key exchange that withstands quantum computers. The alternative is a much larger library
@@ -286,7 +286,7 @@ impl Credentials {
             .with_custom_certificate_verifier(servers.clone())
             .with_client_cert_resolver(own);
         let valid = valid_times(&chain, &*clients);
-        Ok(Credentials { chain, valid, server: Arc::new(server), client, tickets: Arc::default(), clients, servers })
+        Ok(TlsCredentials { chain, valid, server: Arc::new(server), client, tickets: Arc::default(), clients, servers })
     }
 
     /// Checks the certificate of a client. rustls does not do that when a session is resumed.

@@ -17,7 +17,7 @@ use webpki::EndEntityCert;
 
 use super::{
     certificate,
-    current::{Credentials, Tls, reason},
+    current::{Tls, TlsCredentials, reason},
 };
 use crate::http::identity::{Identity, SpeaksAs};
 
@@ -25,7 +25,7 @@ use crate::http::identity::{Identity, SpeaksAs};
 const CHECK_VALIDITY: Duration = Duration::from_secs(5);
 
 /// Checks the certificate of a client or of a server, with the intermediate ones.
-type Check = fn(&Credentials, &CertificateDer<'_>, &[CertificateDer<'_>]) -> Result<(), rustls::Error>;
+type Check = fn(&TlsCredentials, &CertificateDer<'_>, &[CertificateDer<'_>]) -> Result<(), rustls::Error>;
 
 #[derive(Debug)]
 struct Peer {
@@ -36,9 +36,9 @@ struct Peer {
     client: Client,
     rights: Rights,
     /// What the files contained when the connection was opened.
-    opened_with: Weak<Credentials>,
+    opened_with: Weak<TlsCredentials>,
     /// What the files contained at the last check that has passed, and the time of that check.
-    checked: RefCell<(Weak<Credentials>, Instant)>,
+    checked: RefCell<(Weak<TlsCredentials>, Instant)>,
     /// The node as which the peer spoke last. Most peers are one node, which need not be compared with the certificate again.
     spoke_as: RefCell<Option<(String, u16)>>,
 }
@@ -48,7 +48,7 @@ impl Tls {
     pub(super) fn peer(
         &self,
         chain: &[CertificateDer<'static>],
-        credentials: &Arc<Credentials>,
+        credentials: &Arc<TlsCredentials>,
         check: Check,
     ) -> Option<Identity> {
         let (certificate, intermediates) = chain.split_first()?;

@@ -21,14 +21,14 @@ use futures_util::{
 };
 use tokio::time::Instant;
 
-use super::{Absence, Accepted, Inbox, METHOD_WAIT, Queued};
+use super::{Absence, Accepted, Inbox, InboxItem, METHOD_WAIT};
 use crate::{
     cluster::providers::is_unlisted,
     delivery::Pace,
-    persistence::backlog::Running,
+    persistence::backlog::RunningMessage,
     request::{
         Request, Source,
-        letters::{Ended, Letters, Outcomes},
+        letters::{EndedMessages, Letters, Outcomes},
         value,
     },
     runtime::task::spawn,
@@ -50,13 +50,13 @@ struct Started {
     /// Set if the inbox counts them.
     meter: Option<Arc<Meter>>,
     /// One for each that has not ended, on a node with a folder for its state.
-    running: Vec<Running>,
+    running: Vec<RunningMessage>,
 }
 
 impl Started {
     /// Returns those that have ended since the last call, and whether that is all.
-    fn poll(&mut self, task: &mut Context<'_>) -> (Ended, bool) {
-        let mut ended = Ended::default();
+    fn poll(&mut self, task: &mut Context<'_>) -> (EndedMessages, bool) {
+        let mut ended = EndedMessages::default();
         let is_over = (self.outcomes.poll)(task, &mut ended).is_ready();
         if let Some(meter) = &self.meter {
             meter.count_many(ended.succeeded + ended.others.len(), self.began.elapsed(), ended.others.len());
@@ -67,7 +67,7 @@ impl Started {
 
 impl Inbox {
     /// Puts the messages into the pipeline, and leaves those that take a while to a task.
-    pub(super) async fn hand_over(self: &Rc<Inbox>, mut queued: Queued, pace: &mut Pace, absence: &Absence) {
+    pub(super) async fn hand_over(self: &Rc<Inbox>, mut queued: InboxItem, pace: &mut Pace, absence: &Absence) {
         let message = queued.message.clone();
         if let Some(program) = self.program_of(&message) {
             spawn(self.clone().hand_to_program(queued, program));
@@ -157,7 +157,7 @@ impl Inbox {
     fn conclude(
         self: &Rc<Inbox>,
         started: &mut Started,
-        Ended { succeeded, others }: Ended,
+        EndedMessages { succeeded, others }: EndedMessages,
         absence: &Absence,
     ) -> Vec<impl Future<Output = Reply> + use<>> {
         if succeeded > 0 {
@@ -238,7 +238,7 @@ impl Inbox {
         tried: Instant,
         mut reply: Reply,
         absence: &Absence,
-        running: Option<&Running>,
+        running: Option<&RunningMessage>,
     ) -> Reply {
         let leave = |reply: &Reply| match running {
             Some(running) if reply.as_ref().is_err_and(may_be_taken_later) => running.leave_if_stopping(index),

@@ -11,7 +11,7 @@ use chinwag_protocol::{
 };
 use tokio::time::Instant;
 
-use super::{Accepted, Inbox, Program, Queued};
+use super::{Accepted, Inbox, InboxItem, Program};
 use crate::request::value;
 
 impl Inbox {
@@ -26,7 +26,7 @@ impl Inbox {
     }
 
     /// Performs the messages once the earlier ones for the program have ended.
-    pub(super) async fn hand_to_program(self: Rc<Inbox>, mut queued: Queued, program: Rc<Program>) {
+    pub(super) async fn hand_to_program(self: Rc<Inbox>, mut queued: InboxItem, program: Rc<Program>) {
         let message = queued.message.clone();
         if message.letters.is_some() {
             queued.tell(value(Value::Null));

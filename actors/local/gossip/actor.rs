@@ -13,13 +13,13 @@ use chinwag_protocol::{
 
 use super::{
     fanout::compute_fanout,
-    group::GroupGossip,
+    group::GroupMachines,
     host::FlowInput,
     liveness::LivenessObserver,
-    options::Options,
+    options::GossipOptions,
     outcomes::PendingOutcome,
     state::{GossipState, bound_retained},
-    timers::Wait,
+    timers::TimerKind,
 };
 use crate::{
     dispatch::inbox::Inbox,
@@ -82,7 +82,7 @@ impl Gossip {
     pub(super) fn drive<T>(
         &self,
         gid: &Gid,
-        act: impl FnOnce(&mut GroupGossip, &Entry, &NodeState, &mut Vec<Output<Nid, Shared>>) -> Result<T, CallError>,
+        act: impl FnOnce(&mut GroupMachines, &Entry, &NodeState, &mut Vec<Output<Nid, Shared>>) -> Result<T, CallError>,
     ) -> Result<(T, Vec<PendingOutcome>), CallError> {
         if let Some(saving) = self.state.saving.as_ref()
             && self.caller.wiring().stage.is_stopping()
@@ -96,7 +96,7 @@ impl Gossip {
         let mut groups = shared.groups.borrow_mut();
         let tenure = self.state.rosters.borrow().tenure(gid);
         if !groups.contains_key(gid) {
-            let options = Options::of_node(&entry.config, &self.state.settings)?;
+            let options = GossipOptions::of_node(&entry.config, &self.state.settings)?;
             let lives = self.liveness.lives.clone();
             let mut group = self.shared.create_group(gid, &self.state, options, lives);
             group.follow(tenure, &self.state);
@@ -216,7 +216,7 @@ impl Gossip {
     }
 
     /// Starts a timer of a group, in place of one of the same kind.
-    pub(super) fn set_timer(&self, gid: &Gid, group: &mut GroupGossip, wait: Wait, after: Duration) {
+    pub(super) fn set_timer(&self, gid: &Gid, group: &mut GroupMachines, wait: TimerKind, after: Duration) {
         if self.shared.timers.borrow_mut().set(
             gid,
             group.instance,
@@ -229,10 +229,10 @@ impl Gossip {
     }
 
     /// Handles a timer that has expired.
-    pub(super) fn expired(&self, gid: &Gid, instance: u64, wait: Wait) {
+    pub(super) fn expired(&self, gid: &Gid, instance: u64, wait: TimerKind) {
         match wait {
-            Wait::Machine(timer) => self.timer(gid, instance, timer),
-            Wait::Flow => self.report_to_flow(gid, instance, FlowInput::Timer),
+            TimerKind::Machine(timer) => self.timer(gid, instance, timer),
+            TimerKind::Flow => self.report_to_flow(gid, instance, FlowInput::Timer),
         }
     }
 
@@ -268,7 +268,7 @@ impl Actor for Gossip {
         let groups =
             Vec::from_iter(self.shared.groups.borrow().iter().map(|(gid, group)| (gid.clone(), group.instance)));
         for (gid, instance) in groups {
-            for wait in Wait::ALL {
+            for wait in TimerKind::ALL {
                 self.expired(&gid, instance, wait);
             }
         }

@@ -15,7 +15,7 @@ use tokio::{
 
 use super::{
     actor::Gossip,
-    group::GroupGossip,
+    group::GroupMachines,
     heard::{Hearing, Way},
     host::{FlowInput, OwnRumor},
     outcomes::not_finished,
@@ -62,7 +62,7 @@ impl Gossip {
     }
 
     /// Starts a rumor now, and returns the future of the replies.
-    pub(super) fn start(&self, group: &mut GroupGossip, entry: &Entry, message: Broadcast) -> ReplyFuture {
+    pub(super) fn start(&self, group: &mut GroupMachines, entry: &Entry, message: Broadcast) -> ReplyFuture {
         match self.broadcast(group, entry, message) {
             Ok(replies) => Box::pin(async move { Ok(replies.await?.into()) }),
             Err(error) => ready(Err(error)),
@@ -71,7 +71,7 @@ impl Gossip {
 
     fn broadcast(
         &self,
-        group: &mut GroupGossip,
+        group: &mut GroupMachines,
         entry: &Entry,
         message: Broadcast,
     ) -> Result<impl Future<Output = Result<GroupReply, CallError>> + use<>, CallError> {

@@ -6,7 +6,7 @@ use chinwag_protocol::{
     value::Value,
 };
 
-use super::options::{FanoutOption, Options};
+use super::options::{FanoutOption, GossipOptions};
 use crate::wiring::{
     caller::Caller,
     messages::{Configuration, SetFanout},
@@ -17,7 +17,7 @@ use crate::wiring::{
 pub(crate) async fn compute_fanout(caller: &Caller, gid: &Gid) -> Result<(), CallError> {
     let wiring = caller.wiring();
     let entry = wiring.actors.groups.deliver(Configuration(gid.clone())).await??;
-    let FanoutOption::Computed(function) = Options::read(&entry.config)?.fanout else { return Ok(()) };
+    let FanoutOption::Computed(function) = GossipOptions::read(&entry.config)?.fanout else { return Ok(()) };
     let sids: Vec<Value> = entry.members.iter().map(|(sid, _)| Value::from(sid.as_str())).collect();
     let members = sids.len();
     let answer = caller

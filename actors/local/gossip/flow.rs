@@ -15,11 +15,11 @@ use chinwag_protocol::{
 use super::{
     actor::{Gossip, left_group},
     broadcasting::too_far_behind,
-    group::GroupGossip,
+    group::GroupMachines,
     host::{FlowInput, FlowOutput, NewRumor, client_of},
     performing::tell,
     questions,
-    timers::Wait,
+    timers::TimerKind,
 };
 use crate::{
     cluster::events::Event,
@@ -46,7 +46,7 @@ impl Gossip {
     }
 
     /// Gives the flow an input while its group is being driven.
-    pub(super) fn tell_flow(&self, gid: &Gid, group: &mut GroupGossip, entry: &Entry, input: FlowInput) {
+    pub(super) fn tell_flow(&self, gid: &Gid, group: &mut GroupMachines, entry: &Entry, input: FlowInput) {
         let output = group.with_flow(entry, &self.inbox, &self.liveness, |flow, context| flow.handle(context, input));
         if let Some(output) = output {
             self.carry_out_for_flow(gid, group, entry, output);
@@ -54,7 +54,7 @@ impl Gossip {
     }
 
     /// Carries out all that the flow has to do now.
-    pub(super) fn poll_flow(&self, gid: &Gid, group: &mut GroupGossip, entry: &Entry) {
+    pub(super) fn poll_flow(&self, gid: &Gid, group: &mut GroupMachines, entry: &Entry) {
         while let Some(output) = group.with_flow(entry, &self.inbox, &self.liveness, |flow, context| flow.poll(context))
         {
             self.carry_out_for_flow(gid, group, entry, output);
@@ -62,7 +62,7 @@ impl Gossip {
     }
 
     /// Performs or reports the rumors that wait in a group that is gone.
-    pub(super) fn end_flow(&self, gid: &Gid, group: &mut GroupGossip) {
+    pub(super) fn end_flow(&self, gid: &Gid, group: &mut GroupMachines) {
         while let Some((origin, step)) = group.next_step_after_stay(self.state.now()) {
             match step {
                 Step::Perform(rumor) => self.perform_received(gid, group, &Group::default(), rumor),
@@ -77,7 +77,7 @@ impl Gossip {
         self.liveness.notify(Event::Gap { gid: gid.clone(), origin, missed });
     }
 
-    fn carry_out_for_flow(&self, gid: &Gid, group: &mut GroupGossip, entry: &Entry, output: FlowOutput) {
+    fn carry_out_for_flow(&self, gid: &Gid, group: &mut GroupMachines, entry: &Entry, output: FlowOutput) {
         match output {
             FlowOutput::Perform(rumor) => self.perform_received(gid, group, &entry.members, rumor),
             FlowOutput::Skip(rumor) => skip(group, rumor),
@@ -104,11 +104,11 @@ impl Gossip {
                     "the rumors of {gid} no longer wait for {sid}, which has made no progress for {stall_time:?}; it may miss some"
                 );
             }
-            FlowOutput::Timer(after) => self.set_timer(gid, group, Wait::Flow, after),
+            FlowOutput::Timer(after) => self.set_timer(gid, group, TimerKind::Flow, after),
         }
     }
 
-    fn ask(&self, gid: &Gid, group: &GroupGossip, entry: &Entry, to: Nid, question: Question) {
+    fn ask(&self, gid: &Gid, group: &GroupMachines, entry: &Entry, to: Nid, question: Question) {
         let timeout = group.request_timeout(Method::Pull, &self.state);
         let reply = match group.address_of(&to, &entry.members).or_else(|| self.address_in_cluster(to)) {
             Some(node) => {
@@ -155,7 +155,7 @@ impl Gossip {
 }
 
 /// Drops a rumor that a gap has counted.
-fn skip(group: &mut GroupGossip, rumor: NewRumor) {
+fn skip(group: &mut GroupMachines, rumor: NewRumor) {
     group.reserve(&rumor.id);
     tell(rumor.outcome, value(()));
 }

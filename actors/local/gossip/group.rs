@@ -29,7 +29,7 @@ use tokio::sync::oneshot;
 use super::{
     host::{Flow, FlowHost, NewRumor, can_ask, client_of},
     liveness::{KnownLives, LivenessObserver},
-    options::{FanoutOption, Options},
+    options::{FanoutOption, GossipOptions},
     pending::{BroadcastReplies, OwnPush, PendingBroadcast},
     timers::Deadlines,
     zones::GroupZones,
@@ -56,11 +56,11 @@ pub(super) struct LinkPlan {
 const MAX_EXTERNAL_SENDERS: usize = 64;
 
 /// The gossip of one group on this node.
-pub(crate) struct GroupGossip {
+pub(crate) struct GroupMachines {
     machine: rumor::Gossip<Nid, Shared>,
     /// Tells which lives the members state.
     lives: KnownLives,
-    options: Options,
+    options: GossipOptions,
     /// The configuration that `options` was read from.
     config: Arc<GroupConfig>,
     /// The fan-out that the group's function computed last.
@@ -177,15 +177,15 @@ impl View<Nid> for GroupView<'_> {
     }
 }
 
-impl GroupGossip {
+impl GroupMachines {
     pub(super) fn new(
         instance: u64,
         machine: rumor::Gossip<Nid, Shared>,
-        options: Options,
+        options: GossipOptions,
         lives: KnownLives,
         bounds: Bounds,
-    ) -> GroupGossip {
-        GroupGossip {
+    ) -> GroupMachines {
+        GroupMachines {
             life: machine.incarnation(),
             has_left_rumors: false,
             machine,
@@ -460,7 +460,7 @@ impl GroupGossip {
     /// Applies the group's configuration if it has changed.
     pub(super) fn configure(&mut self, entry: &Entry, settings: &Settings) -> Result<(), CallError> {
         if !Arc::ptr_eq(&self.config, &entry.config) {
-            self.options = Options::of_node(&entry.config, settings)?;
+            self.options = GossipOptions::of_node(&entry.config, settings)?;
             self.machine.configure(self.options.config.clone());
             self.config = entry.config.clone();
             self.computed_fanout = None;

@@ -8,7 +8,7 @@ use chinwag_protocol::{
 };
 
 use super::{actor::Gossip, host::FlowInput, state::GossipState};
-use crate::{persistence::backlog::Backlog, wiring::state::NodeState};
+use crate::{persistence::backlog::RumorBacklog, wiring::state::NodeState};
 
 impl Gossip {
     /// Begins the backlog with the rumors of the former process, unless this actor replaces one that has panicked.
@@ -22,7 +22,7 @@ impl Gossip {
         let state = Rc::downgrade(&self.state);
         let both = move || shared.upgrade().zip(state.upgrade());
         let of_reserve = both.clone();
-        let backlog = Backlog::new(
+        let backlog = RumorBacklog::new(
             saving.clone(),
             left.last().map_or(0, |left| left.number),
             Box::new(move |gid, id| {

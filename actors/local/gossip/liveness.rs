@@ -25,7 +25,7 @@ use crate::{
         addresses::MembershipAddress,
         messages::{Inputs, Observed},
         stage::Stage,
-        standing::Standing,
+        standing::OwnStanding,
         state::NodeState,
     },
 };
@@ -34,7 +34,7 @@ use crate::{
 #[derive(Clone)]
 pub(crate) struct KnownLives {
     pub membership: Option<PublishedMembership>,
-    pub standing: Arc<Standing>,
+    pub standing: Arc<OwnStanding>,
     pub stage: Arc<Stage>,
     /// The life with which this process began.
     pub born: u64,

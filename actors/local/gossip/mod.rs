@@ -22,7 +22,7 @@
 //!
 //! # Requests bypass the queues of calls
 //!
-//! Requests between nodes go straight to the transport, past the lanes of `comm`, and straight to this actor, past the
+//! Requests between nodes go straight to the transport, past the bounds of `comm`, and straight to this actor, past the
 //! bounds on calls in flight. One that a link reads on the node's thread is answered without the mailbox. The state machine bounds both the requests that it has in flight and those that it accepts,
 //! and it answers at once. A message that is performed goes to the inbox (`dispatch/inbox.rs`), which has bounds of its own.
 //!
@@ -62,7 +62,7 @@ pub(crate) use self::{
     fanout::compute_fanout,
     heard::Heard,
     liveness::{KnownLives, LivenessObserver},
-    options::Options,
+    options::GossipOptions,
     part::GossipPart,
     receiving::METHODS,
     state::{FormerGossip, GossipState},

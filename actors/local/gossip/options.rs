@@ -27,7 +27,7 @@ use crate::settings::Settings;
 
 /// The gossip options in a group's configuration.
 #[derive(Clone, Debug)]
-pub(crate) struct Options {
+pub(crate) struct GossipOptions {
     pub fanout: FanoutOption,
     pub config: Arc<GossipConfig>,
     /// How long a peer may take to answer. A lost request is noticed after the same time.
@@ -47,17 +47,17 @@ pub(crate) enum FanoutOption {
     Computed(Function),
 }
 
-impl Options {
+impl GossipOptions {
     /// Reads the options of gossip and ignores the keys of other services.
     ///
     /// # Errors
     /// [`ErrorKind::BadArgument`], with the key and the expected value.
-    pub(crate) fn read(group: &GroupConfig) -> Result<Options, CallError> {
-        Options::over(group, GossipConfig::default())
+    pub(crate) fn read(group: &GroupConfig) -> Result<GossipOptions, CallError> {
+        GossipOptions::over(group, GossipConfig::default())
     }
 
     /// Reads the options of gossip, with the defaults for retention from `settings`.
-    pub(crate) fn of_node(group: &GroupConfig, settings: &Settings) -> Result<Options, CallError> {
+    pub(crate) fn of_node(group: &GroupConfig, settings: &Settings) -> Result<GossipOptions, CallError> {
         let mut config = GossipConfig::default();
         config.retained_count = settings.retained_rumors.max(1);
         config.retained_bytes = settings.retained_bytes;
@@ -66,10 +66,10 @@ impl Options {
         // a node that forgot the origin of a retained rumor would fetch that rumor again and again
         config.origins = config.past_origins.saturating_add(config.retained_count);
         config.lives = settings.bounds.or(Bounded::Lives, config.lives);
-        Options::over(group, config)
+        GossipOptions::over(group, config)
     }
 
-    fn over(group: &GroupConfig, mut config: GossipConfig) -> Result<Options, CallError> {
+    fn over(group: &GroupConfig, mut config: GossipConfig) -> Result<GossipOptions, CallError> {
         if let Some(tick) = number(group, "tick", 1.0, 86_400_000.0)? {
             config.tick = Duration::from_secs_f64(tick / 1_000.0);
         }
@@ -90,7 +90,7 @@ impl Options {
         let timeout = number(group, "requestTimeout", 1.0, 600_000.0)?.unwrap_or(REQUEST_TIMEOUT);
         let request_timeout = Duration::from_secs_f64(timeout / 1_000.0);
         let has_arcs = !boolean(group, "epidemic")?;
-        Ok(Options { fanout: fanout(group)?, config: Arc::new(config), request_timeout, has_arcs })
+        Ok(GossipOptions { fanout: fanout(group)?, config: Arc::new(config), request_timeout, has_arcs })
     }
 }
 
@@ -134,8 +134,8 @@ mod tests {
 
     use super::*;
 
-    fn read(key: &str, value: impl Into<Value>) -> Result<Options, CallError> {
-        Options::read(&GroupConfig::new(Gid::all()).with(key, value))
+    fn read(key: &str, value: impl Into<Value>) -> Result<GossipOptions, CallError> {
+        GossipOptions::read(&GroupConfig::new(Gid::all()).with(key, value))
     }
 
     #[test]

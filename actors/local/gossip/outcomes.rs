@@ -43,7 +43,7 @@ pub(super) fn not_finished() -> CallError {
 }
 
 /// The kept outcomes of one node.
-pub(crate) struct Outcomes {
+pub(crate) struct KeptOutcomes {
     /// Each entry has a number, which distinguishes it from a later entry with the same key.
     by_id: BTreeMap<(Gid, Arc<str>), (u64, oneshot::Receiver<KeptOutcome>)>,
     by_age: VecDeque<(Duration, u64, (Gid, Arc<str>))>,
@@ -51,9 +51,9 @@ pub(crate) struct Outcomes {
     bytes: Limiter,
 }
 
-impl Default for Outcomes {
-    fn default() -> Outcomes {
-        Outcomes { by_id: BTreeMap::new(), by_age: VecDeque::new(), number: 0, bytes: Limiter::new(OUTCOME_BYTES) }
+impl Default for KeptOutcomes {
+    fn default() -> KeptOutcomes {
+        KeptOutcomes { by_id: BTreeMap::new(), by_age: VecDeque::new(), number: 0, bytes: Limiter::new(OUTCOME_BYTES) }
     }
 }
 
@@ -69,7 +69,7 @@ impl KeptOutcome {
     }
 }
 
-impl Outcomes {
+impl KeptOutcomes {
     /// Keeps the outcome of a message for the request of the message's sender.
     pub(super) fn keep(&mut self, gid: &Gid, id: &Arc<str>, outcome: oneshot::Receiver<Reply>, now: Duration) {
         self.expire(now);
@@ -147,7 +147,7 @@ mod tests {
     }
 
     /// Keeps an outcome that is available at once.
-    fn keep(outcomes: &mut Outcomes, id: &str, reply: Reply, now: Duration) {
+    fn keep(outcomes: &mut KeptOutcomes, id: &str, reply: Reply, now: Duration) {
         let (sender, receiver) = oneshot::channel();
         sender.send(reply).unwrap();
         outcomes.keep(&Gid::all(), &id.into(), receiver, now);
@@ -155,7 +155,7 @@ mod tests {
 
     #[actix::test]
     async fn an_outcome_is_taken_once_and_frees_its_bytes_when_dropped() {
-        let mut outcomes = Outcomes::default();
+        let mut outcomes = KeptOutcomes::default();
         keep(&mut outcomes, "a", text(1_000), Duration::ZERO);
         let receiver = outcomes.take(&Gid::all(), &"a".into(), Duration::ZERO).unwrap();
         assert!(outcomes.take(&Gid::all(), &"a".into(), Duration::ZERO).is_none());
@@ -168,7 +168,7 @@ mod tests {
 
     #[actix::test]
     async fn kept_outcomes_are_bounded_in_count_bytes_and_age() {
-        let mut outcomes = Outcomes::default();
+        let mut outcomes = KeptOutcomes::default();
         for number in 0..2 * MAX_COUNT {
             keep(&mut outcomes, &number.to_string(), text(1), Duration::ZERO);
             assert!(outcomes.by_age.len() <= MAX_COUNT && outcomes.by_id.len() <= MAX_COUNT);

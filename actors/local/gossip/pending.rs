@@ -41,30 +41,30 @@ pub(crate) struct SentRequest {
 pub(crate) struct PendingRequest {
     /// Empty once the request has resolved.
     sent: Option<SentRequest>,
-    reply: Awaited,
+    reply: RequestEnd,
 }
 
 /// How a request ends.
-pub(crate) enum Awaited {
+pub(crate) enum RequestEnd {
     Reply(LocalBoxFuture<'static, peer::Reply>),
     /// There is no reply if a link takes it.
     Notice(LocalBoxFuture<'static, Option<peer::Reply>>),
 }
 
-impl Awaited {
+impl RequestEnd {
     fn poll(&mut self, task: &mut task::Context<'_>) -> Poll<Option<peer::Reply>> {
         match self {
-            Awaited::Reply(reply) => reply.as_mut().poll(task).map(Some),
-            Awaited::Notice(reply) => reply.as_mut().poll(task),
+            RequestEnd::Reply(reply) => reply.as_mut().poll(task).map(Some),
+            RequestEnd::Notice(reply) => reply.as_mut().poll(task),
         }
     }
 }
 
 impl PendingRequest {
     /// Begins a request. The first poll gives it to its link, so that it leaves before this node performs the rumor.
-    pub(crate) fn begin(sent: SentRequest, mut reply: Awaited) -> PendingRequest {
+    pub(crate) fn begin(sent: SentRequest, mut reply: RequestEnd) -> PendingRequest {
         if let Poll::Ready(ended) = reply.poll(&mut task::Context::from_waker(task::Waker::noop())) {
-            reply = Awaited::Notice(Box::pin(std::future::ready(ended)));
+            reply = RequestEnd::Notice(Box::pin(std::future::ready(ended)));
         }
         PendingRequest { sent: Some(sent), reply }
     }

@@ -20,20 +20,20 @@ use tokio::sync::oneshot;
 
 use super::{
     actor::Gossip,
-    group::GroupGossip,
+    group::GroupMachines,
     host::{NewRumor, client_of, has_room_for_own},
     outcomes::PendingOutcome,
 };
 use crate::{
     dispatch::inbox::Accepted,
-    persistence::backlog::Backlog,
+    persistence::backlog::RumorBacklog,
     request::{Source, arguments, value},
     telemetry::reports::MessageKind,
 };
 
 impl Gossip {
     /// Performs a rumor of another node.
-    pub(super) fn perform_received(&self, gid: &Gid, group: &mut GroupGossip, members: &Group, rumor: NewRumor) {
+    pub(super) fn perform_received(&self, gid: &Gid, group: &mut GroupMachines, members: &Group, rumor: NewRumor) {
         let NewRumor { id, message, outcome, held_back } = rumor;
         let (call, letters) = match to_call(&message, self.state.settings.rumors) {
             Ok(calls) => calls,
@@ -62,7 +62,7 @@ impl Gossip {
     }
 
     /// Returns the backlog that stores a rumor with this call, if any.
-    fn backlog_for(&self, call: &Call) -> Option<&Rc<Backlog>> {
+    fn backlog_for(&self, call: &Call) -> Option<&Rc<RumorBacklog>> {
         let backlog = self.shared.backlog.get()?;
         // news of membership can be performed twice, and need not be stored first
         if call.is_protocol() { None } else { Some(backlog) }
@@ -72,7 +72,7 @@ impl Gossip {
     pub(super) fn perform_own(
         &self,
         gid: &Gid,
-        group: &mut GroupGossip,
+        group: &mut GroupMachines,
         id: Id<Nid>,
         message: &Shared,
         call: Call,

@@ -35,7 +35,7 @@ use crate::{
 pub(crate) const METHODS: [&str; 7] = ["compare", "enter", "offer", "positions", "progress", "pull", "recv"];
 
 /// A request of gossip that has arrived.
-struct Incoming {
+struct IncomingRequest {
     gid: Gid,
     method: Method,
     /// `None` for a reference node.
@@ -63,14 +63,14 @@ struct Handled {
     deadline: Instant,
 }
 
-impl Incoming {
-    fn read(FromPeer { request, arc, origin }: FromPeer, arrived: Duration) -> Result<Incoming, CallError> {
+impl IncomingRequest {
+    fn read(FromPeer { request, arc, origin }: FromPeer, arrived: Duration) -> Result<IncomingRequest, CallError> {
         let method = request.method();
         let peer::Request { from, stated, body } = request;
         let peer::Body::Gossip(peer::Gossip { gid, quiet, direct, request }) = body else {
             return Err(unknown_method("gossip", method.name()));
         };
-        Ok(Incoming {
+        Ok(IncomingRequest {
             gid,
             method,
             from,
@@ -96,7 +96,7 @@ impl Incoming {
 
 impl Gossip {
     fn receive(&self, request: FromPeer) -> Result<Response<peer::Answer>, CallError> {
-        let mut incoming = Incoming::read(request, self.state.now())?;
+        let mut incoming = IncomingRequest::read(request, self.state.now())?;
         self.liveness.check_sender(&self.state, incoming.sender(), &incoming.statement, &incoming.cluster_name)?;
         self.check_size(&incoming)?;
         self.date(&mut incoming)?;
@@ -106,7 +106,7 @@ impl Gossip {
     }
 
     /// Refuses a rumor that this node could not pass on, because it is longer in an answer than in its push.
-    fn check_size(&self, incoming: &Incoming) -> Result<(), CallError> {
+    fn check_size(&self, incoming: &IncomingRequest) -> Result<(), CallError> {
         let most = self.state.settings.transfer_bytes;
         match incoming.pushed() {
             Some(rumor) if rumor.size.wire > most / 4 => rumor.message.size_within(most).map(drop),
@@ -115,7 +115,7 @@ impl Gossip {
     }
 
     /// Adds the time under way to the age of a pushed rumor, and takes the request as a sign of life.
-    fn date(&self, incoming: &mut Incoming) -> Result<(), CallError> {
+    fn date(&self, incoming: &mut IncomingRequest) -> Result<(), CallError> {
         let Some(sender) = incoming.sender() else { return Ok(()) };
         let clock = incoming.statement.clock.take();
         let statement = incoming.statement;
@@ -137,8 +137,8 @@ impl Gossip {
     }
 
     /// Refuses a request if the sender or this node was removed from the group, which the sender may not know.
-    fn check_standing(&self, incoming: &Incoming) -> Result<(), CallError> {
-        let Incoming { gid, method, statement, .. } = incoming;
+    fn check_standing(&self, incoming: &IncomingRequest) -> Result<(), CallError> {
+        let IncomingRequest { gid, method, statement, .. } = incoming;
         if let Some(sender) = incoming.sender()
             && !matches!(method, Method::Recv | Method::Offer)
         {
@@ -151,13 +151,13 @@ impl Gossip {
         Ok(())
     }
 
-    fn hand_to_machine(&self, incoming: Incoming) -> Result<Handled, CallError> {
+    fn hand_to_machine(&self, incoming: IncomingRequest) -> Result<Handled, CallError> {
         let sender = incoming.sender();
         let pushed = incoming.pushed();
         let hearing = pushed.and_then(|rumor| Hearing::of(&incoming.gid, rumor, sender, incoming.arrived));
         let is_from_reference = incoming.is_direct && pushed.is_some_and(|rumor| rumor.id.origin().is_none());
         let id = pushed.filter(|rumor| is_from_reference || rumor.message.is_bundle()).map(|rumor| rumor.id.clone());
-        let Incoming { gid, method, from, request, arc, is_quiet, deadline, .. } = incoming;
+        let IncomingRequest { gid, method, from, request, arc, is_quiet, deadline, .. } = incoming;
         let awaits_result = !is_quiet && method != Method::Offer;
         let ((answer, reception), performed) = self.drive(&gid, |group, entry, state, out| {
             if let Some(Member { nid, node }) = from {

@@ -24,12 +24,12 @@ use tokio::{
 
 use super::{
     actor::{Gossip, left_group},
-    group::GroupGossip,
+    group::GroupMachines,
     heard::{Hearing, Way},
     host::{FlowInput, NewRumor},
     outcomes::PendingOutcome,
-    pending::{Awaited, PendingRequest, SentRequest},
-    timers::Wait,
+    pending::{PendingRequest, RequestEnd, SentRequest},
+    timers::TimerKind,
     writer::Writer,
 };
 use crate::outbound::detours::Detour;
@@ -39,7 +39,7 @@ impl Gossip {
     pub(super) fn carry_out(
         &self,
         gid: &Gid,
-        group: &mut GroupGossip,
+        group: &mut GroupMachines,
         entry: &Entry,
         outputs: Vec<Output<Nid, Shared>>,
     ) -> Vec<PendingOutcome> {
@@ -81,10 +81,12 @@ impl Gossip {
                     // other requests reach a member through the third ones that hold its rumors
                     let is_direct = missing.is_none() || !self.state.paths.has_stalled(to);
                     let reply = match address {
-                        Some(node) if !is_direct => Awaited::Reply(self.pull_around((to, node), message, timeout)),
-                        Some(to) if group.is_notice(token) => Awaited::Notice(self.state.notify(&to, message, timeout)),
-                        Some(to) => Awaited::Reply(self.state.ask(&to, message, timeout)),
-                        None => Awaited::Reply(Box::pin(std::future::ready(Err(left_group())))),
+                        Some(node) if !is_direct => RequestEnd::Reply(self.pull_around((to, node), message, timeout)),
+                        Some(to) if group.is_notice(token) => {
+                            RequestEnd::Notice(self.state.notify(&to, message, timeout))
+                        }
+                        Some(to) => RequestEnd::Reply(self.state.ask(&to, message, timeout)),
+                        None => RequestEnd::Reply(Box::pin(std::future::ready(Err(left_group())))),
                     };
                     let gid = gid.clone();
                     let instance = group.instance;
@@ -103,7 +105,7 @@ impl Gossip {
                 }
                 // The machine ignores an answer that it no longer needs.
                 Output::Cancel { .. } => {}
-                Output::Timer { after, timer } => self.set_timer(gid, group, Wait::Machine(timer), after),
+                Output::Timer { after, timer } => self.set_timer(gid, group, TimerKind::Machine(timer), after),
                 Output::Settled { id } => group.settle(&id),
                 Output::Reissued { from, to } => group.reissue(&from, &to),
                 Output::Entered => {

@@ -18,12 +18,12 @@ use chinwag_protocol::{
 use futures_util::{future::LocalBoxFuture, stream::FuturesUnordered};
 
 use super::{
-    deleted_groups::DeletedGroups, group::GroupGossip, heard::Heard, host::FlowInput, liveness::KnownLives,
-    options::Options, outcomes::Outcomes, pending::PendingRequest, timers::Timers,
+    deleted_groups::DeletedGroups, group::GroupMachines, heard::Heard, host::FlowInput, liveness::KnownLives,
+    options::GossipOptions, outcomes::KeptOutcomes, pending::PendingRequest, timers::Timers,
 };
 use crate::{
     limits::load::Fill,
-    persistence::backlog::Backlog,
+    persistence::backlog::RumorBacklog,
     runtime::owner::{Owner, Published},
     wiring::state::NodeState,
 };
@@ -47,7 +47,7 @@ type PendingQuestion = LocalBoxFuture<'static, (Gid, u64, FlowInput)>;
 pub(crate) struct GossipState {
     /// The groups that the node has been in since their beginning.
     pub(super) founded: Owner<Published<Vec<Gid>>>,
-    pub(super) groups: RefCell<BTreeMap<Gid, Box<GroupGossip>>>,
+    pub(super) groups: RefCell<BTreeMap<Gid, Box<GroupMachines>>>,
     /// The requests to peers that have not been answered yet.
     pub(super) requests: RefCell<FuturesUnordered<PendingRequest>>,
     /// The questions of flows that have not been answered yet, once there has been one.
@@ -56,14 +56,14 @@ pub(crate) struct GossipState {
     /// Wakes the future that polls the requests and the timers.
     pub(super) waker: RefCell<Option<Waker>>,
     pub(super) deleted_groups: RefCell<DeletedGroups>,
-    pub(super) outcomes: RefCell<Outcomes>,
+    pub(super) outcomes: RefCell<KeptOutcomes>,
     /// How the last messages came to this node.
     pub(super) heard: RefCell<Heard>,
     pub(super) transits: RefCell<Transits<Nid>>,
     /// How often the records of the groups have overflowed.
     pub(super) overflows: RefCell<Overflows>,
     /// The rumors that have not begun, on a node with a folder for its state.
-    pub(super) backlog: OnceCell<Rc<Backlog>>,
+    pub(super) backlog: OnceCell<Rc<RumorBacklog>>,
     former: RefCell<FormerGossip>,
     /// When the node started, in microseconds since 1970, if it stores what it sees.
     epoch: i64,
@@ -118,7 +118,7 @@ impl GossipState {
         }
     }
 
-    pub(crate) fn groups(&self) -> Ref<'_, BTreeMap<Gid, Box<GroupGossip>>> {
+    pub(crate) fn groups(&self) -> Ref<'_, BTreeMap<Gid, Box<GroupMachines>>> {
         self.groups.borrow()
     }
 
@@ -126,7 +126,7 @@ impl GossipState {
         self.deleted_groups.borrow()
     }
 
-    pub(crate) fn outcomes(&self) -> Ref<'_, Outcomes> {
+    pub(crate) fn outcomes(&self) -> Ref<'_, KeptOutcomes> {
         self.outcomes.borrow()
     }
 
@@ -139,9 +139,9 @@ impl GossipState {
         &self,
         gid: &Gid,
         state: &NodeState,
-        options: Options,
+        options: GossipOptions,
         lives: KnownLives,
-    ) -> Box<GroupGossip> {
+    ) -> Box<GroupMachines> {
         self.last_instance.set(self.last_instance.get() + 1);
         let me = state.nid;
         let life = state.standing.life();
@@ -166,7 +166,7 @@ impl GossipState {
         if state.saving.is_some() {
             machine = machine.noting_changes();
         }
-        let mut group = GroupGossip::new(self.last_instance.get(), machine, options, lives, state.settings.bounds);
+        let mut group = GroupMachines::new(self.last_instance.get(), machine, options, lives, state.settings.bounds);
         group.recall_deleted(&overtakers, deleted.take_stream(gid));
         Box::new(group)
     }
@@ -266,13 +266,13 @@ impl GossipState {
 }
 
 /// Returns how many bytes the rumors of all groups take that this node holds for others.
-fn retained_bytes(groups: &BTreeMap<Gid, Box<GroupGossip>>) -> usize {
+fn retained_bytes(groups: &BTreeMap<Gid, Box<GroupMachines>>) -> usize {
     groups.values().map(|group| group.retained_bytes()).sum()
 }
 
 /// Drops old rumors of the groups with the most until all groups together hold no more than they may. Rumors that still have to be
 /// spread stay. Returns whether these alone take more.
-pub(super) fn bound_retained(groups: &mut BTreeMap<Gid, Box<GroupGossip>>, most_bytes: usize) -> bool {
+pub(super) fn bound_retained(groups: &mut BTreeMap<Gid, Box<GroupMachines>>, most_bytes: usize) -> bool {
     let mut excess = retained_bytes(groups).saturating_sub(most_bytes);
     if excess == 0 {
         return false;

@@ -7,19 +7,23 @@ use tokio::time::Instant;
 
 /// What a group waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Wait {
+pub(super) enum TimerKind {
     /// A timer of its state machine.
     Machine(Timer),
     /// The next look at the rumors that wait for their turn.
     Flow,
 }
 
-impl Wait {
-    pub(super) const ALL: [Wait; 4] =
-        [Wait::Machine(Timer::Tick), Wait::Machine(Timer::Entry), Wait::Machine(Timer::Calm), Wait::Flow];
+impl TimerKind {
+    pub(super) const ALL: [TimerKind; 4] = [
+        TimerKind::Machine(Timer::Tick),
+        TimerKind::Machine(Timer::Entry),
+        TimerKind::Machine(Timer::Calm),
+        TimerKind::Flow,
+    ];
 
     fn index(self) -> usize {
-        Wait::ALL.iter().position(|wait| *wait == self).unwrap_or_default()
+        TimerKind::ALL.iter().position(|wait| *wait == self).unwrap_or_default()
     }
 }
 
@@ -38,7 +42,7 @@ impl Timers {
         gid: &Gid,
         instance: u64,
         deadlines: &mut Deadlines,
-        wait: Wait,
+        wait: TimerKind,
         due: Instant,
     ) -> bool {
         if let Some(replaced) = deadlines.0[wait.index()].replace(due) {
@@ -61,8 +65,8 @@ impl Timers {
     }
 
     /// Takes a timer that has expired.
-    pub(super) fn take_expired(&mut self, now: Instant) -> Option<(Gid, u64, Wait)> {
+    pub(super) fn take_expired(&mut self, now: Instant) -> Option<(Gid, u64, TimerKind)> {
         let ((_, instance, index), gid) = self.0.first_entry().filter(|first| first.key().0 <= now)?.remove_entry();
-        Some((gid, instance, Wait::ALL[index]))
+        Some((gid, instance, TimerKind::ALL[index]))
     }
 }

@@ -9,7 +9,8 @@ use chinwag_protocol::{
 };
 
 use crate::{
-    dispatch::rights::is_code, local::gossip::Options, request::stub, runtime::errors::unknown_method, scripts::keep,
+    dispatch::rights::is_code, local::gossip::GossipOptions, request::stub, runtime::errors::unknown_method,
+    scripts::keep,
 };
 
 /// Reads the edit that a method and its arguments stand for.
@@ -21,7 +22,7 @@ pub(crate) fn read_edit(method: &str, arguments: &[Value]) -> Result<Edit, CallE
                 |position, name| move |why: CallError| CallError::argument("groups.put", position, name, why);
             let mut config = GroupConfig::from_value(argument(0)).map_err(rejected(1, "gid"))?;
             keep_functions(&mut config);
-            Options::read(&config).map_err(rejected(1, "gid"))?;
+            GossipOptions::read(&config).map_err(rejected(1, "gid"))?;
             let set = match argument(1) {
                 Value::String(text) if method == "take" => NodeSet::Text(text.clone()),
                 set => NodeSet::Nodes(Group::from_value(set).map_err(rejected(2, "nodes"))?),
@@ -109,7 +110,7 @@ pub(crate) fn usable_options(config: &GroupConfig, takes_code: bool) -> GroupCon
         );
         usable.options.remove(option);
     }
-    if let Err(why) = Options::read(&usable) {
+    if let Err(why) = GossipOptions::read(&usable) {
         log::warn!(target: "chinwag::groups", cause:% = why; "this node uses the group {gid} without its options: {why}");
         return GroupConfig::new(gid.clone());
     }

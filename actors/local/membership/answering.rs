@@ -33,7 +33,7 @@ use crate::{
 };
 
 /// The sender of a request.
-pub(super) struct Sender {
+pub(super) struct RequestSender {
     pub member: Member,
     stated: Statement,
     /// The hash of the facts that it holds.
@@ -56,7 +56,7 @@ impl Membership {
         Stated { statement: stated, name, facts, calls }: &Stated,
         merge: Option<u64>,
         context: &mut Context<Membership>,
-    ) -> Result<Option<Sender>, CallError> {
+    ) -> Result<Option<RequestSender>, CallError> {
         let Some(member) = from else { return Ok(None) };
         let stated = *stated;
         let node = &member.node;
@@ -79,7 +79,7 @@ impl Membership {
             self.drive([Input::Heard { peer: member.nid, stated }], context);
             self.handle.caller.wiring().cluster.facts.note_load(member.nid, *calls);
         }
-        Ok(Some(Sender { member, stated, facts: *facts }))
+        Ok(Some(RequestSender { member, stated, facts: *facts }))
     }
 
     /// Returns whether the `merge` of a request is meant for this node: for any life, for one of this process, or for one that it continues.
@@ -103,7 +103,7 @@ impl Membership {
     }
 
     /// Returns what the sender of a request must learn about itself: an accusation, or a later life that is known.
-    fn correction_for(&self, sender: &Sender) -> Option<Entry> {
+    fn correction_for(&self, sender: &RequestSender) -> Option<Entry> {
         let membership = self.membership.borrow();
         let peer = sender.member.nid;
         let held = membership.swim.held_against(&peer).or_else(|| {
@@ -203,7 +203,7 @@ impl Membership {
     }
 
     /// Answers a ping. Applies its content only if its sender is in this cluster.
-    fn answer_ping(&mut self, sender: Option<Sender>, ping: Ping, context: &mut Context<Membership>) -> Pong {
+    fn answer_ping(&mut self, sender: Option<RequestSender>, ping: Ping, context: &mut Context<Membership>) -> Pong {
         let Some(sender) = sender else {
             return Pong { stated: self.stated(&self.membership.borrow()), about: None };
         };

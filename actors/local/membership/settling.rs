@@ -92,7 +92,7 @@ async fn is_reliable(state: &NodeState, membership: &SharedMembership, mut check
 }
 
 /// What has come back in a round.
-enum Found {
+enum RoundResult {
     /// The nodes that the function of a seed has named.
     Nodes(Seed, Listed),
     Addresses(Seed, Result<Vec<NodeAddr>, CallError>),
@@ -102,13 +102,13 @@ enum Found {
 
 /// The lookups and questions of one round.
 #[derive(Default)]
-struct Errands {
-    open: FuturesUnordered<LocalBoxFuture<'static, Found>>,
-    waiting: Vec<LocalBoxFuture<'static, Found>>,
+struct RoundRequests {
+    open: FuturesUnordered<LocalBoxFuture<'static, RoundResult>>,
+    waiting: Vec<LocalBoxFuture<'static, RoundResult>>,
 }
 
-impl Errands {
-    fn add(&mut self, errand: impl Future<Output = Found> + 'static) {
+impl RoundRequests {
+    fn add(&mut self, errand: impl Future<Output = RoundResult> + 'static) {
         if self.open.len() < MAX_CONCURRENT_REQUESTS {
             self.open.push(Box::pin(errand))
         } else {
@@ -116,7 +116,7 @@ impl Errands {
         }
     }
 
-    async fn next(&mut self) -> Option<Found> {
+    async fn next(&mut self) -> Option<RoundResult> {
         while self.open.len() < MAX_CONCURRENT_REQUESTS
             && let Some(errand) = self.waiting.pop()
         {
@@ -229,9 +229,9 @@ impl Rounds {
         Joining::was_settled(&answer, since_then).then_some(node)
     }
 
-    fn begin_round(&self) -> Errands {
+    fn begin_round(&self) -> RoundRequests {
         let state = &self.state;
-        let mut errands = Errands::default();
+        let mut errands = RoundRequests::default();
         self.tell(Joining::begin_round);
         for (place, seed) in state.seeds.given().iter().cloned().enumerate() {
             if !seed.is_function() {
@@ -244,7 +244,7 @@ impl Rounds {
             let (tell, told) = oneshot::channel();
             crate::runtime::task::spawn(async move { drop(tell.send(state.seeds.nodes_of(place).await)) });
             let ended = |_| (Rc::default(), Some(CallError::stopping("the node has ended")));
-            errands.add(async move { Found::Nodes(seed, told.await.unwrap_or_else(ended)) });
+            errands.add(async move { RoundResult::Nodes(seed, told.await.unwrap_or_else(ended)) });
         }
         let all = state.groups.borrow().get(&Gid::all()).unwrap_or_default();
         let membership = self.membership.borrow();
@@ -279,17 +279,17 @@ impl Rounds {
         errands
     }
 
-    fn resolve(&self, errands: &mut Errands, seed: Seed) {
+    fn resolve(&self, errands: &mut RoundRequests, seed: Seed) {
         if self.tell(|joining, now| joining.follows(now, &Lead::Name(seed.to_string()))) {
             let state = self.state.clone();
             errands.add(async move {
                 let found = seed.addresses(&*state.transport).await;
-                Found::Addresses(seed, found)
+                RoundResult::Addresses(seed, found)
             });
         }
     }
 
-    fn ask(&self, errands: &mut Errands, seed: Seed, lead: Lead, node: NodeAddr) {
+    fn ask(&self, errands: &mut RoundRequests, seed: Seed, lead: Lead, node: NodeAddr) {
         if self.tell(|joining, now| joining.follows(now, &lead)) {
             if node.is_same_node(&self.state.me) {
                 self.tell(|joining, now| joining.is_myself(now, &lead))
@@ -299,7 +299,7 @@ impl Rounds {
         }
     }
 
-    fn ask_after(&self, errands: &mut Errands, pause: Duration, asked: (Seed, Lead), node: NodeAddr) {
+    fn ask_after(&self, errands: &mut RoundRequests, pause: Duration, asked: (Seed, Lead), node: NodeAddr) {
         let state = self.state.clone();
         let least = self.membership.borrow().joining.settling().least_wait();
         errands.add(async move {
@@ -309,18 +309,18 @@ impl Rounds {
             let (node, report) =
                 at_address_or_name(&state, &asked.0, &node, async |node| question_within(&state, node, least).await)
                     .await;
-            Found::Report(asked, node, report)
+            RoundResult::Report(asked, node, report)
         });
     }
 
     /// Takes what has come back. Returns the node if it is settled.
-    fn take(&self, errands: &mut Errands, found: Found) -> Option<(Lead, NodeAddr)> {
+    fn take(&self, errands: &mut RoundRequests, found: RoundResult) -> Option<(Lead, NodeAddr)> {
         let state = &self.state;
         let looked_up = |seed: &Seed, found: Result<usize, &CallError>| {
             self.tell(|joining, now| joining.looked_up(now, &Lead::Name(seed.to_string()), found));
         };
         match found {
-            Found::Nodes(seed, (nodes, failure)) => {
+            RoundResult::Nodes(seed, (nodes, failure)) => {
                 looked_up(&seed, failure.as_ref().map_or(Ok(nodes.len()), Err));
                 let mut nodes = Vec::from_iter(nodes.iter().map(|(_, node)| node.clone()));
                 if nodes.len() > SAMPLE {
@@ -331,13 +331,13 @@ impl Rounds {
                     self.resolve(errands, node);
                 }
             }
-            Found::Addresses(seed, addresses) => {
+            RoundResult::Addresses(seed, addresses) => {
                 looked_up(&seed, addresses.as_ref().map(Vec::len));
                 for address in addresses.unwrap_or_default() {
                     self.ask(errands, seed.clone(), Lead::Address(address.clone(), seed.to_string()), address);
                 }
             }
-            Found::Report(asked, node, report) => {
+            RoundResult::Report(asked, node, report) => {
                 self.asked.borrow_mut().retain(|member| report.is_ok() || !member.node.is_same_node(&node));
                 let me = (&state.me, state.settings.membership.cluster.as_str());
                 let heard = self.tell(|joining, now| joining.hear(now, &asked.1, report, me));

@@ -41,7 +41,7 @@ use crate::{
     settings::defaults,
     telemetry::metrics::Change,
     wiring::{
-        standing::Standing,
+        standing::OwnStanding,
         state::{NodeState, Returning},
     },
 };
@@ -122,7 +122,7 @@ pub(crate) struct FactsState {
 
 /// What the membership changes beside its own state.
 pub(crate) struct Owned {
-    pub standing: Owner<Standing>,
+    pub standing: Owner<OwnStanding>,
     pub facts: Owner<Facts>,
     /// Takes the verdicts.
     pub groups: Rc<GroupMap>,

@@ -25,7 +25,7 @@ use futures_util::future::join_all;
 
 use super::view::target;
 use crate::{
-    outbound::requests::{Request, send},
+    outbound::requests::{MemberRequest, send},
     runtime::{
         backoff::Backoff,
         hedge::{HedgePolicy, first_success},
@@ -57,7 +57,7 @@ pub(super) async fn ask(
     } else {
         (MOST_VALUE_BYTES, DEFAULT_DEADLINE)
     };
-    let request = Request { member, target, method: "compare", sealed, answer_bytes, time_left, follows: false };
+    let request = MemberRequest { member, target, method: "compare", sealed, answer_bytes, time_left, follows: false };
     let text = if has_substitute { request.send_directly(wiring).await? } else { send(wiring, request, || {}).await? };
     ComparisonReply::read(&text)
 }

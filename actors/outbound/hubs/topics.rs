@@ -18,7 +18,7 @@ use tokio::task::coop::consume_budget;
 use super::view::{Notice, View};
 use crate::{
     cluster::hub::Hub,
-    outbound::requests::{Request, is_direct, send},
+    outbound::requests::{MemberRequest, is_direct, send},
     wiring::node_wiring::NodeWiring,
 };
 
@@ -59,7 +59,7 @@ async fn run(mut view: View<Topics>) {
             };
             let follows = request.follows_others();
             let sent = view.target(to).map(|target| {
-                let request = Request {
+                let request = MemberRequest {
                     member: to,
                     target,
                     method: "feed",

@@ -36,7 +36,7 @@ use crate::{
     runtime::errors::stopping,
     wiring::{
         caller::Caller,
-        messages::{ConfirmMembers, Save},
+        messages::{ConfirmMembers, SaveChanges},
         node_wiring::NodeWiring,
         outboxes::Target,
     },
@@ -134,7 +134,7 @@ pub(crate) async fn write(
         told.await.unwrap_or_else(|_| Err(stopping(&"this write")))
     };
     let saving =
-        async { wiring.hubs.unsaved.is_none() || wiring.actors.lifecycle.deliver(Save).await.unwrap_or(false) };
+        async { wiring.hubs.unsaved.is_none() || wiring.actors.lifecycle.deliver(SaveChanges).await.unwrap_or(false) };
     let why = match join(sharing, saving).await {
         (Ok(()), true) => return Ok(()),
         (Err(why), _) => {

@@ -41,7 +41,7 @@ pub(crate) async fn ask(
     if member == wiring.me.key() {
         return Ok(Box::pin(answer(wiring, gid, member, request)).await);
     }
-    let request = requests::Request {
+    let request = requests::MemberRequest {
         member,
         target: Arc::new(Target::new(node.clone(), kind.into())),
         method: "keys",

@@ -16,7 +16,7 @@ use crate::{
     runtime::backoff::Backoff,
     wiring::{
         caller::Caller,
-        keys::{Hosts, KeyLine, Located, Route},
+        keys::{Hosts, KeyLine, LineRoute, Located},
         node_wiring::NodeWiring,
         outboxes::Target,
     },
@@ -69,7 +69,7 @@ pub(crate) fn follow_hosts(wiring: &NodeWiring) {
 
 fn leave_unless_open(wiring: &NodeWiring, line: &Arc<KeyLine>, hosts: &Hosts) {
     let mut state = line.lock();
-    if matches!(&state.route, Route::Open(instance) if !hosts.view.takes_messages(&instance.host)) {
+    if matches!(&state.route, LineRoute::Open(instance) if !hosts.view.takes_messages(&instance.host)) {
         state.leave();
         wiring.keys.summon(line);
     }

@@ -14,7 +14,7 @@ use crate::{
     wiring::{
         keys::{KeyLine, Located, Refused, is_gone},
         node_wiring::NodeWiring,
-        outboxes::{Item, Outgoing, Pacing, Place, Queued},
+        outboxes::{Item, Outgoing, Pacing, Place, QueuedCall},
     },
 };
 
@@ -39,7 +39,7 @@ impl OpenLine<'_> {
     }
 
     /// Passes on a call that names its key.
-    pub(super) fn pass_call(self, Queued { typed, deadline, mut replier, .. }: Queued, number: u64) {
+    pub(super) fn pass_call(self, QueuedCall { typed, deadline, mut replier, .. }: QueuedCall, number: u64) {
         let OpenLine { wiring, line, instance } = self;
         let mut call = typed.call.clone();
         call.service = instance.target.key.actor.clone();
@@ -80,7 +80,7 @@ impl SecondChance for CallOfLine {
             return replier.reply(Err(why));
         }
         let CallOfLine { wiring, line, typed, deadline, number, _of_line, _on_host } = *self;
-        let item = Item::Call(Box::new(Queued { typed, deadline, replier, waiting: None }));
+        let item = Item::Call(Box::new(QueuedCall { typed, deadline, replier, waiting: None }));
         match line.note_refusal(Refused { number, item, why }) {
             Some(Refused { item, why, .. }) => fail(&wiring, &line.name, item, &why),
             None => wiring.keys.summon(&line),

@@ -29,9 +29,9 @@ use crate::{
     runtime::{errors::stopping, task::spawn, work::WorkToken},
     wiring::{
         caller::Caller,
-        keys::{KeyLine, LineState, Located, Refused, Route},
+        keys::{KeyLine, LineRoute, LineState, Located, Refused},
         node_wiring::NodeWiring,
-        outboxes::{Appended, Draft, Item, Outgoing, Pacing, Place, Queued},
+        outboxes::{Appended, Draft, Item, Outgoing, Pacing, Place, QueuedCall},
     },
 };
 
@@ -66,7 +66,7 @@ impl KeyAddress {
     /// Adds a one-way message to the last one, if that still waits and is like it.
     pub(crate) fn append(&self, draft: &Draft<'_>, pacing: Pacing) -> Option<Appended> {
         let mut state = self.line.get().filter(|_| self.may_start)?.lock();
-        if let Route::Open(instance) = &state.route {
+        if let LineRoute::Open(instance) = &state.route {
             let appended = instance.outbox.append(draft, pacing)?;
             state.number(1);
             return Some(appended);
@@ -88,8 +88,8 @@ impl KeyAddress {
         let line = self.line(wiring)?;
         letter.place = Some(Place { number: 0, may_start: self.may_start });
         let mut state = line.lock();
-        let number = if matches!(state.route, Route::Open(_)) { state.number(1) } else { 0 };
-        if let Route::Open(instance) = &state.route {
+        let number = if matches!(state.route, LineRoute::Open(_)) { state.number(1) } else { 0 };
+        if let LineRoute::Open(instance) = &state.route {
             return OpenLine { wiring, line, instance }.pass_letters(letter, number, pacing);
         }
         self.check_hosted(wiring)?;
@@ -112,10 +112,11 @@ impl KeyAddress {
         replier.work = work;
         let client = call.context.client();
         let deadline = wiring.time.clock.after(call.context.time_left);
-        let mut call = Queued { typed: Typed { call, message, lane: Lane::of("") }, deadline, replier, waiting: None };
+        let mut call =
+            QueuedCall { typed: Typed { call, message, lane: Lane::of("") }, deadline, replier, waiting: None };
         let mut state = line.lock();
-        let number = if matches!(state.route, Route::Open(_)) { state.number(1) } else { 0 };
-        if let Route::Open(instance) = &state.route {
+        let number = if matches!(state.route, LineRoute::Open(_)) { state.number(1) } else { 0 };
+        if let LineRoute::Open(instance) = &state.route {
             OpenLine { wiring, line, instance }.pass_call(call, number);
             return Ok(Answering::Awaited(answer));
         }
@@ -194,7 +195,7 @@ struct LineTask {
 impl LineTask {
     async fn run(self) {
         let LineTask { wiring, line } = &self;
-        if matches!(line.lock().route, Route::Left(_)) {
+        if matches!(line.lock().route, LineRoute::Left(_)) {
             Box::pin(self.leave_instance()).await;
         }
         while let Some(may_start) = self.next_need() {
@@ -220,7 +221,7 @@ impl LineTask {
         let mut state = self.line.lock();
         state.waiting.take_if(|queue| queue.items.is_empty());
         let need = match (&state.route, &state.waiting) {
-            (Route::Unknown, Some(queue)) => queue.items.front().map(may_start_with),
+            (LineRoute::Unknown, Some(queue)) => queue.items.front().map(may_start_with),
             _ => None,
         };
         self.line.is_tended.store(need.is_some(), Ordering::SeqCst);
@@ -231,8 +232,8 @@ impl LineTask {
     async fn leave_instance(&self) {
         let LineTask { wiring, line } = self;
         let (arrivals, calls, host) = match &line.lock().route {
-            Route::Left(instance) => (instance.outbox.arrivals(), instance.calls.clone(), instance.host),
-            Route::Open(_) | Route::Unknown => return,
+            LineRoute::Left(instance) => (instance.outbox.arrivals(), instance.calls.clone(), instance.host),
+            LineRoute::Open(_) | LineRoute::Unknown => return,
         };
         let settled = async {
             join_all(arrivals).await;
@@ -280,7 +281,7 @@ impl LineTask {
                 Item::Watcher(_) => {}
             }
         }
-        state.route = Route::Open(instance);
+        state.route = LineRoute::Open(instance);
     }
 
     /// Ends the messages at the front for which something holds.

@@ -39,7 +39,7 @@ pub(crate) struct Located {
 }
 
 /// Where the messages of a line go.
-pub(crate) enum Route {
+pub(crate) enum LineRoute {
     Unknown,
     Open(Located),
     /// They wait until this instance has taken or refused the earlier ones.
@@ -77,7 +77,7 @@ pub(crate) struct KeyLine {
 }
 
 pub(crate) struct LineState {
-    pub route: Route,
+    pub route: LineRoute,
     /// The messages that wait, if there are any.
     pub waiting: Option<Box<Queue>>,
     bounds: CallBounds,
@@ -110,9 +110,9 @@ impl LineState {
 
     /// Makes further messages wait. Returns whether they have had an instance.
     pub(crate) fn leave(&mut self) -> bool {
-        match std::mem::replace(&mut self.route, Route::Unknown) {
-            Route::Open(instance) | Route::Left(instance) => self.route = Route::Left(instance),
-            Route::Unknown => return false,
+        match std::mem::replace(&mut self.route, LineRoute::Unknown) {
+            LineRoute::Open(instance) | LineRoute::Left(instance) => self.route = LineRoute::Left(instance),
+            LineRoute::Unknown => return false,
         }
         true
     }
@@ -123,7 +123,7 @@ impl KeyLine {
         KeyLine {
             name,
             service,
-            state: Mutex::new(LineState { route: Route::Unknown, waiting: None, bounds, next: 0 }),
+            state: Mutex::new(LineState { route: LineRoute::Unknown, waiting: None, bounds, next: 0 }),
             refusals: Mutex::new(Refusals::NONE),
             has_refusals: false.into(),
             is_tended: false.into(),
@@ -174,7 +174,7 @@ impl KeyLine {
         let mut refused = std::mem::replace(&mut *refusals, Refusals::NONE).refused;
         self.has_refusals.store(false, Ordering::Release);
         drop(refusals);
-        state.route = Route::Unknown;
+        state.route = LineRoute::Unknown;
         refused.sort_by_key(|refused| refused.number);
         let mut passed = Vec::new();
         let mut later = 0;
@@ -191,7 +191,7 @@ impl KeyLine {
 
     pub(super) fn has_letters_under_way(&self) -> bool {
         match self.state.try_lock().as_deref() {
-            Ok(LineState { route: Route::Open(instance), .. }) => !instance.outbox.is_idle(),
+            Ok(LineState { route: LineRoute::Open(instance), .. }) => !instance.outbox.is_idle(),
             Ok(_) => false,
             Err(_) => true,
         }

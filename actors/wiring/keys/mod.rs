@@ -21,7 +21,7 @@ use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
 
 pub(crate) use self::{
     hosts::Hosts,
-    line::{KeyLine, LineState, Located, Refused, Route, is_gone},
+    line::{KeyLine, LineRoute, LineState, Located, Refused, is_gone},
 };
 use super::outboxes::{CallBounds, Item, Outbox, Outgoing};
 use crate::{cluster::calls::locked, runtime::watch};

@@ -76,7 +76,7 @@ pub(crate) fn runs_of(batch: &[Outgoing]) -> Vec<&LetterRun> {
 }
 
 /// A call that waits.
-pub(crate) struct Queued {
+pub(crate) struct QueuedCall {
     pub typed: Typed,
     pub deadline: Instant,
     pub replier: Replier,
@@ -87,7 +87,7 @@ pub(crate) struct Queued {
 #[expect(clippy::large_enum_variant, reason = "nearly all items are letters, and a box would cost each an allocation")]
 pub(crate) enum Item {
     Letter(Outgoing),
-    Call(Box<Queued>),
+    Call(Box<QueuedCall>),
     /// Dropped once the one-way messages before it have arrived, or never will.
     Watcher(oneshot::Sender<()>),
 }
@@ -101,7 +101,7 @@ pub(crate) struct Stream<B> {
 }
 
 /// The letters of a post, and the calls that have left behind them.
-pub(crate) struct Batch {
+pub(crate) struct PostBatch {
     pub letters: Vec<Outgoing>,
     pub followers: Vec<Follower>,
 }
@@ -109,7 +109,7 @@ pub(crate) struct Batch {
 /// A call that its receiver begins only after a batch. It goes back into the queue with that batch if the receiver never takes the batch.
 pub(crate) struct Follower {
     /// Empty once the call has ended or has gone back.
-    pub call: Arc<Mutex<Option<Queued>>>,
+    pub call: Arc<Mutex<Option<QueuedCall>>>,
     /// Dropped once the fate of the batch is known.
     pub _settled: oneshot::Sender<()>,
 }

@@ -19,7 +19,7 @@ mod table;
 mod target;
 
 pub(crate) use self::{
-    items::{Batch, Draft, Follower, Item, LETTER_BYTES, Outgoing, Place, Queued, Stream, bytes_of, runs_of},
+    items::{Draft, Follower, Item, LETTER_BYTES, Outgoing, Place, PostBatch, QueuedCall, Stream, bytes_of, runs_of},
     key::Key,
     outbox::{Appended, OF_NODE, Outbox},
     queue::{CallBounds, Pacing, Queue},

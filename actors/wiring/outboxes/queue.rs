@@ -8,7 +8,7 @@ use chinwag_protocol::{
 };
 use tokio::sync::oneshot;
 
-use super::items::{Batch, Draft, Follower, Item, LETTER_BYTES, Outgoing, Queued, Stream};
+use super::items::{Draft, Follower, Item, LETTER_BYTES, Outgoing, PostBatch, QueuedCall, Stream};
 use crate::{limits::limiter::Limiter, settings::Settings};
 
 /// How many bytes may wait in a queue until `tell` and `spread` wait, too. A guess: several batches.
@@ -51,9 +51,9 @@ pub(crate) struct Queue {
     under_way: Option<Limiter>,
     waiting: Option<Limiter>,
     /// The stream of its own, which it keeps once it has had one.
-    pub stream: Option<Box<Stream<Batch>>>,
+    pub stream: Option<Box<Stream<PostBatch>>>,
     /// Set while the shared stream empties it.
-    pub(super) sharing: Option<Sharing>,
+    pub(super) sharing: Option<StreamShare>,
     /// Set if its next letters need a stream of their own. All do until that time.
     pub(super) alone_until: Option<Duration>,
     /// The senders that wait for room. Each has a letter here, and is dropped once any letters leave.
@@ -66,7 +66,7 @@ pub(crate) struct Queue {
 
 /// What a queue has in a shared stream.
 #[derive(Default)]
-pub(super) struct Sharing {
+pub(super) struct StreamShare {
     /// Whether the stream knows that the queue waits for a turn.
     pub is_listed: bool,
     /// Its parts without an acknowledgement, their letters, and the memory of those.
@@ -240,7 +240,7 @@ impl Queue {
     }
 
     /// Takes the first item if it is a call for which something holds and a place is free, and gives it that place.
-    pub(crate) fn take_call(&mut self, holds: impl FnOnce(&Queued) -> bool) -> Option<Queued> {
+    pub(crate) fn take_call(&mut self, holds: impl FnOnce(&QueuedCall) -> bool) -> Option<QueuedCall> {
         let Item::Call(first) = self.items.front()? else { return None };
         if !holds(first) {
             return None;
@@ -254,7 +254,7 @@ impl Queue {
     }
 
     /// Puts a batch that its receiver does not have back at the front.
-    pub(crate) fn put_back(&mut self, Batch { letters, followers }: Batch) {
+    pub(crate) fn put_back(&mut self, PostBatch { letters, followers }: PostBatch) {
         for follower in followers.into_iter().rev() {
             self.put_call_back(&follower);
         }

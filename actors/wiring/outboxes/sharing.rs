@@ -17,8 +17,8 @@ use chinwag_protocol::{
 use tokio::{sync::oneshot, time::Instant};
 
 use super::{
-    items::{Batch, Item, Outgoing, Queued},
-    queue::{Queue, Sharing},
+    items::{Item, Outgoing, PostBatch, QueuedCall},
+    queue::{Queue, StreamShare},
 };
 
 /// How long an actor keeps to its own stream once it has needed one. Each change of streams costs it a round trip. A guess.
@@ -56,7 +56,7 @@ impl Queue {
     pub(crate) fn begin_sharing(&mut self) -> bool {
         // a letter could pass a call that is under way in the actor's own lane
         if self.calls_under_way() == 0 && self.has_letter_to_share(0) {
-            self.sharing = Some(Sharing::default());
+            self.sharing = Some(StreamShare::default());
         }
         self.sharing.is_some()
     }
@@ -103,7 +103,7 @@ impl Queue {
 
     /// Decides what comes next. The queue stays listed if that is a part or a call.
     pub(crate) fn shared_turn(&mut self, now: Duration) -> SharedTurn {
-        let Some(Sharing { parts, bytes, owes_part, is_call_stuck, .. }) = self.sharing else {
+        let Some(StreamShare { parts, bytes, owes_part, is_call_stuck, .. }) = self.sharing else {
             return SharedTurn::Nothing;
         };
         if self.bytes + bytes > MAX_SHARED_BYTES {
@@ -129,8 +129,8 @@ impl Queue {
     /// Takes the queue out of the shared stream, which has nothing of it under way.
     pub(crate) fn end_sharing(&mut self) -> SharedTurn {
         match self.sharing.take() {
-            Some(Sharing { successor: None, .. }) if self.items.is_empty() => drop(self.rest()),
-            Some(Sharing { successor: None, .. }) => return SharedTurn::OwnTask,
+            Some(StreamShare { successor: None, .. }) if self.items.is_empty() => drop(self.rest()),
+            Some(StreamShare { successor: None, .. }) => return SharedTurn::OwnTask,
             Some(_) | None => {}
         }
         SharedTurn::Nothing
@@ -138,7 +138,7 @@ impl Queue {
 
     /// Moves the next letters to a post that has `count` already. Returns `None` if the first of them does not fit.
     pub(crate) fn take_part(&mut self, post: &mut Vec<Outgoing>, count: usize) -> Option<PartSize> {
-        let Sharing { bytes: unacknowledged, owes_part, .. } = *self.sharing.as_ref()?;
+        let StreamShare { bytes: unacknowledged, owes_part, .. } = *self.sharing.as_ref()?;
         let mut size = PartSize { runs: 0, letters: 0, bytes: 0, follows_call: owes_part };
         while self.has_letter_to_share(unacknowledged + size.bytes) {
             if count + size.letters + self.first_letter()?.letters.count() > MOST_LETTERS {
@@ -162,7 +162,7 @@ impl Queue {
     }
 
     /// Takes the call at the front to send it behind the last post. A long one waits, because a post would copy it.
-    pub(crate) fn take_follower(&mut self) -> Option<Queued> {
+    pub(crate) fn take_follower(&mut self) -> Option<QueuedCall> {
         let call = self.take_call(can_follow);
         let sharing = self.sharing.as_mut()?;
         sharing.owes_part |= call.is_some();
@@ -180,13 +180,13 @@ impl Queue {
         sharing.owes_part |= size.follows_call && undelivered.is_some();
         let is_listed = sharing.is_listed;
         if let Some(letters) = undelivered {
-            self.put_back(Batch { letters, followers: Vec::new() });
+            self.put_back(PostBatch { letters, followers: Vec::new() });
         }
         is_listed
     }
 }
 
 /// Returns whether a call may leave behind one-way messages that are under way.
-pub(crate) fn can_follow(call: &Queued) -> bool {
+pub(crate) fn can_follow(call: &QueuedCall) -> bool {
     call.typed.message.bytes().len() <= MOST_BYTES && call.deadline > Instant::now()
 }

@@ -19,11 +19,11 @@ use chinwag_protocol::{
 use super::{
     caller::Caller,
     messages::{End, Reader},
-    stream::Source,
+    stream::LinkSource,
 };
 
 /// Reads batches, and finds out who has sent each.
-pub(super) struct WebSocket {
+pub(super) struct BatchReader {
     pub caller: Rc<Caller>,
     pub reader: Reader,
     pub messages: Messages,
@@ -36,9 +36,9 @@ pub(super) struct WebSocket {
 }
 
 /// A socket and where its bytes come from.
-pub(super) struct Reading<'a, S>(pub &'a mut WebSocket, pub &'a mut S);
+pub(super) struct Reading<'a, S>(pub &'a mut BatchReader, pub &'a mut S);
 
-impl<S: Source> Host for Reading<'_, S> {
+impl<S: LinkSource> Host for Reading<'_, S> {
     fn poll_batch(&mut self, task: &mut Context<'_>) -> Poll<Option<Bytes>> {
         let Reading(socket, source) = self;
         // Anybody can repeat a recorded request that opens a link. The link ends once the first batch has been refused.
@@ -69,7 +69,7 @@ impl<S: Source> Host for Reading<'_, S> {
     }
 }
 
-impl WebSocket {
+impl BatchReader {
     /// Checks the signature of a message, and returns its batch.
     fn verify(&mut self, message: &Bytes) -> Option<Bytes> {
         let Caller { state, peer, identity, .. } = &*self.caller;

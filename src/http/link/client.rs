@@ -30,7 +30,7 @@ use tokio::time::Instant;
 use super::{
     CALLS, NONCE, PROTOCOLS,
     messages::{Reader, write_masked},
-    stream::{Source as _, Stream, keep_alive},
+    stream::{LinkSource as _, Stream, keep_alive},
 };
 use crate::{
     http::{

@@ -5,7 +5,7 @@ use std::task::{Context, Poll};
 use actix_http::ws::{CloseCode, CloseReason, OpCode, Parser, ProtocolError};
 use actix_web::web::{BufMut as _, Bytes, BytesMut};
 
-use super::stream::{LONGEST, Source};
+use super::stream::{LONGEST, LinkSource};
 
 /// The longest head of a frame.
 const HEAD: usize = 14;
@@ -51,7 +51,7 @@ impl Reader {
     /// Returns the next message, or an empty one if only a part of it has arrived.
     pub(super) fn poll_message(
         &mut self,
-        source: &mut impl Source,
+        source: &mut impl LinkSource,
         task: &mut Context<'_>,
     ) -> Poll<Result<Bytes, End>> {
         let wrong = |code| Poll::Ready(Err(End::Wrong(code)));
@@ -134,7 +134,7 @@ mod tests {
 
     struct Silent;
 
-    impl Source for Silent {
+    impl LinkSource for Silent {
         fn poll_fill(&mut self, _: &mut Context<'_>, _: &mut BytesMut) -> Poll<bool> {
             Poll::Pending
         }

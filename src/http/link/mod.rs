@@ -22,7 +22,7 @@ mod stream;
 
 use actix_web::http::header::HeaderName;
 
-pub(super) use self::{server::Link, stream::keep_alive};
+pub(super) use self::{server::ServedLink, stream::keep_alive};
 
 /// The path that is upgraded to a link.
 pub(super) const CALLS: &str = "/local/comm/calls";

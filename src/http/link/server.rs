@@ -36,18 +36,18 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{
     CALLS, NONCE, PROTOCOLS,
-    batches::{Reading, WebSocket},
+    batches::{BatchReader, Reading},
     caller::{Caller, Held},
     idle::Idle,
     messages::Reader,
-    stream::{Source, Stream},
+    stream::{LinkSource, Stream},
 };
 use crate::http::{THIS_VERSION, VERSION, accepted::RequestGuard, request::Head, response::refuse, state::ServerState};
 
 /// A link on the node that is called.
-pub(in crate::http) struct Link {
+pub(in crate::http) struct ServedLink {
     serving: Serving,
-    socket: WebSocket,
+    socket: BatchReader,
     idle: Idle,
     /// The memory of unfinished messages and of answers that wait.
     held: Option<Held>,
@@ -57,7 +57,7 @@ pub(in crate::http) struct Link {
     is_over: bool,
 }
 
-impl Link {
+impl ServedLink {
     /// Returns the link that a request opens, and the head of the response. `asking` is held until the link ends.
     pub(in crate::http) fn open(
         request: Head<'_>,
@@ -65,7 +65,7 @@ impl Link {
         crossing: &Crossing,
         state: &Arc<ServerState>,
         asking: Option<RequestGuard>,
-    ) -> Result<(Link, actix_http::Response<()>), Box<HttpResponse>> {
+    ) -> Result<(ServedLink, actix_http::Response<()>), Box<HttpResponse>> {
         let bad = |why: String| refuse(StatusCode::BAD_REQUEST, CallError::new(ErrorKind::BadCall, why), Form::Plain);
         let mut response = ws::handshake(request.inner())
             .map_err(|why| bad(format!("{CALLS} is a link between nodes, and the request does not open it: {why}")))?;
@@ -83,7 +83,7 @@ impl Link {
         if let Some(asking) = &asking {
             asking.upgrade();
         }
-        let socket = WebSocket {
+        let socket = BatchReader {
             caller: Rc::new(Caller::new(request, node, crossing, state, version)),
             reader: Reader::for_server(),
             messages: Messages::new(request.headers().get(HOST).map_or(&b""[..], HeaderValue::as_bytes), nonce),
@@ -93,7 +93,10 @@ impl Link {
             close: Some(CloseCode::Protocol.into()),
         };
         let serving = Serving::new(state.limits.for_transfers().bytes, state.longest, state.callers.clone());
-        Ok((Link { serving, socket, idle: Idle::new(), held: None, asking, is_busy: false, is_over: false }, response))
+        Ok((
+            ServedLink { serving, socket, idle: Idle::new(), held: None, asking, is_busy: false, is_over: false },
+            response,
+        ))
     }
 
     /// Returns the link as the body of its response.
@@ -128,7 +131,7 @@ impl Link {
     }
 
     /// Returns the next frames to send, or `None` when the link has ended.
-    fn poll(&mut self, source: &mut impl Source, task: &mut Context<'_>) -> Poll<Option<BytesMut>> {
+    fn poll(&mut self, source: &mut impl LinkSource, task: &mut Context<'_>) -> Poll<Option<BytesMut>> {
         if self.is_over {
             return Poll::Ready(None);
         }
@@ -179,13 +182,13 @@ impl Link {
     }
 }
 
-impl Drop for Link {
+impl Drop for ServedLink {
     fn drop(&mut self) {
         self.set_busy(false);
     }
 }
 
-impl Source for Payload {
+impl LinkSource for Payload {
     fn poll_fill(&mut self, task: &mut Context<'_>, arrived: &mut BytesMut) -> Poll<bool> {
         if arrived.is_empty() {
             *arrived = BytesMut::new();

@@ -28,7 +28,7 @@ pub(in crate::http) fn keep_alive(socket: SockRef<'_>, after: Duration) -> io::R
 }
 
 /// What a link reads from.
-pub(super) trait Source {
+pub(super) trait LinkSource {
     /// Appends what has arrived. Returns false if the connection has ended.
     fn poll_fill(&mut self, task: &mut Context<'_>, arrived: &mut BytesMut) -> Poll<bool>;
 }
@@ -74,7 +74,7 @@ impl<T: AsyncWrite + Unpin> Stream<T> {
     }
 }
 
-impl<T: AsyncRead + Unpin> Source for Stream<T> {
+impl<T: AsyncRead + Unpin> LinkSource for Stream<T> {
     fn poll_fill(&mut self, task: &mut Context<'_>, arrived: &mut BytesMut) -> Poll<bool> {
         if arrived.is_empty() {
             *arrived = BytesMut::with_capacity(self.room);

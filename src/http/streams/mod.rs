@@ -46,7 +46,7 @@ use percent_encoding::percent_decode_str;
 use self::{
     encodings::Placeholder,
     parameters::Parameters,
-    response::Reader,
+    response::StreamClient,
     text::{Event, Events},
 };
 use super::{accepted::RequestGuard, gate::Admitted, kept::Connection, request::Head, state::ServerState};
@@ -94,7 +94,7 @@ pub(super) async fn answer(
         if node.is_stopping() {
             return Err(CallError::stopping("the node is stopping"));
         }
-        let reader = Reader::admit(state, state.gate.credentials(request, admitted), asking)?;
+        let reader = StreamClient::admit(state, state.gate.credentials(request, admitted), asking)?;
         Ok((open(source, request, admitted.rights, node, state).await?, reader))
     };
     match opening.await {

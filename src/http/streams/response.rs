@@ -36,22 +36,22 @@ const WRITE_BYTES: usize = 32 << 10;
 const RETRY: std::ops::Range<u32> = 1_000..3_000;
 
 /// A client that has a place among the streams of a node.
-pub(super) struct Reader {
+pub(super) struct StreamClient {
     state: Arc<ServerState>,
     credentials: Credentials,
     asking: Option<RequestGuard>,
 }
 
-impl Reader {
+impl StreamClient {
     /// Gives a client a place, unless streams have taken their share of the node's own connections.
     pub(super) fn admit(
         state: &Arc<ServerState>,
         credentials: Credentials,
         asking: Option<RequestGuard>,
-    ) -> Result<Reader, CallError> {
+    ) -> Result<StreamClient, CallError> {
         let (count, most) = &state.streams;
         let is_over = count.fetch_add(1, Ordering::Relaxed) >= *most && asking.is_some();
-        let reader = Reader { state: state.clone(), credentials, asking };
+        let reader = StreamClient { state: state.clone(), credentials, asking };
         if is_over {
             let why =
                 format!("this node has {most} streams, which is their share of its connections (--max-connections)");
@@ -110,7 +110,7 @@ impl Reader {
     }
 }
 
-impl Drop for Reader {
+impl Drop for StreamClient {
     fn drop(&mut self) {
         if self.state.streams.0.fetch_sub(1, Ordering::Relaxed) == 1 {
             self.state.encodings.clear();

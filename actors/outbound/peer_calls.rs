@@ -1,9 +1,9 @@
 //! The actor that makes calls on other nodes. All outgoing calls with values pass through it, typed ones through `typed.rs`;
 //! the requests of gossip and membership do not.
 //!
-//! A call on this node itself goes to its route table and uses no socket. Each peer has a *lane*: a bounded number of calls
-//! under way, and a bounded queue of calls that wait. Past both bounds the caller gets `Busy`, so a slow peer delays no calls
-//! on other peers. The clients on whose behalf the node makes the calls have shares of both, so that nobody can fill a lane with calls
+//! A call on this node itself goes to its route table and uses no socket. Each peer has *slots*: a bounded number for calls
+//! under way, and a bounded number for calls that wait. Past both bounds the caller gets `Busy`, so a slow peer delays no calls
+//! on other peers. The clients on whose behalf the node makes the calls have shares of both, so that nobody can fill all slots with calls
 //! that hang.
 
 use std::{
@@ -36,22 +36,22 @@ use crate::{
     },
 };
 
-/// How long an unused lane is kept.
-const LANE_IDLE: Duration = Duration::from_secs(60);
+/// How long the unused slots of a peer are kept.
+const SLOTS_IDLE_TIME: Duration = Duration::from_secs(60);
 
 /// The actor that makes calls on other nodes.
-pub(crate) struct Comm(Rc<Lanes>);
+pub(crate) struct Comm(Rc<PeerCalls>);
 
 /// Makes calls on other nodes.
-pub(crate) struct Lanes {
+pub(crate) struct PeerCalls {
     pub(crate) transport: Rc<dyn Transport>,
     caller: Caller,
-    lanes: RefCell<BTreeMap<Key, Rc<Lane>>>,
+    by_peer: RefCell<BTreeMap<Key, Rc<CallSlots>>>,
     last_sweep: Cell<Instant>,
 }
 
-/// The calls on one peer.
-struct Lane {
+/// The bounds on the calls on one peer.
+struct CallSlots {
     /// The places of the calls under way.
     under_way: Limiter,
     /// The calls that wait for such a place.
@@ -59,23 +59,23 @@ struct Lane {
 }
 
 impl Comm {
-    pub(crate) fn new(lanes: Rc<Lanes>) -> Comm {
-        Comm(lanes)
+    pub(crate) fn new(peer_calls: Rc<PeerCalls>) -> Comm {
+        Comm(peer_calls)
     }
 }
 
-impl Lanes {
-    pub(crate) fn new(transport: Rc<dyn Transport>, caller: Caller) -> Lanes {
-        Lanes { transport, caller, lanes: RefCell::default(), last_sweep: Cell::new(Instant::now()) }
+impl PeerCalls {
+    pub(crate) fn new(transport: Rc<dyn Transport>, caller: Caller) -> PeerCalls {
+        PeerCalls { transport, caller, by_peer: RefCell::default(), last_sweep: Cell::new(Instant::now()) }
     }
 
     /// Returns the most calls that are under way to one peer or one of its actors, and the most that wait for one.
     pub(crate) fn fullest(&self) -> (usize, usize) {
-        self.lanes
+        self.by_peer
             .borrow()
             .values()
-            .fold(self.caller.wiring().traffic.outboxes.fullest(), |(under_way, waiting), lane| {
-                (under_way.max(lane.under_way.held()), waiting.max(lane.waiting.held()))
+            .fold(self.caller.wiring().traffic.outboxes.fullest(), |(under_way, waiting), slots| {
+                (under_way.max(slots.under_way.held()), waiting.max(slots.waiting.held()))
             })
     }
 
@@ -88,39 +88,39 @@ impl Lanes {
             let wiring = self.caller.wiring().clone();
             return Box::pin(async move { wiring.dispatch(Source::Nested, call).await });
         }
-        let lane = match self.lane(to, &Key::of_node(to, Text::default())) {
-            Ok(lane) => lane,
+        let slots = match self.slots_of(to, &Key::of_node(to, Text::default())) {
+            Ok(slots) => slots,
             Err(why) => return ready(Err(why)),
         };
         let to = to.clone();
         let transport = self.transport.clone();
         let wiring = self.caller.wiring().clone();
         Box::pin(async move {
-            let reply = lane.make_call(&to, call, wiring.time.clock, |to, call| transport.call(to, call)).await;
+            let reply = slots.make_call(&to, call, wiring.time.clock, |to, call| transport.call(to, call)).await;
             note_answer(&wiring.cluster, &wiring.actors, &to, &reply).await;
             reply
         })
     }
 
-    /// Returns a lane to a peer.
-    fn lane(&self, to: &NodeAddr, key: &Key) -> Result<Rc<Lane>, CallError> {
-        if let Some(lane) = self.lanes.borrow().get(key) {
-            return Ok(lane.clone());
+    /// Returns the slots of a peer.
+    fn slots_of(&self, to: &NodeAddr, key: &Key) -> Result<Rc<CallSlots>, CallError> {
+        if let Some(slots) = self.by_peer.borrow().get(key) {
+            return Ok(slots.clone());
         }
         // An address from the wire has been checked already, but one from this program has not.
         to.check().map_err(|why| CallError::argument("comm.send", 2, "remote", why))?;
-        self.drop_unused_lanes();
+        self.drop_unused_slots();
         let CallBounds { under_way, waiting } = self.caller.wiring().traffic.outboxes.bounds;
-        let lane = Rc::new(Lane { under_way: Limiter::new(under_way), waiting: Limiter::new(waiting) });
-        self.lanes.borrow_mut().insert(key.clone(), lane.clone());
-        Ok(lane)
+        let slots = Rc::new(CallSlots { under_way: Limiter::new(under_way), waiting: Limiter::new(waiting) });
+        self.by_peer.borrow_mut().insert(key.clone(), slots.clone());
+        Ok(slots)
     }
 
-    /// Drops unused lanes from time to time.
-    fn drop_unused_lanes(&self) {
-        if self.last_sweep.get().elapsed() > LANE_IDLE {
+    /// Drops unused slots from time to time.
+    fn drop_unused_slots(&self) {
+        if self.last_sweep.get().elapsed() > SLOTS_IDLE_TIME {
             self.last_sweep.set(Instant::now());
-            self.lanes.borrow_mut().retain(|_, lane| Rc::strong_count(lane) > 1);
+            self.by_peer.borrow_mut().retain(|_, slots| Rc::strong_count(slots) > 1);
         }
     }
 }
@@ -138,7 +138,7 @@ pub(super) async fn note_answer<T>(
     }
 }
 
-impl Lane {
+impl CallSlots {
     /// Waits for a place within the call's deadline, and makes the call in the time that is left.
     async fn make_call<F>(
         &self,
