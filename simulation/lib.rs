@@ -123,7 +123,7 @@ const BANDWIDTH: u64 = 125_000_000;
 const SEEDS: usize = 3;
 
 /// How long a simulation waits at most for nodes with seeds to become one cluster.
-const FORMING: Duration = Duration::from_secs(60);
+const MAX_FORMING_TIME: Duration = Duration::from_secs(60);
 
 /// The settings of a simulation that has not started.
 ///
@@ -689,7 +689,7 @@ impl Simulation {
                 seed: self.seed,
             });
             if !self.is_early {
-                net.until_formed(FORMING).await;
+                net.until_formed(MAX_FORMING_TIME).await;
             }
             net
         })

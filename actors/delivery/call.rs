@@ -18,7 +18,7 @@ use crate::{request::Request, runtime::errors::stopping};
 
 /// The bytes that count as a further message when a queue decides who reads them, and how many at once. A large message has many allocations, and those are
 /// slow to free on another thread. A guess.
-const BYTES_OF_WEIGHT: usize = 256;
+const BYTES_PER_MESSAGE: usize = 256;
 
 /// Delivers the message of a call, which is `packed` or else its first argument. Dropping the result takes the message back, unless its handler has begun.
 pub(crate) fn deliver_call(
@@ -36,7 +36,7 @@ pub(crate) fn deliver_call(
     }
     let queue = if request.is_one_way { None } else { queues.queue_worth_joining(inlet) };
     inlet.join_queue(queue.as_ref().is_some_and(|queue| !queue.is_of_node));
-    let weight = 1 + packed.as_ref().map_or(0, |message| message.bytes().len() / BYTES_OF_WEIGHT);
+    let weight = 1 + packed.as_ref().map_or(0, |message| message.bytes().len() / BYTES_PER_MESSAGE);
     let mut call = CallBatch { actor, method, request, packed, weight, is_waiting: true, caller: caller.clone() };
     match queue {
         Some(queue) => queues.add(&queue, Box::new(call), weight),

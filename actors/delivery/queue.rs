@@ -143,8 +143,9 @@ impl ThreadQueue {
         arrivals.gathered = arrivals.gathered.saturating_add(count);
         // Single calls wait for the end of their link's turn, because others probably follow.
         let runner = if self.is_of_node || count >= MIN_CROSSING { arrivals.wake_runner() } else { None };
-        let is_seen_to = matches!(arrivals.runner, Runner::Awake) && arrivals.oversight.is_watching;
-        let has_to_ask = !self.is_of_node && !is_seen_to && !std::mem::replace(&mut arrivals.oversight.is_asked, true);
+        let is_looked_after = matches!(arrivals.runner, Runner::Awake) && arrivals.oversight.is_watching;
+        let has_to_ask =
+            !self.is_of_node && !is_looked_after && !std::mem::replace(&mut arrivals.oversight.is_asked, true);
         drop(arrivals);
         if let Some(runner) = runner {
             runner.wake();
@@ -173,7 +174,7 @@ impl ThreadQueue {
     }
 
     /// Returns the number of batches so far, unless that is still `known` and the queue is idle. It is then no longer watched.
-    pub(super) fn watch_on(&self, known: u64) -> Option<u64> {
+    pub(super) fn keep_watching(&self, known: u64) -> Option<u64> {
         let is_idle = self.is_idle();
         let mut arrivals = self.arrivals();
         arrivals.oversight.is_watching = !is_idle || arrivals.added != known;

@@ -146,14 +146,14 @@ impl Queues {
     /// Puts all messages of a batch into their mailboxes. Their actors must have none in a queue.
     pub(super) fn begin_now(&self, batch: &mut dyn Batch) {
         let mut aftermath = Aftermath::default();
-        self.reading(|| batch.begin(&mut Step::new(Role::StandIn, usize::MAX, &mut aftermath)));
+        self.with_reader(|| batch.begin(&mut Step::new(Role::StandIn, usize::MAX, &mut aftermath)));
         wake_all(aftermath.woken);
     }
 
     /// Does the same on the node's thread, for a caller that collects the answers of that thread's actors once these have had a turn.
     pub(super) fn begin_here(&self, batch: &mut dyn Batch, count: usize) -> Aftermath {
         let mut aftermath = Aftermath::with_capacity(count);
-        self.reading(|| batch.begin(&mut Step::new(Role::Loop(self.of_node.thread), usize::MAX, &mut aftermath)));
+        self.with_reader(|| batch.begin(&mut Step::new(Role::Loop(self.of_node.thread), usize::MAX, &mut aftermath)));
         wake_all(aftermath.woken.drain(..));
         aftermath
     }
@@ -168,7 +168,7 @@ impl Queues {
 
     /// Takes a step in place of a queue's loop, and returns the number of its messages.
     fn stand_in(&self, queue: &ThreadQueue, mut progress: MutexGuard<'_, StepState>, most: usize, until: u64) -> usize {
-        let stepped = self.reading(|| queue.step(&mut progress, Role::StandIn, most, until));
+        let stepped = self.with_reader(|| queue.step(&mut progress, Role::StandIn, most, until));
         let woken = std::mem::take(&mut progress.aftermath.woken);
         drop(progress);
         wake_all(woken);
@@ -176,7 +176,7 @@ impl Queues {
     }
 
     /// Runs code that reads messages. Returns `None` if the node is gone.
-    fn reading<T>(&self, read: impl FnOnce() -> T) -> Option<T> {
+    fn with_reader<T>(&self, read: impl FnOnce() -> T) -> Option<T> {
         let mut read = Some(read);
         let mut result = None;
         self.reader.get()?.upgrade()?.read(&mut || result = read.take().map(|read| read()));
@@ -248,7 +248,7 @@ impl Loop {
     fn step(&self, most: usize, held_steps: &mut usize) -> Option<Stepped> {
         let Loop { queues, queue } = self;
         let mut progress = queue.progress();
-        let stepped = queues.reading(|| queue.step(&mut progress, Role::Loop(queue.thread), most, u64::MAX))?;
+        let stepped = queues.with_reader(|| queue.step(&mut progress, Role::Loop(queue.thread), most, u64::MAX))?;
         if progress.aftermath.woken.is_empty() {
             return Some(stepped);
         }
@@ -352,7 +352,7 @@ impl Overseer {
             while step() == Some(MAX_STAND_IN) {
                 yield_now().await;
             }
-            if let Some(added) = queue.watch_on(overdue) {
+            if let Some(added) = queue.keep_watching(overdue) {
                 self.watched.push((queue, added));
             }
         }

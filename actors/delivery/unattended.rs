@@ -52,7 +52,7 @@ pub(crate) struct UnattendedLetters {
 }
 
 /// The parts of such letters that join one queue.
-struct Share {
+struct QueueShare {
     queue: Arc<ThreadQueue>,
     parts: VecDeque<LetterPart>,
 }
@@ -61,7 +61,7 @@ impl UnattendedLetters {
     /// Adds the letters to the queues of their actors.
     pub(crate) fn deliver(mut self, queues: &Arc<Queues>) -> Weak<Unattended> {
         let completion = self.completion(queues);
-        let mut shares = Vec::<Share>::new();
+        let mut shares = Vec::<QueueShare>::new();
         // most actors of a batch have one thread, and nothing in its queue
         let mut last: Option<(ThreadName, usize)> = None;
         for part in std::mem::take(&mut self.parts) {
@@ -76,7 +76,7 @@ impl UnattendedLetters {
             shares[index].parts.push_back(part);
         }
         let weak = Arc::downgrade(&completion);
-        for Share { queue, parts } in shares {
+        for QueueShare { queue, parts } in shares {
             let count = parts.iter().map(|part| part.indices.len()).sum();
             queues.add(&queue, Box::new(self.batch(parts, completion.clone())), count);
         }
@@ -123,9 +123,9 @@ impl UnattendedLetters {
 }
 
 /// Returns the index of the share of a queue, which it adds if necessary.
-fn share_of(shares: &mut Vec<Share>, queue: Arc<ThreadQueue>) -> usize {
+fn share_of(shares: &mut Vec<QueueShare>, queue: Arc<ThreadQueue>) -> usize {
     shares.iter().position(|share| Arc::ptr_eq(&share.queue, &queue)).unwrap_or_else(|| {
-        shares.push(Share { queue, parts: VecDeque::new() });
+        shares.push(QueueShare { queue, parts: VecDeque::new() });
         shares.len() - 1
     })
 }

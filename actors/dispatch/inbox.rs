@@ -77,10 +77,10 @@ const METHOD_WAIT: Duration = Duration::from_secs(30);
 /// The longest timer of a line that waits. A pause of the process shows only as far as it makes a timer late. A guess.
 const MAX_SLEEP: Duration = Duration::from_secs(1);
 
-/// How many rumors of a line are stored as seen together at first, and again after a batch that took longer than [`BRISK`]. A crash loses those
+/// How many rumors of a line are stored as seen together at first, and again after a batch that took longer than [`MAX_BATCH_TIME`]. A crash loses those
 /// that have not run. The number is multiplied by four after any other batch. Both are guesses.
 const FIRST_BATCH: usize = 8;
-const BRISK: Duration = Duration::from_millis(100);
+const MAX_BATCH_TIME: Duration = Duration::from_millis(100);
 
 /// How many one-way messages of one sender an unnamed actor gets until it has answered some. A guess: about as many as a named one.
 const MAX_WITH_UNNAMED: usize = 4_096;
@@ -147,7 +147,7 @@ pub(crate) struct Accepted {
     pub bytes: usize,
     arrived: Instant,
     /// When it was added to its line.
-    added: Duration,
+    added_at: Duration,
     /// Its part of the inbox, or of the memory for rumors that wait for their service once it `is_set_aside`.
     room: RefCell<Vec<Permit>>,
     is_set_aside: Cell<bool>,
@@ -184,7 +184,7 @@ impl Accepted {
             rumor_of,
             bytes,
             arrived: Instant::now(),
-            added: Duration::ZERO,
+            added_at: Duration::ZERO,
             room: Default::default(),
             is_set_aside: Default::default(),
             work: Default::default(),
@@ -246,7 +246,7 @@ struct InboxItem {
 
 impl InboxItem {
     /// Returns the index of its first message that has not begun.
-    fn first(&self) -> usize {
+    fn first_not_begun(&self) -> usize {
         self.receipt.as_ref().map_or(0, |receipt| receipt.begun())
     }
 
@@ -256,7 +256,7 @@ impl InboxItem {
         self.message.work.take();
     }
 
-    fn tell(&mut self, reply: Reply) {
+    fn report_outcome(&mut self, reply: Reply) {
         if let Some(outcome) = self.outcome.take() {
             outcome(reply);
         }
@@ -303,7 +303,7 @@ impl Inbox {
     }
 
     fn lacks(&self, message: &Accepted) -> Option<CallError> {
-        self.lacks_all(self.names_of(message), message.letters())
+        self.lacks_all(self.call_without_arguments(message), message.letters())
     }
 
     /// Returns how many messages of an origin have not ended.
@@ -337,7 +337,7 @@ impl Inbox {
         receipt: Option<Rc<Receipt>>,
         outcome: impl FnOnce(Reply) + 'static,
     ) {
-        message.added = self.pipeline.state.now();
+        message.added_at = self.pipeline.state.now();
         message.work.set(self.pipeline.caller.wiring().stage.begin_in_inbox());
         if message.call.service.find('@').is_some_and(|at| at > 0) {
             let actor = self.pipeline.caller.wiring().offers.find(&message.call.service);
@@ -349,7 +349,7 @@ impl Inbox {
         let permits = Vec::new();
         let mut queued =
             InboxItem { message: Rc::new(message), permits, receipt, may_wait: None, outcome: Some(Box::new(outcome)) };
-        let count = queued.message.count().saturating_sub(queued.first());
+        let count = queued.message.count().saturating_sub(queued.first_not_begun());
         if count > 0 {
             *self.unfinished.borrow_mut().entry(queued.message.origin).or_default() += count;
         }
@@ -360,11 +360,11 @@ impl Inbox {
         let waiting = lines.entry(line).or_insert_with_key(|line| {
             let absence = self.program_of(&queued.message).map(|program| program.absence.clone());
             let waiting = InboxLine { absence: absence.unwrap_or_default(), ..InboxLine::default() };
-            spawn(self.clone().empty(line.clone(), waiting.absence.clone()));
+            spawn(self.clone().run_line(line.clone(), waiting.absence.clone()));
             waiting
         });
         if waiting.absence.get().is_some() && queued.message.rumor_of.is_some() {
-            self.set_aside([queued.message.clone()]);
+            self.set_all_aside([queued.message.clone()]);
         }
         waiting.queue.push_back(queued);
         waiting.wake = None;
@@ -394,11 +394,11 @@ impl Inbox {
             self.pipeline.caller.wiring().reports.rumor_waits(&message.call, wait);
         }
         queued.may_wait = (!wait.is_zero()).then_some(wait);
-        queued.tell(Err(why));
+        queued.report_outcome(Err(why));
     }
 
     /// Hands the messages of a line to their service, in order.
-    async fn empty(self: Rc<Inbox>, line: LineKey, absence: Absence) {
+    async fn run_line(self: Rc<Inbox>, line: LineKey, absence: Absence) {
         let state = &self.pipeline.state;
         let mut batch = FIRST_BATCH;
         let mut pace = Pace::new();
@@ -411,7 +411,7 @@ impl Inbox {
             if has_changed {
                 change.set(added.notified());
             }
-            let (mut first, lacking) = match self.next(&line, has_changed) {
+            let (mut first, lacking) = match self.take_next(&line, has_changed) {
                 Some(next) => next,
                 None if self.wait_for_method(&line, change.as_mut()).await => continue,
                 None => break,
@@ -447,7 +447,7 @@ impl Inbox {
             for queued in ready {
                 self.hand_over(queued, &mut pace, &absence).await;
             }
-            batch = if state.clock.since(began) < BRISK { batch.saturating_mul(4) } else { FIRST_BATCH };
+            batch = if state.clock.since(began) < MAX_BATCH_TIME { batch.saturating_mul(4) } else { FIRST_BATCH };
         }
         self.lines.borrow_mut().remove(&line);
         release_if_empty(&mut self.lines.borrow_mut());
@@ -493,7 +493,7 @@ impl Inbox {
     }
 
     /// Takes rumors whose actor is gone out of their origin's share, so that its rumors for other actors go on.
-    fn set_aside(&self, messages: impl IntoIterator<Item = Rc<Accepted>>) {
+    fn set_all_aside(&self, messages: impl IntoIterator<Item = Rc<Accepted>>) {
         let unrouted = &self.pipeline.state.budgets.unrouted;
         // they were accepted, so they may exceed that bound once
         if unrouted.fill().share() < 1.0 {
@@ -548,7 +548,7 @@ impl Inbox {
     }
 
     /// Takes the next message of a line that does not wait for its method, with the error if it is given up.
-    fn next(&self, line: &LineKey, has_new_methods: bool) -> Option<(InboxItem, Option<CallError>)> {
+    fn take_next(&self, line: &LineKey, has_new_methods: bool) -> Option<(InboxItem, Option<CallError>)> {
         let mut lines = self.lines.borrow_mut();
         let InboxLine { queue, parked, .. } = lines.get_mut(line)?;
         if has_new_methods && !parked.is_empty() {
@@ -582,7 +582,7 @@ impl Inbox {
 
     /// Returns how much longer a message may wait for its method, if it does.
     fn time_left(&self, queued: &InboxItem) -> Option<Duration> {
-        Some(queued.may_wait?.saturating_sub(self.running_time_since(queued.message.added)))
+        Some(queued.may_wait?.saturating_sub(self.running_time_since(queued.message.added_at)))
     }
 
     /// Returns for how long the process has run since some time. A program cannot offer an actor while it is suspended, so a message
@@ -603,8 +603,8 @@ impl Inbox {
 
     /// Ends the messages that have not begun.
     fn give_up(&self, mut queued: InboxItem, why: CallError) {
-        self.fail_from(&queued.message, queued.first(), &why);
-        queued.tell(Err(why));
+        self.fail_from(&queued.message, queued.first_not_begun(), &why);
+        queued.report_outcome(Err(why));
     }
 
     fn fail_from(&self, message: &Accepted, mut first: usize, why: &CallError) {
@@ -617,7 +617,7 @@ impl Inbox {
 
     /// Whether the service of a message has been withdrawn, or its actor has stopped.
     fn is_gone(&self, message: &Accepted) -> bool {
-        let names = self.names_of(message);
+        let names = self.call_without_arguments(message);
         let offered = self.pipeline.caller.wiring().offers.find(&names.service);
         let is_withdrawn = self.pipeline.lacks(&names).is_some_and(|why| why.kind != ErrorKind::UnknownMethod);
         is_withdrawn || offered.is_some_and(|offered| !offered.is_connected())
@@ -625,7 +625,7 @@ impl Inbox {
 
     /// Returns the call of a message without its arguments. An actor that the node offers in the rumor's group comes before one that
     /// it offers everywhere.
-    fn names_of(&self, Accepted { call, rumor_of, .. }: &Accepted) -> Call {
+    fn call_without_arguments(&self, Accepted { call, rumor_of, .. }: &Accepted) -> Call {
         let offers = &self.pipeline.caller.wiring().offers;
         let offered = match rumor_of {
             Some(gid) if call.gid.is_local() && !offers.is_empty() => offers.find(&name_in(gid, &call.service)),

@@ -56,7 +56,7 @@ pub(super) struct Posts {
     streams: RefCell<Streams>,
     refusals: RefCell<Refusals>,
     /// The post of each stream that waits until further letters are with their actor. The next post takes its place.
-    held: RefCell<BTreeMap<u32, oneshot::Sender<()>>>,
+    held_posts: RefCell<BTreeMap<u32, oneshot::Sender<()>>>,
     /// The calls that wait for the letters before them. Each has been admitted.
     followers: RefCell<BTreeMap<Position, WaitingFollower>>,
     arrivals: Cell<u64>,
@@ -99,7 +99,7 @@ impl Posts {
             inbox,
             streams: Default::default(),
             refusals: Default::default(),
-            held: Default::default(),
+            held_posts: Default::default(),
             followers: Default::default(),
             arrivals: Default::default(),
         }
@@ -127,9 +127,9 @@ impl Posts {
             return self.answer(stream, origin, post.first >= WINDOWED);
         };
         let is_windowed = causes.is_some();
-        let is_question = post.letters.is_empty();
-        let may_hold_others = is_windowed && !is_question && is_unlisted(&post.actor);
-        let patience = (context.time_left / 2).min(if may_hold_others { PROMPT_ANSWER } else { Duration::MAX });
+        let is_poll = post.letters.is_empty();
+        let needs_prompt_answer = is_windowed && !is_poll && is_unlisted(&post.actor);
+        let patience = (context.time_left / 2).min(if needs_prompt_answer { PROMPT_ANSWER } else { Duration::MAX });
         let arrived = Arrived { stream, origin, due: self.state.clock.after(patience) };
         let end = post.first.saturating_add(post.letters.len() as u64);
         match self.window(stream)?.taken() {
@@ -139,7 +139,7 @@ impl Posts {
         }
         let window = self.window(stream)?;
         let awaited = if is_windowed { window.taken().min(window.passed() + 1) } else { end };
-        if is_question && self.held.borrow().len() >= MAX_HELD && window.passed() < window.taken() {
+        if is_poll && self.held_posts.borrow().len() >= MAX_HELD && window.passed() < window.taken() {
             return Err(busy("the messages of too many streams wait for their actors"));
         }
         let has_progressed = self.until_passed(&arrived, awaited).await?;
@@ -316,7 +316,7 @@ impl Posts {
             window.pass(self.state.now(), end, bytes);
         }
         self.begin_followers(stream, end);
-        let mut held = self.held.borrow_mut();
+        let mut held = self.held_posts.borrow_mut();
         // an error means that the post has been answered
         if let Some(post) = held.remove(&stream) {
             _ = post.send(());
@@ -328,7 +328,7 @@ impl Posts {
     async fn until_passed(&self, arrived: &Arrived, end: u64) -> Result<bool, CallError> {
         while self.window(arrived.stream)?.passed() < end {
             let (progress, progressed) = oneshot::channel();
-            self.held.borrow_mut().insert(arrived.stream, progress);
+            self.held_posts.borrow_mut().insert(arrived.stream, progress);
             if !matches!(timeout_at(arrived.due, progressed).await, Ok(Ok(()))) {
                 return Ok(false);
             }

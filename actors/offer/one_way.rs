@@ -59,8 +59,8 @@ pub(super) enum Pause {
 }
 
 impl Pause {
-    pub(super) async fn wait(told: Result<Pause, CallError>) -> Result<(), CallError> {
-        match told? {
+    pub(super) async fn wait(sent: Result<Pause, CallError>) -> Result<(), CallError> {
+        match sent? {
             Pause::None => {}
             Pause::Room(room) => drop(room.await),
             Pause::Other(wait) => wait.await?,

@@ -37,7 +37,7 @@ use crate::{
         caller::Caller,
         messages::Broadcast,
         node_wiring::NodeWiring,
-        outboxes::{Draft, Item, Key, OF_NODE, Outbox, Outgoing, Pacing, Queue, bytes_of, runs_of},
+        outboxes::{Draft, Item, Key, NODE_QUEUE, Outbox, Outgoing, Pacing, Queue, bytes_of, runs_of},
         peers::PeerTraffic,
     },
 };
@@ -111,7 +111,7 @@ pub(crate) async fn spread_alone(caller: &Caller, gid: &Gid, message: impl Fn() 
 
 /// Waits until the bundles for an actor have started, so that a rumor of another kind follows them.
 pub(crate) async fn until_started(traffic: &PeerTraffic, (gid, actor): Actor<'_>) {
-    if let Some(started) = traffic.outboxes.of(&Key::of_group(gid, actor.clone())).with(OF_NODE, Queue::watch) {
+    if let Some(started) = traffic.outboxes.of(&Key::of_group(gid, actor.clone())).with(NODE_QUEUE, Queue::watch) {
         // nothing is sent, and the channel closes
         let _ = started.await;
     }
@@ -152,7 +152,7 @@ async fn accept(
         place: None,
     });
     let outbox = wiring.traffic.outboxes.of(&Key::of_group(gid, actor.clone()));
-    let (room, needs_task) = outbox.with(OF_NODE, |queue| (queue.room(pacing), queue.push(letter)));
+    let (room, needs_task) = outbox.with(NODE_QUEUE, |queue| (queue.room(pacing), queue.push(letter)));
     if needs_task {
         let bundling =
             Bundling { wiring: wiring.clone(), gid: gid.clone(), actor: actor.clone(), outbox, is_done: false };
@@ -203,7 +203,7 @@ struct Bundling {
 impl Drop for Bundling {
     /// Refuses what waits if the task is dropped, because the node ends.
     fn drop(&mut self) {
-        for item in if self.is_done { Default::default() } else { self.with(Queue::rest) } {
+        for item in if self.is_done { Default::default() } else { self.with(Queue::end_pump) } {
             if let Item::Letter(Outgoing { outcome: Some(outcome), .. }) = item {
                 drop(outcome.send(Err(stopping(&"this message"))));
             }
@@ -213,7 +213,7 @@ impl Drop for Bundling {
 
 impl Bundling {
     fn with<T>(&self, work: impl FnOnce(&mut Queue) -> T) -> T {
-        self.outbox.with(OF_NODE, work)
+        self.outbox.with(NODE_QUEUE, work)
     }
 
     async fn run(mut self) {
@@ -225,7 +225,7 @@ impl Bundling {
                 queue.pass_watchers();
                 let batch = queue.take_letters(Outgoing::is_like);
                 let is_idle = batch.is_empty() && under_way.is_empty() && queue.items.is_empty();
-                (batch, is_idle && queue.rest().is_empty())
+                (batch, is_idle && queue.end_pump().is_empty())
             });
             if self.is_done {
                 return;

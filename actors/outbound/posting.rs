@@ -127,32 +127,32 @@ where
     F: Future<Output = Result<Packed, CallError>> + 'static,
     K: Fn() -> bool,
 {
-    /// Sends letters until their actors have them, or their node refuses some or is gone. `start` is given back once the first letters
+    /// Sends letters until their actors have them, or their node refuses some or is gone. `start_permit` is given back once the first letters
     /// have an answer.
-    pub(super) async fn send(&self, mut start: Option<Permit>) -> FlowEnd {
+    pub(super) async fn send(&self, mut start_permit: Option<Permit>) -> FlowEnd {
         let clock = self.time.clock;
         let mut heard = Instant::now();
         let mut backoff = SILENCE_BACKOFF;
         loop {
             let on_answer = || {
-                start = None;
+                start_permit = None;
                 heard = Instant::now();
                 backoff = SILENCE_BACKOFF;
             };
             let Err(Setback { why, follows_taken }) = self.flow(on_answer).await else { return FlowEnd::Done };
-            start = None;
+            start_permit = None;
             let is_refused = why.is_answer() || why.kind == ErrorKind::Unauthorized;
             let is_new = self.bag.with_stream(|stream| stream.window.is_new());
             match why.kind {
-                ErrorKind::Stale if is_new.is_some() => return self.retry(&why, FlowEnd::Done),
+                ErrorKind::Stale if is_new.is_some() => return self.end_for_retry(&why, FlowEnd::Done),
                 // the node may have been restarted with an earlier release, which cannot read these posts
                 ErrorKind::BadArgument if !follows_taken && is_new == Some(false) => {
-                    return self.retry(&why, FlowEnd::Done);
+                    return self.end_for_retry(&why, FlowEnd::Done);
                 }
                 // thousands of streams to sessions that hang would keep both nodes busy
                 ErrorKind::Busy if self.bag.is_one_of_many() => heard = Instant::now(),
                 ErrorKind::Busy => (heard, backoff) = (Instant::now(), SILENCE_BACKOFF),
-                _ if why.lacks_method() => return self.retry(&why, FlowEnd::Unsupported),
+                _ if why.lacks_method() => return self.end_for_retry(&why, FlowEnd::Unsupported),
                 // the letters of the next stream could overtake those that wait at the receiver
                 _ if is_refused && follows_taken => {}
                 _ if is_refused || why.is_refusal() || clock.since(heard) >= PATIENCE => {
@@ -175,7 +175,7 @@ where
         loop {
             let next = if setback.is_none() { self.bag.next() } else { Next::Wait(None) };
             let is_congested = matches!(next, Next::WaitForLink);
-            let letter = match next {
+            let new_letter = match next {
                 Next::Send(ticket, call, post) => {
                     congestion = None;
                     under_way.push_back(self.post(call, post).map(move |answer| (ticket, answer)));
@@ -186,7 +186,7 @@ where
                     continue;
                 }
                 Next::Wait(_) if under_way.is_empty() => return setback.map_or(Ok(()), Err),
-                Next::Wait(letter) => OptionFuture::from(letter),
+                Next::Wait(new_letter) => OptionFuture::from(new_letter),
                 Next::WaitForLink => None.into(),
             };
             tokio::select! {
@@ -198,7 +198,7 @@ where
                     }
                     Err(why) => setback = setback.or(Some(self.note_failure(ticket, why))),
                 },
-                Some(_) = letter => {}
+                Some(_) = new_letter => {}
                 () = self.wait_for_link(&mut congestion), if is_congested => {}
             }
         }
@@ -223,12 +223,13 @@ where
     async fn open(&self) -> Result<(), CallError> {
         let Some((post, context)) = self.bag.opening() else { return Ok(()) };
         let PostAnswer { stream: id, update, verdict } = self.post(call_for(context), post.pack()).await?;
-        let window = SendWindow::with_credit(self.time.now(), self.usable(update).map_or(0, |update| update.credit));
+        let window =
+            SendWindow::with_credit(self.time.now(), self.usable_update(update).map_or(0, |update| update.credit));
         self.bag.note_opened(Stream { id, is_windowed: update.is_some(), window }, verdict);
         Ok(())
     }
 
-    fn usable(&self, update: Option<WindowUpdate>) -> Option<WindowUpdate> {
+    fn usable_update(&self, update: Option<WindowUpdate>) -> Option<WindowUpdate> {
         update.map(|update| if (self.keeps_order)() { update } else { update.without_credit() })
     }
 
@@ -239,7 +240,7 @@ where
             return;
         }
         let now = self.time.now();
-        let update = self.usable(update);
+        let update = self.usable_update(update);
         let acknowledged = self.bag.with_stream(|stream| stream.window.answered(now, ticket, update));
         self.bag.note_acknowledged(acknowledged.unwrap_or_default(), verdict);
     }
@@ -254,7 +255,7 @@ where
     }
 
     /// Ends the stream, and leaves all letters that the receiver does not have to the next one.
-    fn retry(&self, why: &CallError, end: FlowEnd) -> FlowEnd {
+    fn end_for_retry(&self, why: &CallError, end: FlowEnd) -> FlowEnd {
         self.end_stream(why, FirstBatch::Retry);
         end
     }

@@ -28,7 +28,7 @@ use crate::{
     wiring::{
         messages::DispatchPacked,
         node_wiring::NodeWiring,
-        outboxes::{Item, OF_NODE, Outbox, Queue, QueuedCall, Target},
+        outboxes::{Item, NODE_QUEUE, Outbox, Queue, QueuedCall, Target},
     },
 };
 
@@ -100,7 +100,7 @@ impl Drop for Pump {
     fn drop(&mut self) {
         match (self.is_done, &self.own) {
             (true, _) => {}
-            (false, None) => drop(self.outbox.with(self.index, |queue| queue.rest())),
+            (false, None) => drop(self.outbox.with(self.index, |queue| queue.end_pump())),
             (false, Some(_)) => {
                 self.outbox.with(self.index, Queue::abandon);
                 Pump::start((&self.wiring, &self.target, &self.outbox), self.index, None);
@@ -112,7 +112,7 @@ impl Drop for Pump {
 impl Pump {
     /// Starts the task of a queue, on the node's thread unless the queue has the transport of this one.
     pub(super) fn start((wiring, target, outbox): TargetOutbox<'_>, index: usize, here: Option<&Rc<dyn Transport>>) {
-        let own = if index == OF_NODE { None } else { here.cloned().map(ThreadBound::new) };
+        let own = if index == NODE_QUEUE { None } else { here.cloned().map(ThreadBound::new) };
         let arbiter = own.as_ref().and_then(|_| Arbiter::try_current());
         let node = wiring.clone();
         let target = target.clone();
@@ -129,7 +129,7 @@ impl Pump {
     pub(super) fn start_after((wiring, target, outbox): TargetOutbox<'_>, released: oneshot::Receiver<()>) {
         let target = target.clone();
         let outbox = outbox.clone();
-        let pump = Pump { wiring: wiring.clone(), target, outbox, index: OF_NODE, own: None, is_done: false };
+        let pump = Pump { wiring: wiring.clone(), target, outbox, index: NODE_QUEUE, own: None, is_done: false };
         // a node that has ended drops the task
         let _ = wiring.post(Box::pin(async move {
             let _ = pump.expiring(released, || {}).await;
@@ -151,14 +151,14 @@ impl Pump {
                         (Some((client, queue.under_way().clone())), false)
                     }
                     Some(_) => (None, false),
-                    None => (None, queue.rest().is_empty()),
+                    None => (None, queue.end_pump().is_empty()),
                 }
             });
             match next_call {
                 _ if self.is_done => return,
                 None => {
                     let starts =
-                        self.outbox.is_of_unnamed.then(|| self.wiring.traffic.outboxes.starts(&self.target.key));
+                        self.outbox.is_of_unnamed.then(|| self.wiring.traffic.outboxes.start_limiter(&self.target.key));
                     let start = OptionFuture::from(starts.as_ref().map(|starts| self.wait_to_start(starts))).await;
                     // the box keeps the tasks small that wait to start
                     Box::pin(self.send_letters(start)).await;

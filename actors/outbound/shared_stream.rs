@@ -40,7 +40,8 @@ use crate::{
     wiring::{
         node_wiring::NodeWiring,
         outboxes::{
-            OF_NODE, Outbox, Outgoing, PartSize, Queue, SharedBatch, SharedQueue, SharedTurn, Stream, Target, bytes_of,
+            NODE_QUEUE, Outbox, Outgoing, PartSize, Queue, SharedBatch, SharedQueue, SharedTurn, Stream, Target,
+            bytes_of,
         },
     },
 };
@@ -61,12 +62,12 @@ pub(super) fn list(to: TargetOutbox<'_>) {
     match needs_task {
         Some(true) => {
             let peer = Arc::new(Target::new(target.node.clone(), Text::default()));
-            let stream = SharedStream { wiring: wiring.clone(), peer, flight: Mutex::default(), is_done: false };
+            let stream = SharedStream { wiring: wiring.clone(), peer, in_flight: Mutex::default(), is_done: false };
             // a node that has ended drops the task
             let _ = wiring.post(Box::pin(stream.run()));
         }
         Some(false) => {}
-        None if outbox.with(OF_NODE, Queue::end_sharing) == SharedTurn::OwnTask => Pump::start(to, OF_NODE, None),
+        None if outbox.with(NODE_QUEUE, Queue::end_sharing) == SharedTurn::OwnTask => Pump::start(to, NODE_QUEUE, None),
         None => {}
     }
 }
@@ -77,12 +78,12 @@ struct SharedStream {
     /// Stands for all unnamed actors of the peer. Their posts and followers take its lane.
     peer: Arc<Target>,
     /// Only this task takes the lock.
-    flight: Mutex<Flight>,
+    in_flight: Mutex<InFlight>,
     is_done: bool,
 }
 
 #[derive(Default)]
-struct Flight {
+struct InFlight {
     stream: Option<Stream<SharedBatch>>,
     /// The listed outboxes whose next message is a call. It leaves behind the last post.
     calling: VecDeque<Arc<Outbox>>,
@@ -90,19 +91,19 @@ struct Flight {
 
 impl SharedStream {
     async fn run(mut self) {
-        locked(&self.flight).stream = self.with_list(|shared| shared.stream.take());
+        locked(&self.in_flight).stream = self.with_list(|shared| shared.stream.take());
         while !self.is_done {
             self.send().await;
-            let mut flight = locked(&self.flight);
+            let mut in_flight = locked(&self.in_flight);
             let is_done = self.with_list(|shared| {
-                shared.listed.extend(flight.calling.drain(..));
+                shared.listed.extend(in_flight.calling.drain(..));
                 if !shared.listed.is_empty() {
                     return false;
                 }
-                shared.stream = flight.stream.take();
-                shared.rest().is_empty()
+                shared.stream = in_flight.stream.take();
+                shared.end_pump().is_empty()
             });
-            drop(flight);
+            drop(in_flight);
             self.is_done = is_done;
         }
     }
@@ -120,7 +121,7 @@ impl SharedStream {
             || peer.is_of(&wiring.me) || transport().is_some_and(|transport| transport.is_linked(&peer.node));
         let posting = Posting { time: &wiring.time, bag: self, exchange, keeps_order };
         let mut sending = pin!(posting.send(None));
-        let mut lag = Lag::new(wiring, peer, OF_NODE);
+        let mut lag = Lag::new(wiring, peer, NODE_QUEUE);
         loop {
             match timeout(RAREST_CHECK, &mut sending).await {
                 Ok(FlowEnd::Done) => return,
@@ -136,7 +137,7 @@ impl SharedStream {
 
     /// Takes all outboxes that wait for a turn.
     fn take_listed(&self) -> Vec<Arc<Outbox>> {
-        let mut listed = Vec::from(std::mem::take(&mut locked(&self.flight).calling));
+        let mut listed = Vec::from(std::mem::take(&mut locked(&self.in_flight).calling));
         self.with_list(|shared| listed.extend(shared.listed.drain(..)));
         listed
     }
@@ -151,7 +152,7 @@ impl SharedStream {
             SharedTurn::Part | SharedTurn::Call => drop(self.with_list(|shared| shared.list(outbox))),
             SharedTurn::Nothing => {}
             SharedTurn::OwnTask => {
-                Pump::start((&self.wiring, &Arc::new(self.target_of(&outbox)), &outbox), OF_NODE, None)
+                Pump::start((&self.wiring, &Arc::new(self.target_of(&outbox)), &outbox), NODE_QUEUE, None)
             }
         }
     }
@@ -160,7 +161,7 @@ impl SharedStream {
     fn note_refusal(&self) {
         self.with_list(|shared| shared.refused_until = Some(self.wiring.time.now() + REFUSAL_TIME));
         for outbox in self.take_listed() {
-            let turn = outbox.with(OF_NODE, Queue::end_sharing);
+            let turn = outbox.with(NODE_QUEUE, Queue::end_sharing);
             self.go_on(outbox, turn);
         }
     }
@@ -174,18 +175,18 @@ impl SharedStream {
         batch.letters.reserve_exact(turns.len());
         let mut count = 0;
         let mut bytes = 0;
-        let mut of_backlogs = 0;
+        let mut backlog_bytes = 0;
         let mut passed_over = Vec::new();
         let mut served = Vec::new();
-        while bytes - of_backlogs < MAX_SHARED_BYTES
+        while bytes - backlog_bytes < MAX_SHARED_BYTES
             && let Some(outbox) = turns.pop_front()
         {
-            let has_backlog = outbox.with(OF_NODE, |queue| queue.has_backlog());
-            if has_backlog && of_backlogs >= BACKLOG_SHARE {
+            let has_backlog = outbox.with(NODE_QUEUE, |queue| queue.has_backlog());
+            if has_backlog && backlog_bytes >= BACKLOG_SHARE {
                 passed_over.push(outbox);
                 continue;
             }
-            let taken = outbox.with(OF_NODE, |queue| match queue.shared_turn(now) {
+            let taken = outbox.with(NODE_QUEUE, |queue| match queue.shared_turn(now) {
                 SharedTurn::Part => Some((Some(queue.take_part(&mut batch.letters, count)?), queue.shared_turn(now))),
                 turn => Some((None, turn)),
             });
@@ -197,7 +198,7 @@ impl SharedStream {
                 count += part.letters;
                 let length = outbox.actor.len() + bytes_of(&batch.letters[batch.letters.len() - part.runs..]);
                 bytes += length;
-                of_backlogs += if has_backlog { length } else { 0 };
+                backlog_bytes += if has_backlog { length } else { 0 };
                 batch.parts.push((outbox.clone(), part));
             }
             match turn {
@@ -223,7 +224,7 @@ impl SharedStream {
         now: Duration,
     ) -> Option<Next> {
         while let Some(outbox) = calling.pop_front() {
-            let (call, turn) = outbox.with(OF_NODE, |queue| {
+            let (call, turn) = outbox.with(NODE_QUEUE, |queue| {
                 let call = if queue.shared_turn(now) == SharedTurn::Call { queue.take_follower() } else { None };
                 (call, queue.shared_turn(now))
             });
@@ -252,7 +253,7 @@ impl SharedStream {
 
     /// Notes that a part is no longer under way, and lets its outbox go on.
     fn settle(&self, outbox: Arc<Outbox>, part: PartSize, undelivered: Option<Vec<Outgoing>>, now: Duration) {
-        let turn = outbox.with(OF_NODE, |queue| {
+        let turn = outbox.with(NODE_QUEUE, |queue| {
             let is_listed = queue.settle_part(part, undelivered);
             if is_listed { SharedTurn::Nothing } else { queue.shared_turn(now) }
         });
@@ -262,7 +263,7 @@ impl SharedStream {
     /// Closes the addresses of an actor that has ended, and gives up the letters that it has refused and those that wait.
     fn note_end(&self, outbox: &Outbox, mut refused: Vec<Outgoing>) {
         outbox.closing.close();
-        refused.extend(outbox.with(OF_NODE, Queue::take_all_letters));
+        refused.extend(outbox.with(NODE_QUEUE, Queue::take_all_letters));
         give_up(&self.wiring, &self.target_of(outbox), outbox, refused, &has_stopped(&outbox.actor));
     }
 }
@@ -277,27 +278,27 @@ impl Mailbag for SharedStream {
     }
 
     fn with_stream<T>(&self, work: impl FnOnce(&mut Stream<SharedBatch>) -> T) -> Option<T> {
-        locked(&self.flight).stream.as_mut().map(work)
+        locked(&self.in_flight).stream.as_mut().map(work)
     }
 
     fn take_stream(&self) -> Option<Stream<SharedBatch>> {
-        locked(&self.flight).stream.take()
+        locked(&self.in_flight).stream.take()
     }
 
     fn opening(&self) -> Option<(Post, CallContext)> {
         let post = || Post { stream: None, first: SHARED, actor: Text::default(), letters: Vec::new() };
-        locked(&self.flight).stream.is_none().then(|| (post(), CallContext::default()))
+        locked(&self.in_flight).stream.is_none().then(|| (post(), CallContext::default()))
     }
 
     fn note_opened(&self, stream: Stream<SharedBatch>, verdict: Option<Verdict>) {
         match verdict {
-            Some(_) => locked(&self.flight).stream = Some(stream),
+            Some(_) => locked(&self.in_flight).stream = Some(stream),
             None => self.note_refusal(),
         }
     }
 
     fn next(&self) -> Next {
-        let Flight { stream: Some(stream), calling } = &mut *locked(&self.flight) else { return Next::Wait(None) };
+        let InFlight { stream: Some(stream), calling } = &mut *locked(&self.in_flight) else { return Next::Wait(None) };
         let now = self.wiring.time.now();
         loop {
             if stream.window.has_room(now)
@@ -335,7 +336,7 @@ impl Mailbag for SharedStream {
                     of_part.for_each(drop);
                 }
                 if behind.contains(&index) {
-                    outbox.with(OF_NODE, |queue| queue.keep_alone(now));
+                    outbox.with(NODE_QUEUE, |queue| queue.keep_alone(now));
                 }
                 self.settle(outbox, part, None, now);
             }
@@ -357,7 +358,7 @@ impl Mailbag for SharedStream {
         for SharedBatch { parts, mut letters, followers } in batches.into_iter().rev() {
             for (outbox, follower) in followers.into_iter().rev() {
                 // a task of the queue has waited since the call came, and has yet to run
-                outbox.with(OF_NODE, |queue| queue.put_call_back(&follower));
+                outbox.with(NODE_QUEUE, |queue| queue.put_call_back(&follower));
             }
             for (outbox, part) in parts.into_iter().rev() {
                 let undelivered = letters.split_off(letters.len() - part.runs);
@@ -372,7 +373,7 @@ impl Mailbag for SharedStream {
             return;
         }
         for outbox in self.take_listed() {
-            let (lost, turn) = outbox.with(OF_NODE, |queue| (queue.take_all_letters(), queue.end_sharing()));
+            let (lost, turn) = outbox.with(NODE_QUEUE, |queue| (queue.take_all_letters(), queue.end_sharing()));
             give_up(&self.wiring, &self.target_of(&outbox), &outbox, lost, why);
             self.go_on(outbox, turn);
         }
@@ -387,8 +388,8 @@ impl Drop for SharedStream {
         }
         let batches = self.take_stream().into_iter().flat_map(|stream| stream.window.into_batches());
         let under_way = batches.flat_map(|(batch, _)| batch.parts).map(|(outbox, _)| outbox);
-        for outbox in under_way.chain(self.take_listed()).chain(self.with_list(SharedQueue::rest)) {
-            drop(outbox.with(OF_NODE, Queue::rest));
+        for outbox in under_way.chain(self.take_listed()).chain(self.with_list(SharedQueue::end_pump)) {
+            drop(outbox.with(NODE_QUEUE, Queue::end_pump));
         }
     }
 }

@@ -35,7 +35,7 @@ use crate::{
     },
     wiring::{
         node_wiring::NodeWiring,
-        outboxes::{Item, OF_NODE, Outbox, Outgoing, Pacing, Queue, QueuedCall, Target},
+        outboxes::{Item, NODE_QUEUE, Outbox, Outgoing, Pacing, Queue, QueuedCall, Target},
     },
 };
 
@@ -58,15 +58,15 @@ impl ThreadTransport {
         threads.transport(wiring).map_or(ThreadTransport::None, ThreadTransport::Own)
     }
 
-    fn carrier(&self) -> Option<usize> {
+    fn transport_id(&self) -> Option<usize> {
         if let ThreadTransport::Own(transport) = self { Some(Rc::as_ptr(transport).addr()) } else { None }
     }
 
     /// Returns the transport, if this thread empties the queue with this index.
-    fn carrying(&self, index: usize) -> Option<&Rc<dyn Transport>> {
+    fn for_queue(&self, index: usize) -> Option<&Rc<dyn Transport>> {
         match self {
             ThreadTransport::Node(transport) => Some(transport),
-            ThreadTransport::Own(transport) => (index != OF_NODE).then_some(transport),
+            ThreadTransport::Own(transport) => (index != NODE_QUEUE).then_some(transport),
             ThreadTransport::None => None,
         }
     }
@@ -81,7 +81,7 @@ pub(crate) fn send(
     message: Packed,
     work: Option<WorkToken>,
 ) -> Answering {
-    let is_waiting = |outbox: &Arc<Outbox>| outbox.with(OF_NODE, |queue| queue.is_pumped);
+    let is_waiting = |outbox: &Arc<Outbox>| outbox.with(NODE_QUEUE, |queue| queue.is_pumped);
     if target.is_of(&wiring.me) && !target.outbox(&wiring.traffic.outboxes).is_ok_and(is_waiting) {
         return Answering::Boxed(Box::pin(to_itself(wiring, call, message).map(|reply| reply?)));
     }
@@ -122,7 +122,7 @@ impl Future for Answering {
 
 /// Who has to be told that a queue has a new item.
 #[derive(Default)]
-struct Summons {
+struct QueueWakeup {
     /// The index of the queue, if it needs a task.
     pump: Option<usize>,
     /// Whether it waits for a turn in the shared stream.
@@ -131,23 +131,23 @@ struct Summons {
     successor: Option<oneshot::Receiver<()>>,
 }
 
-impl Summons {
+impl QueueWakeup {
     /// Adds an item to the queue with an index. A letter for a key, or for an unnamed actor of another node, `may_share`.
-    fn after_push(queue: &mut Queue, index: usize, item: Item, may_share: bool) -> Summons {
+    fn after_push(queue: &mut Queue, index: usize, item: Item, may_share: bool) -> QueueWakeup {
         let is_call = matches!(item, Item::Call(_));
         let is_first = queue.push(item);
-        let is_shared = is_first && may_share && index == OF_NODE && queue.begin_sharing();
-        Summons {
+        let is_shared = is_first && may_share && index == NODE_QUEUE && queue.begin_sharing();
+        QueueWakeup {
             pump: (is_first && !is_shared).then_some(index),
             needs_turn: queue.ask_for_turn(),
             // somebody has to watch the deadline of a call
-            successor: if is_call { queue.succeed_sharing() } else { None },
+            successor: if is_call { queue.watch_release() } else { None },
         }
     }
 
-    fn issue(self, to: TargetOutbox<'_>, here: &ThreadTransport) {
+    fn wake(self, to: TargetOutbox<'_>, here: &ThreadTransport) {
         if let Some(index) = self.pump {
-            Pump::start(to, index, here.carrying(index));
+            Pump::start(to, index, here.for_queue(index));
         }
         if let Some(released) = self.successor {
             Pump::start_after(to, released);
@@ -166,13 +166,13 @@ pub(super) fn enqueue_call(to: TargetOutbox<'_>, typed: Typed, mut replier: Repl
         replier.tidying = Some(Tidying(outbox.clone()));
     }
     // Another thread may forward the next message, and can only put that into the queue of the node.
-    let step = outbox.with_next(here.carrier(), forwarding().is_none(), |queue, index| {
-        if outbox.is_of_unnamed && index == OF_NODE && typed.message.bytes().len() > MAX_SHARED_BYTES {
+    let step = outbox.with_queue_of_thread(here.transport_id(), forwarding().is_none(), |queue, index| {
+        if outbox.is_of_unnamed && index == NODE_QUEUE && typed.message.bytes().len() > MAX_SHARED_BYTES {
             queue.note_long_call();
         }
         // the sender may be a task that cannot start the task of a link
         let is_next_to_leave = !queue.is_pumped && !target.is_of(&wiring.me);
-        let linked = here.carrying(index).filter(|transport| is_next_to_leave && transport.is_linked(&target.node));
+        let linked = here.for_queue(index).filter(|transport| is_next_to_leave && transport.is_linked(&target.node));
         if let Some((transport, permit)) =
             linked.and_then(|transport| Some((transport, queue.under_way().try_turn(client)?)))
         {
@@ -186,18 +186,18 @@ pub(super) fn enqueue_call(to: TargetOutbox<'_>, typed: Typed, mut replier: Repl
                 let deadline = wiring.time.clock.after(typed.call.context.time_left);
                 let call = Item::Call(Box::new(QueuedCall { typed, deadline, replier, waiting: Some(permit) }));
                 let may_share = false;
-                Either::Right(Summons::after_push(queue, index, call, may_share))
+                Either::Right(QueueWakeup::after_push(queue, index, call, may_share))
             }
             Err(why) => {
                 let why = format!("too many calls to {target} are waiting: {why}");
                 replier.reply(Err(CallError::new(ErrorKind::Busy, why)));
-                Either::Right(Summons::default())
+                Either::Right(QueueWakeup::default())
             }
         }
     });
     match step {
         Either::Left((transport, typed, replier)) => transport.send(&target.node, typed, replier),
-        Either::Right(summons) => summons.issue(to, &here),
+        Either::Right(wakeup) => wakeup.wake(to, &here),
     }
 }
 
@@ -217,9 +217,9 @@ pub(crate) fn post(
     let outbox = target.outbox(&wiring.traffic.outboxes)?;
     let here = ThreadTransport::of(wiring, target);
     let may_share = outbox.is_of_unnamed && (outgoing.place.is_some() || !target.is_of(&wiring.me));
-    let (room, summons) = outbox.with_next(here.carrier(), false, |queue, index| {
-        (queue.room(pacing), Summons::after_push(queue, index, Item::Letter(outgoing), may_share))
+    let (room, wakeup) = outbox.with_queue_of_thread(here.transport_id(), false, |queue, index| {
+        (queue.room(pacing), QueueWakeup::after_push(queue, index, Item::Letter(outgoing), may_share))
     });
-    summons.issue((wiring, target, outbox), &here);
+    wakeup.wake((wiring, target, outbox), &here);
     Ok(room)
 }

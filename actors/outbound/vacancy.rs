@@ -32,7 +32,7 @@ use crate::{
     wiring::{
         caller::Caller,
         node_wiring::NodeWiring,
-        outboxes::{Item, OF_NODE, Outbox, Outgoing, Pacing, Queue, Target},
+        outboxes::{Item, NODE_QUEUE, Outbox, Outgoing, Pacing, Queue, Target},
     },
 };
 
@@ -53,7 +53,7 @@ impl<A> Offering<A> {
     /// Returns the vacancy for which a message has to wait, if there is one.
     pub(crate) fn vacancy(&self, wiring: &Arc<NodeWiring>) -> Option<Box<Vacancy>> {
         let succession = self.succession.as_ref()?;
-        let waits = succession.is_vacant || succession.waiting.with(OF_NODE, |queue| queue.is_pumped);
+        let waits = succession.is_vacant || succession.waiting.with(NODE_QUEUE, |queue| queue.is_pumped);
         if waits { self.next_vacancy(wiring) } else { None }
     }
 
@@ -86,7 +86,7 @@ impl Vacancy {
         let clock = wiring.time.clock;
         let name = format!("the singleton {} of {}", self.remote.service, self.remote.gid);
         let client = caller.context()?.client();
-        let place = self.waiting.with(OF_NODE, |queue| queue.waiting().take(client, 1));
+        let place = self.waiting.with(NODE_QUEUE, |queue| queue.waiting().take(client, 1));
         let place =
             place.map_err(|why| CallError::new(ErrorKind::Busy, format!("too many calls wait for {name}: {why}")))?;
         let is_refused = refusal.is_some();
@@ -123,7 +123,7 @@ impl Vacancy {
 
     /// Adds an item to the line, and starts the task that empties it.
     fn line_up(self, item: Item, pacing: Pacing) -> Result<Option<oneshot::Receiver<()>>, CallError> {
-        let (room, is_first) = self.waiting.with(OF_NODE, |queue| (queue.room(pacing), queue.push(item)));
+        let (room, is_first) = self.waiting.with(NODE_QUEUE, |queue| (queue.room(pacing), queue.push(item)));
         if is_first {
             self.wiring.clone().post(Box::pin(WaitingLetters(Some(self)).pass_on()))?;
         }
@@ -153,15 +153,15 @@ impl Vacancy {
     /// Passes on the one-way messages at the front of the line, and then lets the calls behind them go.
     async fn advance(&self, instance: &Result<Arc<Target>, CallError>) {
         let Vacancy { wiring, waiting, .. } = self;
-        waiting.with(OF_NODE, |queue| self.move_letters(queue, instance));
+        waiting.with(NODE_QUEUE, |queue| self.move_letters(queue, instance));
         // a message for an actor of this node passes no outbox, and would overtake these
         if let Ok(instance) = instance
             && instance.is_of(&wiring.me)
             && let Ok(outbox) = instance.outbox(&wiring.traffic.outboxes)
         {
-            OptionFuture::from(outbox.with(OF_NODE, Queue::watch)).await;
+            OptionFuture::from(outbox.with(NODE_QUEUE, Queue::watch)).await;
         }
-        waiting.with(OF_NODE, Queue::pass_watchers);
+        waiting.with(NODE_QUEUE, Queue::pass_watchers);
     }
 
     /// Moves the messages before the first call to the outbox of an instance, or reports them as lost.
@@ -246,10 +246,10 @@ impl WaitingLetters {
                 Ok(instance) => vacancy.advance(&instance).await,
                 Err(_) => {
                     let has_ended = |item: &Item| matches!(item, Item::Watcher(call) if call.is_closed());
-                    drop(waiting.with(OF_NODE, |queue| queue.extract(has_ended)));
+                    drop(waiting.with(NODE_QUEUE, |queue| queue.extract(has_ended)));
                 }
             }
-            if waiting.with(OF_NODE, |queue| queue.items.is_empty() && queue.rest().is_empty()) {
+            if waiting.with(NODE_QUEUE, |queue| queue.items.is_empty() && queue.end_pump().is_empty()) {
                 self.0 = None;
             } else {
                 // the calls that were let go leave before the next one-way messages
@@ -262,7 +262,7 @@ impl WaitingLetters {
 impl Drop for WaitingLetters {
     fn drop(&mut self) {
         if let Some(vacancy) = &self.0 {
-            drop(vacancy.waiting.with(OF_NODE, Queue::rest));
+            drop(vacancy.waiting.with(NODE_QUEUE, Queue::end_pump));
         }
     }
 }

@@ -73,10 +73,10 @@ impl Inbox {
             spawn(self.clone().hand_to_program(queued, program));
             return;
         }
-        let mut later = None::<FuturesUnordered<_>>;
-        let mut alike = queued.first()..queued.first();
+        let mut unfinished = None::<FuturesUnordered<_>>;
+        let mut alike = queued.first_not_begun()..queued.first_not_begun();
         let mut last = value(Value::Null);
-        let may_cross = queued.receipt.is_none();
+        let may_join_queue = queued.receipt.is_none();
         while alike.start < message.count() {
             if alike.is_empty() {
                 alike = message.alike(alike.start);
@@ -87,21 +87,25 @@ impl Inbox {
             if let Some(receipt) = queued.receipt.clone() {
                 // the service has room again when earlier messages end
                 let ending = async {
-                    while OptionFuture::from(later.as_mut().map(FuturesUnordered::next)).await.flatten().is_some() {}
+                    while OptionFuture::from(unfinished.as_mut().map(FuturesUnordered::next)).await.flatten().is_some()
+                    {
+                    }
                     pending().await
                 };
                 match select(pin!(receipt.begin(count)), pin!(ending)).await.factor_first().0 {
                     Ok(begun) => (count, running) = (begun.len(), begun),
                     Err(why) => {
                         self.fail_from(&message, first, &why);
-                        queued.tell(Err(why));
+                        queued.report_outcome(Err(why));
                         break;
                     }
                 }
             }
             let mut worked = self.handing_over.lock().await;
-            let mut started =
-                Started { running, ..self.start(&message, first..first + count, may_cross.then(|| alike.clone())) };
+            let mut started = Started {
+                running,
+                ..self.start(&message, first..first + count, may_join_queue.then(|| alike.clone()))
+            };
             let took = pace.let_actor_run(count, started.began, &mut worked).await;
             drop(worked);
             if message.letters.is_some() {
@@ -120,7 +124,7 @@ impl Inbox {
             let (ended, is_over) = started.poll(&mut Context::from_waker(Waker::noop()));
             let mut note_taken = |is_taken: bool| {
                 if is_taken && queued.outcome.is_some() && message.letters.is_some() && message.rumor_of.is_some() {
-                    queued.tell(value(Value::Null));
+                    queued.report_outcome(value(Value::Null));
                 }
             };
             note_taken(ended.succeeded > 0 || !is_over);
@@ -130,25 +134,25 @@ impl Inbox {
                 note_taken(last.as_ref().err().is_none_or(|why| why.performed() != Performed::No));
             }
             if !is_over {
-                later.get_or_insert_default().push(self.clone().await_rest(started, absence.clone()));
+                unfinished.get_or_insert_default().push(self.clone().await_rest(started, absence.clone()));
             }
         }
-        let later = later.filter(|later| !later.is_empty());
-        if later.is_none() {
+        let unfinished = unfinished.filter(|unfinished| !unfinished.is_empty());
+        if unfinished.is_none() {
             // the permits are free when the sender goes on
             queued.release();
         }
-        if later.is_none() || message.letters.is_some() {
-            queued.tell(last);
+        if unfinished.is_none() || message.letters.is_some() {
+            queued.report_outcome(last);
         }
-        if let Some(mut later) = later {
+        if let Some(mut unfinished) = unfinished {
             spawn(async move {
                 let mut last = value(Value::Null);
-                while let Some(reply) = later.next().await {
+                while let Some(reply) = unfinished.next().await {
                     last = reply;
                 }
                 queued.release();
-                queued.tell(last);
+                queued.report_outcome(last);
             });
         }
     }
@@ -199,7 +203,7 @@ impl Inbox {
 
     /// Puts a call into the pipeline, or the letters with these indices, which have one method.
     fn start(&self, message: &Rc<Accepted>, indices: Range<usize>, crossing: Option<Range<usize>>) -> Started {
-        let mut call = self.names_of(message);
+        let mut call = self.call_without_arguments(message);
         let clock = self.pipeline.state.clock;
         let began = Instant::now();
         call.method = message.method(indices.start).clone();
@@ -240,7 +244,7 @@ impl Inbox {
         absence: &Absence,
         running: Option<&RunningMessage>,
     ) -> Reply {
-        let leave = |reply: &Reply| match running {
+        let leave_if_stopping = |reply: &Reply| match running {
             Some(running) if reply.as_ref().is_err_and(may_be_taken_later) => running.leave_if_stopping(index),
             _ => Ok(()),
         };
@@ -249,15 +253,15 @@ impl Inbox {
         // it was refused together with an earlier message, which has waited for the actor meanwhile
         let mut is_outdated = clock.since(tried) >= RETRY_PAUSE;
         loop {
-            leave(&reply)?;
-            let may_pass = match &reply {
+            leave_if_stopping(&reply)?;
+            let should_retry = match &reply {
                 Err(why) if why.is_refused_as(&ErrorKind::Busy) => self.running_time_since(began) < RETRY_TIME,
                 // no other actor ever gets such a name
                 Err(_) if is_unlisted(&message.call.service) => false,
                 Err(why) if is_missing(why) && !self.has_ended() && self.may_come_back(message, why) => {
                     let since = absence.get().unwrap_or_else(|| self.pipeline.state.now());
                     absence.set(Some(since));
-                    self.running_time_since(since.max(message.added)) < METHOD_WAIT
+                    self.running_time_since(since.max(message.added_at)) < METHOD_WAIT
                 }
                 Err(why) if why.performed() == Performed::No => is_outdated && is_missing(why) && !self.has_ended(),
                 Ok(_) | Err(_) => {
@@ -265,14 +269,14 @@ impl Inbox {
                     false
                 }
             };
-            let (true, Err(why)) = (may_pass, &reply) else { break };
+            let (true, Err(why)) = (should_retry, &reply) else { break };
             if absence.get().is_some() && message.rumor_of.is_some() && !message.is_set_aside.get() {
-                self.set_aside(self.messages_of(&message.line()));
+                self.set_all_aside(self.messages_of(&message.line()));
             }
             debug_assert_eq!(why.performed(), Performed::No, "a message that may have run is not tried again");
             is_outdated = false;
             self.wait(RETRY_PAUSE, pending::<()>()).await;
-            leave(&reply)?;
+            leave_if_stopping(&reply)?;
             reply = self.attempt(message, index).await;
         }
         reply

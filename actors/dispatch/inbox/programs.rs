@@ -21,7 +21,8 @@ impl Inbox {
         if !offers.has_programs() {
             return None;
         }
-        let offered = offers.find(&self.names_of(message).service).filter(|offered| offered.is_program)?;
+        let offered =
+            offers.find(&self.call_without_arguments(message).service).filter(|offered| offered.is_program)?;
         Some(self.programs.borrow_mut().entry(offered.name.clone()).or_default().clone())
     }
 
@@ -29,14 +30,14 @@ impl Inbox {
     pub(super) async fn hand_to_program(self: Rc<Inbox>, mut queued: InboxItem, program: Rc<Program>) {
         let message = queued.message.clone();
         if message.letters.is_some() {
-            queued.tell(value(Value::Null));
+            queued.report_outcome(value(Value::Null));
         } else if program.absence.get().is_some() && program.turn.try_lock().is_err() {
             let why = format!("the program of {} takes no messages, so this one waits for it", message.call.service);
-            queued.tell(Err(CallError::new(ErrorKind::NoOffer, why)));
+            queued.report_outcome(Err(CallError::new(ErrorKind::NoOffer, why)));
         }
         let _turn = program.turn.lock().await;
         let mut last = value(Value::Null);
-        for index in queued.first()..message.count() {
+        for index in queued.first_not_begun()..message.count() {
             let running = match &queued.receipt {
                 Some(receipt) => receipt.begin(1).await.map(|mut begun| begun.pop()),
                 None => Ok(None),
@@ -52,12 +53,12 @@ impl Inbox {
             let tried = Instant::now();
             let reply = self.attempt(&message, index).await;
             if reply.as_ref().is_err_and(|why| why.is_refused_as(&ErrorKind::NoOffer)) {
-                queued.tell(reply.clone());
+                queued.report_outcome(reply.clone());
             }
             last = self.retry(&message, index, tried, reply, &program.absence, running.as_ref()).await;
             self.end(&message, 1, last.as_ref().err().map(|why| (index, why)));
         }
         queued.release();
-        queued.tell(last);
+        queued.report_outcome(last);
     }
 }

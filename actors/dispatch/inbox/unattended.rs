@@ -59,13 +59,13 @@ impl SortedPost {
 impl Inbox {
     /// Puts a rumor into the mailbox of its actor if it is a lone one. Returns whether it has.
     pub(crate) fn hand_over_if_lone(&self, message: &Accepted) -> bool {
-        let Some(rumor) = self.lone(message) else { return false };
+        let Some(rumor) = self.as_lone_rumor(message) else { return false };
         self.pipeline.state.meters.count_served(1);
         self.note_unattended(rumor.deliver_now(&self.pipeline.caller.wiring().queues));
         true
     }
 
-    fn lone(&self, message: &Accepted) -> Option<UnattendedLetters> {
+    fn as_lone_rumor(&self, message: &Accepted) -> Option<UnattendedLetters> {
         let state = &self.pipeline.state;
         let wiring = self.pipeline.caller.wiring();
         let [letter] = message.letters() else { return None };
@@ -75,7 +75,7 @@ impl Inbox {
         if !is_plain || !is_first || self.lone_rumors.unfinished() >= MAX_LONE_RUMORS {
             return None;
         }
-        let mut names = self.names_of(message);
+        let mut names = self.call_without_arguments(message);
         names.method = letter.method.clone();
         names.context.rights = message.call.context.rights;
         let (actor, meter) = self.pipeline.actor_for(&names)?;

@@ -17,7 +17,7 @@ use super::{
     broadcasting::too_far_behind,
     group::GroupMachines,
     host::{FlowInput, FlowOutput, NewRumor, client_of},
-    performing::tell,
+    performing::report_outcome,
     questions,
     timers::TimerKind,
 };
@@ -157,7 +157,7 @@ impl Gossip {
 /// Drops a rumor that a gap has counted.
 fn skip(group: &mut GroupMachines, rumor: NewRumor) {
     group.reserve(&rumor.id);
-    tell(rumor.outcome, value(()));
+    report_outcome(rumor.outcome, value(()));
 }
 
 impl Handler<Request> for Gossip {

@@ -50,15 +50,16 @@ impl Gossip {
         if let Err(why) = self.caller.wiring().stage.check_admits(Source::Server, &call)
             && held_back.is_none()
         {
-            return tell(outcome, Err(why));
+            return report_outcome(outcome, Err(why));
         }
         let origin = client_of(id.origin(), members, self.state.nid);
-        let accepted = accepted(origin, sender(&id), gid, &message, call, letters);
+        let accepted = accepted(origin, sender_key(&id), gid, &message, call, letters);
         if backlog.is_none() && self.inbox.hand_over_if_lone(&accepted) {
-            return tell(outcome, value(Value::Null));
+            return report_outcome(outcome, value(Value::Null));
         }
-        self.inbox
-            .add(accepted, backlog.map(|backlog| backlog.accept(gid, id, message, None)), |reply| tell(outcome, reply));
+        self.inbox.add(accepted, backlog.map(|backlog| backlog.accept(gid, id, message, None)), |reply| {
+            report_outcome(outcome, reply)
+        });
     }
 
     /// Returns the backlog that stores a rumor with this call, if any.
@@ -85,7 +86,7 @@ impl Gossip {
             self.refuse(message, CallError::new(ErrorKind::Busy, why), outcome);
         } else {
             let backlog = self.backlog_for(&call);
-            let accepted = accepted(Client::NODE, sender(&id), gid, message, call, letters);
+            let accepted = accepted(Client::NODE, sender_key(&id), gid, message, call, letters);
             let receipt = backlog.map(|backlog| {
                 // no peer gives this rumor to the next process, so its count goes to the disk at once
                 let receipt = backlog.accept(gid, id, message.clone(), None);
@@ -93,7 +94,7 @@ impl Gossip {
                 drop(backlog.saving.saved());
                 receipt
             });
-            self.inbox.add(accepted, receipt, |reply| tell(outcome, reply));
+            self.inbox.add(accepted, receipt, |reply| report_outcome(outcome, reply));
         }
         receiver
     }
@@ -103,7 +104,7 @@ impl Gossip {
         let Some(backlog) = self.shared.backlog.get() else { return };
         let members = self.state.groups.borrow().get(gid).unwrap_or_default();
         let origin = client_of(id.origin(), &members, self.state.nid);
-        let sender = sender(&id);
+        let sender = sender_key(&id);
         let rights = if origin == Client::NODE { Rights::ALL } else { self.state.settings.rumors };
         let receipt = backlog.accept(gid, id, message.clone(), Some(left));
         match to_call(&message, rights) {
@@ -122,7 +123,7 @@ impl Gossip {
         let (service, method, count) = message.calls();
         let reports = &self.caller.wiring().reports;
         reports.messages_failed(count as usize, MessageKind::Rumor, &format_args!("{service}.{method}"), &why);
-        tell(outcome, Err(why));
+        report_outcome(outcome, Err(why));
     }
 
     /// Keeps the outcomes of messages from reference nodes, until the sender's own request asks for them.
@@ -136,14 +137,14 @@ impl Gossip {
 }
 
 /// Passes the outcome of a rumor on, if its sender waits for it.
-pub(super) fn tell(outcome: Option<oneshot::Sender<Reply>>, reply: Reply) {
+pub(super) fn report_outcome(outcome: Option<oneshot::Sender<Reply>>, reply: Reply) {
     if let Some(outcome) = outcome {
         drop(outcome.send(reply));
     }
 }
 
 /// Returns what keeps a rumor in order with the others of its origin.
-fn sender(id: &Id<Nid>) -> u64 {
+fn sender_key(id: &Id<Nid>) -> u64 {
     id.origin().map_or(0, |origin| origin.bits())
 }
 
@@ -173,8 +174,8 @@ pub(super) fn to_call(message: &Message, rights: Rights) -> Result<(Call, Option
     let mut call = Call::new(message.remote.gid.clone(), service, method, arguments);
     // Rumors carry the news of membership and shared values. They make no other requests of the protocols, because nobody could check their sender.
     let is_news = letters.is_none() && call.is_protocol() && matches!(call.method.as_str(), "changes" | "news");
-    let is_own = is_news || is_write(&call, letters.as_deref());
-    call.context.rights = rights.and(message.rights).and(if is_own { Rights::ALL } else { Rights::TOOL });
+    let needs_all_rights = is_news || is_write(&call, letters.as_deref());
+    call.context.rights = rights.and(message.rights).and(if needs_all_rights { Rights::ALL } else { Rights::TOOL });
     Ok((call, letters))
 }
 

@@ -1,7 +1,7 @@
 //! Answers the requests of peers.
 //!
 //! ```text
-//! read -> check_sender -> check_size -> date -> check_standing -> hand_to_machine -> respond
+//! read -> check_sender -> check_size -> add_transit_time -> check_standing -> hand_to_machine -> respond
 //! ```
 
 use std::{sync::Arc, time::Duration};
@@ -99,7 +99,7 @@ impl Gossip {
         let mut incoming = IncomingRequest::read(request, self.state.now())?;
         self.liveness.check_sender(&self.state, incoming.sender(), &incoming.statement, &incoming.cluster_name)?;
         self.check_size(&incoming)?;
-        self.date(&mut incoming)?;
+        self.add_transit_time(&mut incoming)?;
         self.check_standing(&incoming)?;
         let handled = self.hand_to_machine(incoming)?;
         Ok(self.respond(handled))
@@ -115,7 +115,7 @@ impl Gossip {
     }
 
     /// Adds the time under way to the age of a pushed rumor, and takes the request as a sign of life.
-    fn date(&self, incoming: &mut IncomingRequest) -> Result<(), CallError> {
+    fn add_transit_time(&self, incoming: &mut IncomingRequest) -> Result<(), CallError> {
         let Some(sender) = incoming.sender() else { return Ok(()) };
         let clock = incoming.statement.clock.take();
         let statement = incoming.statement;

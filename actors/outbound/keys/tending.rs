@@ -267,7 +267,7 @@ impl LineTask {
         let open = OpenLine { wiring, line, instance: &instance };
         let mut state = line.lock();
         line.expect_refusals(&state);
-        for item in state.waiting.take().into_iter().flat_map(|mut queue| queue.rest()) {
+        for item in state.waiting.take().into_iter().flat_map(|mut queue| queue.end_pump()) {
             match item {
                 Item::Letter(letters) => {
                     let number = state.number(letters.letters.count());

@@ -14,18 +14,18 @@ pub(crate) struct Key {
     /// `None` for a group.
     port: Option<u16>,
     /// The canonical host, or the group.
-    place: Text,
+    host_or_group: Text,
     pub actor: Text,
 }
 
 impl Key {
     pub(crate) fn of_node(node: &NodeAddr, actor: Text) -> Key {
-        Key { port: Some(node.port()), place: host::canonical(node.ip()).into(), actor }
+        Key { port: Some(node.port()), host_or_group: host::canonical(node.ip()).into(), actor }
     }
 
     /// Returns the key that stands for all unnamed actors of this one's node. It comes before theirs.
     pub(crate) fn of_its_node(&self) -> Key {
-        Key { port: self.port, place: self.place.clone(), actor: Text::default() }
+        Key { port: self.port, host_or_group: self.host_or_group.clone(), actor: Text::default() }
     }
 
     pub(super) fn is_of_node(&self) -> bool {
@@ -33,11 +33,11 @@ impl Key {
     }
 
     pub(super) fn has_node_of(&self, other: &Key) -> bool {
-        self.port == other.port && self.place == other.place
+        self.port == other.port && self.host_or_group == other.host_or_group
     }
 
     pub(crate) fn of_group(gid: &Gid, actor: Text) -> Key {
-        Key { port: None, place: gid.as_str().into(), actor }
+        Key { port: None, host_or_group: gid.as_str().into(), actor }
     }
 }
 
@@ -45,10 +45,10 @@ impl fmt::Display for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.port {
             Some(port) if self.actor.is_empty() => {
-                write!(f, "the unnamed actors of {}", NodeAddr::new(self.place.as_str(), port))
+                write!(f, "the unnamed actors of {}", NodeAddr::new(self.host_or_group.as_str(), port))
             }
-            Some(port) => write!(f, "{} of {}", self.actor, NodeAddr::new(self.place.as_str(), port)),
-            None => write!(f, "{} in {}", self.actor, self.place),
+            Some(port) => write!(f, "{} of {}", self.actor, NodeAddr::new(self.host_or_group.as_str(), port)),
+            None => write!(f, "{} in {}", self.actor, self.host_or_group),
         }
     }
 }

@@ -21,7 +21,7 @@ mod target;
 pub(crate) use self::{
     items::{Draft, Follower, Item, LETTER_BYTES, Outgoing, Place, PostBatch, QueuedCall, Stream, bytes_of, runs_of},
     key::Key,
-    outbox::{Appended, OF_NODE, Outbox},
+    outbox::{Appended, NODE_QUEUE, Outbox},
     queue::{CallBounds, Pacing, Queue},
     shared::{SharedBatch, SharedQueue},
     sharing::{PartSize, SharedTurn, can_follow},

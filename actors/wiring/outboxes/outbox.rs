@@ -12,7 +12,7 @@ use super::{
 use crate::{cluster::providers::is_unlisted, platform::transport::Tidy, wiring::closing::Closing};
 
 /// The index of the queue that the node's thread empties.
-pub(crate) const OF_NODE: usize = 0;
+pub(crate) const NODE_QUEUE: usize = 0;
 
 /// The queues of the messages to one actor.
 pub(crate) struct Outbox {
@@ -76,27 +76,27 @@ impl Outbox {
         (others.iter().all(Queue::is_idle) && queue.append(draft)).then(|| Appended { room: queue.room(pacing) })
     }
 
-    /// Works on the queue that takes the next message of a thread, and on its index. `carrier` is the thread's own transport.
-    pub(crate) fn with_next<T>(
+    /// Works on the queue that takes the next message of a thread, and on its index. `transport_id` is the thread's own transport.
+    pub(crate) fn with_queue_of_thread<T>(
         &self,
-        carrier: Option<usize>,
+        transport_id: Option<usize>,
         is_call: bool,
         work: impl FnOnce(&mut Queue, usize) -> T,
     ) -> T {
         let mut queues = self.lock();
-        let own = carrier.and_then(|_| queues.iter().position(|queue| queue.carrier == carrier));
-        let may_call = || is_call && carrier.is_some() && queues.get(OF_NODE).is_none_or(Queue::is_idle);
+        let own = transport_id.and_then(|_| queues.iter().position(|queue| queue.transport_id == transport_id));
+        let may_call = || is_call && transport_id.is_some() && queues.get(NODE_QUEUE).is_none_or(Queue::is_idle);
         let index = match own {
             Some(own) if may_call() || !queues[own].is_idle() => own,
             // threads come and go
             None if may_call() => {
                 queues.iter().skip(1).position(Queue::is_idle).map_or(queues.len().max(1), |free| free + 1)
             }
-            _ => OF_NODE,
+            _ => NODE_QUEUE,
         };
         self.work_on(&mut queues, index, |queue| {
-            if index != OF_NODE {
-                queue.carrier = carrier;
+            if index != NODE_QUEUE {
+                queue.transport_id = transport_id;
             }
             work(queue, index)
         })

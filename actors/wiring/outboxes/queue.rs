@@ -39,7 +39,7 @@ pub(crate) enum Pacing {
 /// The messages of an outbox that one thread sends. Their permits bound them.
 pub(crate) struct Queue {
     /// The transport of that thread, as a number, or `None` for the node's thread.
-    pub(super) carrier: Option<usize>,
+    pub(super) transport_id: Option<usize>,
     pub items: VecDeque<Item>,
     /// The number of its letters, and their memory.
     pub(super) letters: usize,
@@ -57,11 +57,11 @@ pub(crate) struct Queue {
     /// Set if its next letters need a stream of their own. All do until that time.
     pub(super) alone_until: Option<Duration>,
     /// The senders that wait for room. Each has a letter here, and is dropped once any letters leave.
-    senders: Vec<(Pacing, oneshot::Sender<()>)>,
+    paced_senders: Vec<(Pacing, oneshot::Sender<()>)>,
     /// How many batches have left it.
     pub taken: u64,
     /// A number of letters, and a sender that is dropped once that number of letters waits, or anything else does.
-    awaited: Option<(usize, oneshot::Sender<()>)>,
+    arrival_signal: Option<(usize, oneshot::Sender<()>)>,
 }
 
 /// What a queue has in a shared stream.
@@ -84,7 +84,7 @@ pub(super) struct StreamShare {
 impl Queue {
     pub(crate) fn new(bounds: CallBounds) -> Queue {
         Queue {
-            carrier: Default::default(),
+            transport_id: Default::default(),
             items: Default::default(),
             letters: Default::default(),
             bytes: Default::default(),
@@ -95,9 +95,9 @@ impl Queue {
             stream: Default::default(),
             sharing: None,
             alone_until: None,
-            senders: Default::default(),
+            paced_senders: Default::default(),
             taken: Default::default(),
-            awaited: Default::default(),
+            arrival_signal: Default::default(),
         }
     }
 
@@ -132,7 +132,7 @@ impl Queue {
     pub(crate) fn push(&mut self, item: Item) -> bool {
         match &item {
             Item::Letter(outgoing) => self.note_letters(outgoing.letters.count(), outgoing.bytes()),
-            _ => self.awaited = None,
+            _ => self.arrival_signal = None,
         }
         // most queues of unnamed actors never get a second item
         self.items.reserve_exact(usize::from(self.items.capacity() == 0));
@@ -157,19 +157,19 @@ impl Queue {
     fn note_letters(&mut self, count: usize, bytes: usize) {
         self.letters += count;
         self.bytes += bytes;
-        self.awaited.take_if(|(count, _)| *count <= self.letters || self.bytes >= MOST_BYTES);
+        self.arrival_signal.take_if(|(count, _)| *count <= self.letters || self.bytes >= MOST_BYTES);
     }
 
     /// Returns what ends once there is room again, if many letters wait.
     pub(crate) fn room(&mut self, pacing: Pacing) -> Option<oneshot::Receiver<()>> {
         let (sender, room) = (self.bytes > MAX_QUEUED_BYTES && pacing != Pacing::None).then(oneshot::channel)?;
-        self.senders.push((pacing, sender));
+        self.paced_senders.push((pacing, sender));
         Some(room)
     }
 
     /// Lets the senders go on that wait only until the queue is stuck.
     pub(crate) fn release_impatient(&mut self) {
-        self.senders.retain(|(pacing, _)| *pacing != Pacing::UntilStuck);
+        self.paced_senders.retain(|(pacing, _)| *pacing != Pacing::UntilStuck);
     }
 
     /// Returns what ends once all that is in the queue has been sent, unless that is so now.
@@ -221,7 +221,7 @@ impl Queue {
         let Item::Letter(first) = self.items.pop_front()? else { return None };
         self.letters -= first.letters.count();
         self.bytes -= first.bytes();
-        self.senders.clear();
+        self.paced_senders.clear();
         Some(first)
     }
 
@@ -236,13 +236,13 @@ impl Queue {
         self.bytes -= before - first.bytes();
         self.letters -= 1;
         self.taken += 1;
-        self.senders.clear();
+        self.paced_senders.clear();
     }
 
     /// Takes the first item if it is a call for which something holds and a place is free, and gives it that place.
-    pub(crate) fn take_call(&mut self, holds: impl FnOnce(&QueuedCall) -> bool) -> Option<QueuedCall> {
+    pub(crate) fn take_call(&mut self, predicate: impl FnOnce(&QueuedCall) -> bool) -> Option<QueuedCall> {
         let Item::Call(first) = self.items.front()? else { return None };
-        if !holds(first) {
+        if !predicate(first) {
             return None;
         }
         let client = first.typed.call.context.client();
@@ -277,8 +277,8 @@ impl Queue {
     }
 
     /// Takes the first item if something holds of it.
-    pub(crate) fn pop_if(&mut self, holds: impl FnOnce(&Item) -> bool) -> Option<Item> {
-        if !holds(self.items.front()?) {
+    pub(crate) fn pop_if(&mut self, predicate: impl FnOnce(&Item) -> bool) -> Option<Item> {
+        if !predicate(self.items.front()?) {
             return None;
         }
         self.pop_letter().map(Item::Letter).or_else(|| self.items.pop_front())
@@ -293,20 +293,20 @@ impl Queue {
 
     /// Leaves the queue to the node's thread, because its own thread has ended with its requests.
     pub(crate) fn abandon(&mut self) {
-        self.carrier = None;
+        self.transport_id = None;
         if let Some(stream) = &mut self.stream {
             stream.window.go_back();
         }
     }
 
     /// Takes out the items for which something holds.
-    pub(crate) fn extract(&mut self, holds: impl Fn(&Item) -> bool) -> Vec<Item> {
-        let (taken, left): (Vec<Item>, Vec<Item>) = self.items.drain(..).partition(holds);
+    pub(crate) fn extract(&mut self, predicate: impl Fn(&Item) -> bool) -> Vec<Item> {
+        let (taken, left): (Vec<Item>, Vec<Item>) = self.items.drain(..).partition(predicate);
         let letters = left.iter().filter_map(|item| if let Item::Letter(left) = item { Some(left) } else { None });
         self.letters = letters.clone().map(|left| left.letters.count()).sum();
         self.bytes = letters.map(Outgoing::bytes).sum();
         self.items = left.into();
-        self.senders.retain(|_| self.bytes > MAX_QUEUED_BYTES);
+        self.paced_senders.retain(|_| self.bytes > MAX_QUEUED_BYTES);
         taken
     }
 
@@ -317,13 +317,13 @@ impl Queue {
     }
 
     /// Notes that its task ends. Whatever is left is dropped.
-    pub(crate) fn rest(&mut self) -> VecDeque<Item> {
+    pub(crate) fn end_pump(&mut self) -> VecDeque<Item> {
         self.is_pumped = false;
         self.letters = 0;
         self.bytes = 0;
-        self.awaited = None;
+        self.arrival_signal = None;
         self.sharing = None;
-        self.senders = Vec::new();
+        self.paced_senders = Vec::new();
         self.stream.take_if(|stream| !stream.window.is_empty());
         std::mem::take(&mut self.items)
     }
@@ -332,7 +332,7 @@ impl Queue {
     pub(crate) fn arrival_of(&mut self, more: usize) -> oneshot::Receiver<()> {
         let (arrived, arriving) = oneshot::channel();
         if self.batch_size() == BatchSize::Any {
-            self.awaited = Some((MOST_LETTERS.min(self.letters + more), arrived));
+            self.arrival_signal = Some((MOST_LETTERS.min(self.letters + more), arrived));
         }
         arriving
     }

@@ -38,7 +38,7 @@ pub(crate) struct SharedQueue {
     /// Whether a task empties it.
     is_pumped: bool,
     /// A number of outboxes, and a sender that is dropped once that many are listed.
-    awaited: Option<(usize, oneshot::Sender<()>)>,
+    arrival_signal: Option<(usize, oneshot::Sender<()>)>,
     /// The stream, while no task has it.
     pub stream: Option<Stream<SharedBatch>>,
     /// Set if the peer shares no streams. It is asked again after that time, because it may have been upgraded.
@@ -49,21 +49,21 @@ impl SharedQueue {
     /// Lists an outbox, and returns whether the queue needs a task.
     pub(crate) fn list(&mut self, outbox: Arc<Outbox>) -> bool {
         self.listed.push_back(outbox);
-        self.awaited.take_if(|(count, _)| *count <= self.listed.len());
+        self.arrival_signal.take_if(|(count, _)| *count <= self.listed.len());
         !std::mem::replace(&mut self.is_pumped, true)
     }
 
     /// Returns what ends once `count` outboxes are listed.
     pub(crate) fn arrival_of(&mut self, count: usize) -> oneshot::Receiver<()> {
         let (arrived, arriving) = oneshot::channel();
-        self.awaited = (self.listed.len() < count).then_some((count, arrived));
+        self.arrival_signal = (self.listed.len() < count).then_some((count, arrived));
         arriving
     }
 
     /// Notes that its task ends, and returns what is still listed.
-    pub(crate) fn rest(&mut self) -> Vec<Arc<Outbox>> {
+    pub(crate) fn end_pump(&mut self) -> Vec<Arc<Outbox>> {
         self.is_pumped = false;
-        self.awaited = None;
+        self.arrival_signal = None;
         let listed = self.listed.drain(..).collect();
         self.listed.shrink_to(MAX_KEPT_PLACES);
         listed

@@ -67,7 +67,7 @@ impl Queue {
     }
 
     /// Returns what ends once the shared stream has let go of the queue, unless it does not have the queue or a task waits for that already.
-    pub(crate) fn succeed_sharing(&mut self) -> Option<oneshot::Receiver<()>> {
+    pub(crate) fn watch_release(&mut self) -> Option<oneshot::Receiver<()>> {
         let sharing = self.sharing.as_mut().filter(|sharing| sharing.successor.is_none())?;
         let (successor, released) = oneshot::channel();
         sharing.successor = Some(successor);
@@ -129,7 +129,7 @@ impl Queue {
     /// Takes the queue out of the shared stream, which has nothing of it under way.
     pub(crate) fn end_sharing(&mut self) -> SharedTurn {
         match self.sharing.take() {
-            Some(StreamShare { successor: None, .. }) if self.items.is_empty() => drop(self.rest()),
+            Some(StreamShare { successor: None, .. }) if self.items.is_empty() => drop(self.end_pump()),
             Some(StreamShare { successor: None, .. }) => return SharedTurn::OwnTask,
             Some(_) | None => {}
         }

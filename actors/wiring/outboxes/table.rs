@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 
 use super::{
     key::Key,
-    outbox::{OF_NODE, Outbox},
+    outbox::{NODE_QUEUE, Outbox},
     queue::{CallBounds, Queue},
     shared::SharedQueues,
 };
@@ -151,7 +151,7 @@ impl Outboxes {
     }
 
     /// Returns the places of the streams to an actor's node whose first messages have no answer yet.
-    pub(crate) fn starts(&self, actor: &Key) -> Arc<Limiter> {
+    pub(crate) fn start_limiter(&self, actor: &Key) -> Arc<Limiter> {
         let node = actor.of_its_node();
         let mut starts = self.starts.lock().unwrap_or_else(PoisonError::into_inner);
         if !starts.contains_key(&node) {
@@ -163,7 +163,7 @@ impl Outboxes {
     /// Returns the most calls of the node's thread that are under way to one actor, and the most that wait for one.
     pub(crate) fn fullest(&self) -> (usize, usize) {
         let held = |outbox: &Arc<Outbox>| {
-            outbox.lock().get(OF_NODE).map(|queue| (queue.calls_under_way(), queue.calls_waiting()))
+            outbox.lock().get(NODE_QUEUE).map(|queue| (queue.calls_under_way(), queue.calls_waiting()))
         };
         self.lock().0.values().filter_map(held).fold((0, 0), |most, held| (most.0.max(held.0), most.1.max(held.1)))
     }
