@@ -5,7 +5,7 @@
 //!
 //! # Layers
 //!
-//! From the bottom: each file builds only on files above it here.
+//! The lowest layer comes first. Each one uses only the layers that are listed before it.
 //!
 //! ```text
 //! runtime/       the node's clock, time limits, tasks, supervision, and the errors that they cause

@@ -1,4 +1,4 @@
-//! Gossip: one node tells a few random peers, these tell others, and every member performs the message exactly once.
+//! Gossip: one node tells a few random peers, these tell others, and every member runs the rumor exactly once.
 //!
 //! ```text
 //! cargo run --example gossip
@@ -34,7 +34,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         };
         nodes.push(builder.start().await?);
     }
-    // a message reaches the members of its time, so all have to be in the group first
+    // a rumor reaches the nodes that are members when it starts, so wait until all have joined
     for node in &nodes {
         while !node.health().await.is_ready() || node.group("town").members().await.map_or(0, |all| all.len()) < NODES {
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -43,7 +43,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     let town = nodes[NODES - 1].group("town");
     let begun = Instant::now();
-    // the reply is what the few peers said that the message was sent to first
+    // the sender tells only a few peers itself, and the reply has their answers
     let first = town.gossip().send(("the ferry is late",), &Remote::new("news", "tell")).await?;
     println!("{} nodes answered the sender", first.values.len());
     while heard.load(Ordering::Relaxed) < NODES {

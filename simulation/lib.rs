@@ -143,6 +143,7 @@ const MAX_FORMING_TIME: Duration = Duration::from_secs(60);
 pub struct Simulation {
     seed: u64,
     nodes: usize,
+    /// The sizes of the cliques that exist [beside](Simulation::beside) the overlay.
     beside: Vec<usize>,
     overlay: Overlay,
     conditions: Conditions,
@@ -164,9 +165,9 @@ pub struct Simulation {
     is_early: bool,
     /// Whether the nodes have the handlers that a swarm draws.
     has_handlers: bool,
-    /// Whether the actors of the swarm run on pretended threads.
+    /// Whether the actors of the swarm run on a simulated second thread (`machine/thread.rs`).
     has_threads: bool,
-    /// Whether nodes can spawn the nodes that run alone.
+    /// Whether a node can spawn another one. The child is one of the nodes that know nobody else.
     has_edits: bool,
     observed: Vec<Gid>,
     tracing: Tracing,
@@ -243,7 +244,7 @@ impl Simulation {
         self
     }
 
-    /// Sends all messages over links, which share one line of this many bytes a second on each node.
+    /// Sends all messages over links. All links of a node together carry this many bytes a second.
     fn with_lines(mut self, bytes_per_second: u64) -> Simulation {
         self.conditions.has_lines = true;
         self.bandwidth(bytes_per_second).with_real_messages()

@@ -29,7 +29,7 @@ pub(crate) trait Completion: Send + Sync {
     }
 }
 
-/// What a completion gets to know of each message.
+/// Identifies a message to its completion.
 pub(crate) struct Note {
     pub actor: Arc<dyn Addressee>,
     pub method: usize,
@@ -37,7 +37,7 @@ pub(crate) struct Note {
     pub index: usize,
     /// Its length.
     pub bytes: usize,
-    /// Whatever the completion needs besides.
+    /// A number for the completion's own use, such as the index of the method's meter.
     pub tag: usize,
 }
 

@@ -27,10 +27,13 @@ pub(crate) fn deliver_letters(
 ) -> Outcomes {
     let inlet = actor.inlet();
     let is_behind_others = inlet.has_waiting();
-    let crossing = letters.crossing.filter(|crossing| crossing.len() >= MIN_CROSSING);
-    let queue = if is_behind_others || crossing.is_some() { queues.queue_worth_joining(inlet) } else { None };
-    // the loop of a queue sets the pace itself
-    let indices = crossing.filter(|_| queue.is_some()).unwrap_or(letters.indices);
+    let for_queue = letters.crossing.filter(|crossing| crossing.len() >= MIN_CROSSING);
+    let queue = if is_behind_others || for_queue.is_some() { queues.queue_worth_joining(inlet) } else { None };
+    // a queue takes all these letters at once, because its loop sets the pace itself
+    let indices = match for_queue {
+        Some(all) if queue.is_some() => all,
+        _ => letters.indices,
+    };
     inlet.join_queue(queue.as_ref().is_some_and(|queue| !queue.is_of_node));
     let line =
         Arc::new(AttendingLine(Mutex::new(AttendedState { unended: indices.len(), ..AttendedState::default() })));

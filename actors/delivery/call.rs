@@ -16,8 +16,8 @@ use super::{
 };
 use crate::{request::Request, runtime::errors::stopping};
 
-/// The bytes that count as a further message when a queue decides who reads them, and how many at once. A large message has many allocations, and those are
-/// slow to free on another thread. A guess.
+/// A call counts as one message, plus its length divided by this. That count decides which thread deserializes it, and with how many
+/// others. A large message has many allocations, and those are slow to free on another thread. A guess.
 const BYTES_PER_MESSAGE: usize = 256;
 
 /// Delivers the message of a call, which is `packed` or else its first argument. Dropping the result takes the message back, unless its handler has begun.

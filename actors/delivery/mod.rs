@@ -10,9 +10,11 @@
 //! the completion of each batch <───────────── answer.rs <─────────────────────── its answer
 //! ```
 //!
-//! Each thread with actors has one queue of messages that are not read yet, and one loop that empties it (`queues.rs`). A message is thus
-//! read, handled and freed on one thread, and a whole batch wakes that thread once. An address does not name its thread, so an actor's
-//! first answer has to show it (`inlet.rs`).
+//! A *step* deserializes a few messages and puts them into their mailboxes. The *completion* of a batch takes the outcomes of its messages.
+//!
+//! Each thread with actors has one queue of messages that are not deserialized yet, and one loop that empties it (`queues.rs`). A message
+//! is thus deserialized, handled and freed on one thread, and a whole batch wakes that thread once. An address does not name its thread, so
+//! an actor's first answer has to show it (`inlet.rs`).
 //!
 //! The node's thread takes the steps itself:
 //!

@@ -14,7 +14,8 @@ const MAX_AT_ONCE: usize = 6;
 /// How long actors may work on messages before the thread looks at its sockets and timers. A guess.
 const TIME_SLICE: Duration = Duration::from_millis(1);
 
-/// The number doubles from one while the messages are quick together, and shrinks to what fits otherwise.
+/// How many messages an actor gets at once. The number starts at one. It doubles while the messages fit into a
+/// [`TIME_SLICE`] together, and otherwise shrinks to the number that fits.
 pub(crate) struct Pace {
     pub at_once: usize,
 }

@@ -61,7 +61,7 @@ struct Oversight {
     is_watching: bool,
 }
 
-/// What the thread holds that takes a step.
+/// The part of a queue that a thread locks while it takes a step.
 #[derive(Default)]
 pub(super) struct StepState {
     batches: VecDeque<Box<dyn Batch>>,
@@ -144,8 +144,10 @@ impl ThreadQueue {
         // Single calls wait for the end of their link's turn, because others probably follow.
         let runner = if self.is_of_node || count >= MIN_CROSSING { arrivals.wake_runner() } else { None };
         let is_looked_after = matches!(arrivals.runner, Runner::Awake) && arrivals.oversight.is_watching;
-        let has_to_ask =
-            !self.is_of_node && !is_looked_after && !std::mem::replace(&mut arrivals.oversight.is_asked, true);
+        let has_to_ask = !self.is_of_node && !is_looked_after && !arrivals.oversight.is_asked;
+        if has_to_ask {
+            arrivals.oversight.is_asked = true;
+        }
         drop(arrivals);
         if let Some(runner) = runner {
             runner.wake();
@@ -173,12 +175,13 @@ impl ThreadQueue {
         duty
     }
 
-    /// Returns the number of batches so far, unless that is still `known` and the queue is idle. It is then no longer watched.
+    /// Returns how many batches have been added so far. If the queue is idle and that number is still `known`, this stops watching the
+    /// queue and returns `None`.
     pub(super) fn keep_watching(&self, known: u64) -> Option<u64> {
         let is_idle = self.is_idle();
         let mut arrivals = self.arrivals();
         arrivals.oversight.is_watching = !is_idle || arrivals.added != known;
-        arrivals.oversight.is_watching.then_some(arrivals.added)
+        if arrivals.oversight.is_watching { Some(arrivals.added) } else { None }
     }
 
     /// Returns whether no message is in the queue, and none waits for the loop to look again.

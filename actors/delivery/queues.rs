@@ -114,7 +114,7 @@ impl Queues {
         self.queue_worth_joining(inlet).unwrap_or_else(|| self.of_node.clone())
     }
 
-    /// Returns that queue, unless the node's thread can as well begin the messages at once.
+    /// Returns the queue that an actor's next messages join, or `None` if the node's thread may as well deliver them at once.
     pub(super) fn queue_worth_joining(self: &Arc<Queues>, inlet: &Inlet) -> Option<Arc<ThreadQueue>> {
         if !inlet.has_waiting() {
             return self.of_thread(inlet.home()?).filter(|queue| queue.is_served());
@@ -175,7 +175,7 @@ impl Queues {
         stepped.map_or(0, |stepped| stepped.count)
     }
 
-    /// Runs code that reads messages. Returns `None` if the node is gone.
+    /// Runs code that deserializes messages, so that the addresses in them are bound to this node. Returns `None` if the node is gone.
     fn with_reader<T>(&self, read: impl FnOnce() -> T) -> Option<T> {
         let mut read = Some(read);
         let mut result = None;

@@ -24,9 +24,9 @@ pub(crate) trait Batch: Send {
 #[derive(PartialEq, Eq)]
 pub(crate) enum Rest {
     Nothing,
-    /// Messages that have to go before those of later batches.
+    /// Messages are left, and the batch stays at the front of the queue.
     First,
-    /// Messages that let the later batches go first.
+    /// Messages are left, and the batch moves to the back of the queue.
     Last,
 }
 
@@ -39,7 +39,7 @@ pub(super) enum Role {
     StandIn,
 }
 
-/// What steps leave behind.
+/// The work that steps leave for later: answers to collect, and tasks to wake.
 #[derive(Default)]
 pub(super) struct Aftermath {
     /// The messages whose answers the loop expects when it looks again.

@@ -62,16 +62,21 @@ impl UnattendedLetters {
     pub(crate) fn deliver(mut self, queues: &Arc<Queues>) -> Weak<Unattended> {
         let completion = self.completion(queues);
         let mut shares = Vec::<QueueShare>::new();
-        // most actors of a batch have one thread, and nothing in its queue
+        // The last thread and the index of its share. This saves most lookups, because most actors of a batch run on one thread.
         let mut last: Option<(ThreadName, usize)> = None;
         for part in std::mem::take(&mut self.parts) {
             let inlet = part.actor.inlet();
-            let home = inlet.home().filter(|_| !inlet.has_waiting()).map(|home| home.name);
+            let home = match inlet.home() {
+                Some(home) if !inlet.has_waiting() => Some(home.name),
+                _ => None,
+            };
             let index = match last {
                 Some((thread, index)) if home == Some(thread) => index,
                 _ => share_of(&mut shares, queues.queue_for(inlet)),
             };
-            last = home.map(|home| (home, index)).or(last);
+            if let Some(home) = home {
+                last = Some((home, index));
+            }
             inlet.join_queue(!shares[index].queue.is_of_node);
             shares[index].parts.push_back(part);
         }
@@ -124,10 +129,11 @@ impl UnattendedLetters {
 
 /// Returns the index of the share of a queue, which it adds if necessary.
 fn share_of(shares: &mut Vec<QueueShare>, queue: Arc<ThreadQueue>) -> usize {
-    shares.iter().position(|share| Arc::ptr_eq(&share.queue, &queue)).unwrap_or_else(|| {
-        shares.push(QueueShare { queue, parts: VecDeque::new() });
-        shares.len() - 1
-    })
+    if let Some(index) = shares.iter().position(|share| Arc::ptr_eq(&share.queue, &queue)) {
+        return index;
+    }
+    shares.push(QueueShare { queue, parts: VecDeque::new() });
+    shares.len() - 1
 }
 
 /// The completion of such letters. It lives until the last one has ended.

@@ -11,7 +11,8 @@
 //!            -> has run, or is logged and counted
 //! ```
 //!
-//! Messages that have to wait for none of this need no line (`unattended.rs`).
+//! The messages of one sender for one service form a *line*, and one task for each line hands them over in order. Messages that have to
+//! wait for none of this need no line (`unattended.rs`).
 //!
 //! The inbox is bounded where messages are accepted, and drops none silently. Each pair of an origin and a service has a share of the turns, and
 //! rumors that wait for their method are counted apart, so neither a slow actor nor a missing one holds up the others. When a
@@ -39,7 +40,7 @@ use chinwag_protocol::{
     release_if_empty,
     value::{Text, memory_bytes},
 };
-use futures_util::future::{OptionFuture, join_all, select};
+use futures_util::future::{join_all, select};
 use tokio::{
     sync::{Mutex, futures::Notified, oneshot},
     time::{Instant, timeout},
@@ -77,9 +78,11 @@ const METHOD_WAIT: Duration = Duration::from_secs(30);
 /// The longest timer of a line that waits. A pause of the process shows only as far as it makes a timer late. A guess.
 const MAX_SLEEP: Duration = Duration::from_secs(1);
 
-/// How many rumors of a line are stored as seen together at first, and again after a batch that took longer than [`MAX_BATCH_TIME`]. A crash loses those
-/// that have not run. The number is multiplied by four after any other batch. Both are guesses.
+/// How many rumors of a line are stored as seen with the first write. A crash loses those that are stored and have not run. The number is
+/// multiplied by four after each batch. A guess.
 const FIRST_BATCH: usize = 8;
+
+/// After a batch that takes this long to hand over, the next one has the size [`FIRST_BATCH`] again. A guess.
 const MAX_BATCH_TIME: Duration = Duration::from_millis(100);
 
 /// How many one-way messages of one sender an unnamed actor gets until it has answered some. A guess: about as many as a named one.
@@ -96,13 +99,13 @@ pub(crate) struct Inbox {
     begun: RefCell<VecDeque<Weak<Accepted>>>,
     /// The batches that have needed no line, and may not have ended.
     unattended: RefCell<Vec<sync::Weak<Unattended>>>,
-    /// The lone rumors among them.
+    /// Counts the lone rumors among these batches.
     lone_rumors: Work,
-    /// By the names of their offers.
+    /// The programs beside the node, by the names of their offers.
     programs: RefCell<BTreeMap<Text, Rc<Program>>>,
     /// Held while messages are handed to their service. actix empties a mailbox without yielding, so an actor on the node's thread
     /// that got all messages at once would keep the node from answering probes.
-    /// It has the time that actors have worked since the thread last looked at its sockets and timers.
+    /// Its value is the time that actors have worked since the thread last looked at its sockets and timers.
     handing_over: Mutex<Duration>,
 }
 
@@ -139,7 +142,7 @@ pub(crate) struct Accepted {
     may_ship_code: bool,
     /// The client that it is charged to.
     origin: Client,
-    /// What keeps it in order with the others of its sender.
+    /// Identifies its sender: the origin of a rumor, or the stream of one-way messages.
     sender: u64,
     /// The group in which it spreads, if it is a rumor.
     rumor_of: Option<Gid>,
@@ -234,13 +237,13 @@ impl Accepted {
 /// What is in the inbox.
 struct InboxItem {
     message: Rc<Accepted>,
-    /// What it takes once it is its turn.
+    /// The permits that it has got with its turn.
     permits: Vec<Permit>,
     /// Set for a rumor on a node with a folder for its state.
     receipt: Option<Rc<Receipt>>,
     /// How long it waits for its method, if that was missing when it came.
     may_wait: Option<Duration>,
-    /// Takes the first thing that is known: that the method is missing, the result of a call, or that letters are with their actor.
+    /// Called once, with whichever comes first: the method is missing, a call has its result, or letters are with their actor.
     outcome: Option<Box<dyn FnOnce(Reply)>>,
 }
 
@@ -280,7 +283,8 @@ impl Inbox {
     /// Checks that the sender may make the call of some letters, and that this node has the method of one.
     ///
     /// # Errors
-    /// The refusals of the pipeline that are known now. What is missing is [`ErrorKind::NoOffer`], which tells it from `comm.post`.
+    /// The refusals of the pipeline that are known now. A missing service or method is [`ErrorKind::NoOffer`], so that the
+    /// sender does not conclude that this node lacks `comm.post`.
     pub(crate) fn check(&self, call: &Call, letters: &[Letter]) -> Result<(), CallError> {
         check_rights(call)?;
         if is_unlisted(&call.service) {
@@ -289,17 +293,23 @@ impl Inbox {
             let runs = offered.is_some_and(|offered| offered.takes_messages());
             return if runs { Ok(()) } else { Err(has_stopped(&call.service)) };
         }
-        self.lacks_all(call.clone(), letters).map_or(Ok(()), |why| Err(CallError::new(ErrorKind::NoOffer, why.message)))
+        match self.lacks_all(call.clone(), letters) {
+            Some(why) => Err(CallError::new(ErrorKind::NoOffer, why.message)),
+            None => Ok(()),
+        }
     }
 
-    /// Returns why a call would find no method now, if that is so also with the method of each letter.
+    /// Returns the error of a call whose method is missing, unless the method of one of the letters exists.
     fn lacks_all(&self, mut call: Call, letters: &[Letter]) -> Option<CallError> {
         let why = self.pipeline.lacks(&call)?;
-        let lacks = |letter: &Letter| {
-            call.method = letter.method.clone();
-            self.pipeline.lacks(&call).is_some()
-        };
-        letters.chunk_by(|one, next| one.method == next.method).map(|alike| &alike[0]).all(lacks).then_some(why)
+        for same_method in letters.chunk_by(|one, next| one.method == next.method) {
+            call.method = same_method[0].method.clone();
+            let has_method = self.pipeline.lacks(&call).is_none();
+            if has_method {
+                return None;
+            }
+        }
+        Some(why)
     }
 
     fn lacks(&self, message: &Accepted) -> Option<CallError> {
@@ -339,12 +349,14 @@ impl Inbox {
     ) {
         message.added_at = self.pipeline.state.now();
         message.work.set(self.pipeline.caller.wiring().stage.begin_in_inbox());
-        if message.call.service.find('@').is_some_and(|at| at > 0) {
+        // an actor that is offered in a group is called `NAME@GID`, and the name of an unnamed one begins with `@`
+        let is_offered_in_group = message.call.service.find('@').is_some_and(|at| at > 0);
+        if is_offered_in_group {
             let actor = self.pipeline.caller.wiring().offers.find(&message.call.service);
             message.work_of_actor = actor.map(|actor| actor.in_inbox.get_or_init(Work::default).begin());
         }
-        let counted = if message.rumor_of.is_some() { message.count() } else { 0 };
-        message.room.replace(self.pipeline.state.budgets.add_to_inbox(message.origin, counted, message.bytes));
+        let rumors = if message.rumor_of.is_some() { message.count() } else { 0 };
+        message.room.replace(self.pipeline.state.budgets.add_to_inbox(message.origin, rumors, message.bytes));
         let line = message.line();
         let permits = Vec::new();
         let mut queued =
@@ -367,6 +379,7 @@ impl Inbox {
             self.set_all_aside([queued.message.clone()]);
         }
         waiting.queue.push_back(queued);
+        // dropping the sender wakes the line's task
         waiting.wake = None;
     }
 
@@ -385,15 +398,16 @@ impl Inbox {
                     message.set_aside(permit);
                     wait = METHOD_WAIT;
                 }
-                // a node that has just started gets all that it has missed at once, and slows its peers instead, but never itself
+                // A node that has just started gets all that it has missed at once. These rumors wait in their origin's share of the
+                // inbox, which slows that origin. The node's own rumors do not, so that it never slows itself.
                 Err(_) if state.now() < METHOD_WAIT && message.origin != Client::NODE => wait = METHOD_WAIT,
                 Err(_) => {}
             }
         }
         if !wait.is_zero() {
             self.pipeline.caller.wiring().reports.rumor_waits(&message.call, wait);
+            queued.may_wait = Some(wait);
         }
-        queued.may_wait = (!wait.is_zero()).then_some(wait);
         queued.report_outcome(Err(why));
     }
 
@@ -417,7 +431,9 @@ impl Inbox {
                 None => break,
             };
             if let Some(why) = lacking {
-                OptionFuture::from(first.receipt.as_deref().map(Receipt::store)).await;
+                if let Some(receipt) = &first.receipt {
+                    receipt.store().await;
+                }
                 self.give_up(first, why);
                 continue;
             }
@@ -527,8 +543,8 @@ impl Inbox {
                 (false, false) => "their handler",
             };
             let time = self.pipeline.state.clock.since(message.arrived);
-            (if is_missing { message.origin != Client::NODE } else { count > 1 || is_refused })
-                .then(|| WaitingLine::new(line, waits_for, time))
+            let is_reported = if is_missing { message.origin != Client::NODE } else { count > 1 || is_refused };
+            if is_reported { Some(WaitingLine::new(line, waits_for, time)) } else { None }
         });
         of_lines.chain(self.waiting_unattended())
     }
@@ -547,7 +563,8 @@ impl Inbox {
         })
     }
 
-    /// Takes the next message of a line that does not wait for its method, with the error if it is given up.
+    /// Takes the next message of a line, and parks those before it that still wait for their method. A message comes with an error if its
+    /// method is missing and it may wait no longer.
     fn take_next(&self, line: &LineKey, has_new_methods: bool) -> Option<(InboxItem, Option<CallError>)> {
         let mut lines = self.lines.borrow_mut();
         let InboxLine { queue, parked, .. } = lines.get_mut(line)?;
@@ -558,13 +575,15 @@ impl Inbox {
         let waits =
             |queued: &InboxItem| self.time_left(queued).is_some_and(|left| !left.is_zero()) && !self.has_ended();
         loop {
-            let is_over = parked.front().is_some_and(|queued| !waits(queued));
-            let queued = if is_over { parked.pop_front() } else { queue.pop_front() }?;
-            // If the method was there when the message came, the program may be replacing its actor.
-            match queued.outcome.is_none().then(|| self.lacks(&queued.message)).flatten() {
-                Some(_) if waits(&queued) => parked.push_back(queued),
-                lacking => return Some((queued, lacking)),
+            let has_waited_enough = parked.front().is_some_and(|queued| !waits(queued));
+            let queued = if has_waited_enough { parked.pop_front()? } else { queue.pop_front()? };
+            // Only a message whose method was missing when it came has reported its outcome by now. Any other one goes on even if the
+            // method is missing now, because the program may be replacing its actor.
+            let lacking = if queued.outcome.is_none() { self.lacks(&queued.message) } else { None };
+            if lacking.is_none() || !waits(&queued) {
+                return Some((queued, lacking));
             }
+            parked.push_back(queued);
         }
     }
 
@@ -665,7 +684,11 @@ impl Inbox {
         let kind = if message.rumor_of.is_some() { MessageKind::Rumor } else { MessageKind::OneWay };
         // the method of a program that is down is not missing
         let is_of_program = why.is_refused_as(&ErrorKind::NoOffer) && self.program_of(message).is_some();
-        let refusal = is_of_program.then(|| CallError::refused(why.message.clone()));
-        self.pipeline.caller.wiring().reports.messages_failed(count, kind, &name, refusal.as_ref().unwrap_or(why));
+        let reports = &self.pipeline.caller.wiring().reports;
+        if is_of_program {
+            reports.messages_failed(count, kind, &name, &CallError::refused(why.message.clone()));
+        } else {
+            reports.messages_failed(count, kind, &name, why);
+        }
     }
 }

@@ -4,6 +4,7 @@
 use std::{
     cell::{Cell, RefCell},
     collections::BTreeMap,
+    ops::RangeInclusive,
     rc::Rc,
     time::Duration,
 };
@@ -46,7 +47,8 @@ const PROMPT_ANSWER: Duration = Duration::from_millis(100);
 /// takes up credit for a further round trip. A guess: less than a quick actor needs for a full window, so that none runs out of work.
 const BURST_TIME: Duration = Duration::from_millis(10);
 
-/// The most streams whose senders are told at once when their actor goes on. Further ones ask again, and leave half of their link to others.
+/// The most posts that are held until their actor makes progress. Further polls are refused as busy and come again, so that held posts
+/// leave half of a link to other calls.
 const MAX_HELD: usize = 4_096;
 
 /// Receives one-way messages.
@@ -58,12 +60,28 @@ pub(super) struct Posts {
     /// The post of each stream that waits until further letters are with their actor. The next post takes its place.
     held_posts: RefCell<BTreeMap<u32, oneshot::Sender<()>>>,
     /// The calls that wait for the letters before them. Each has been admitted.
-    followers: RefCell<BTreeMap<Position, WaitingFollower>>,
+    followers: RefCell<BTreeMap<FollowerKey, WaitingFollower>>,
     arrivals: Cell<u64>,
 }
 
-/// A stream, the number of the letters in it that a call follows, and the order of that call's arrival.
-type Position = (u32, u64, u64);
+/// Orders the calls that wait for letters.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct FollowerKey {
+    stream: u32,
+    /// How many letters of the stream come before the call.
+    letters_before: u64,
+    /// Counts up with each call that arrives.
+    arrival: u64,
+}
+
+impl FollowerKey {
+    /// Returns the keys of the calls that follow no more than `end` letters of a stream.
+    fn up_to(stream: u32, end: u64) -> RangeInclusive<FollowerKey> {
+        let first = FollowerKey { stream, letters_before: 0, arrival: 0 };
+        let last = FollowerKey { stream, letters_before: end, arrival: u64::MAX };
+        first..=last
+    }
+}
 
 struct WaitingFollower {
     request: Request,
@@ -74,12 +92,15 @@ struct WaitingFollower {
 }
 
 /// Takes a follower back when its caller no longer waits.
-struct Withdrawal(Rc<Posts>, Position);
+struct Withdrawal {
+    posts: Rc<Posts>,
+    key: FollowerKey,
+}
 
 impl Drop for Withdrawal {
     fn drop(&mut self) {
-        let mut followers = self.0.followers.borrow_mut();
-        followers.remove(&self.1);
+        let mut followers = self.posts.followers.borrow_mut();
+        followers.remove(&self.key);
         release_if_empty(&mut followers);
     }
 }
@@ -117,7 +138,7 @@ impl Posts {
         drop(blob);
         let origin = client_of(context.client(), &post.actor);
         let Some(stream) = post.stream else {
-            // a process with the seed of its predecessor draws other ids
+            // the incarnation is mixed in, so that a restarted process with the same random seed draws other ids
             let draw = || self.state.chance(|chance| chance.random::<u32>()) ^ self.state.incarnation as u32;
             let stream = self.streams.borrow_mut().open(draw);
             if post.first == SHARED {
@@ -127,9 +148,13 @@ impl Posts {
             return self.answer(stream, origin, post.first >= WINDOWED);
         };
         let is_windowed = causes.is_some();
+        // a post without letters only asks how far the stream has got
         let is_poll = post.letters.is_empty();
         let needs_prompt_answer = is_windowed && !is_poll && is_unlisted(&post.actor);
-        let patience = (context.time_left / 2).min(if needs_prompt_answer { PROMPT_ANSWER } else { Duration::MAX });
+        let mut patience = context.time_left / 2;
+        if needs_prompt_answer {
+            patience = patience.min(PROMPT_ANSWER);
+        }
         let arrived = Arrived { stream, origin, due: self.state.clock.after(patience) };
         let end = post.first.saturating_add(post.letters.len() as u64);
         match self.window(stream)?.taken() {
@@ -138,6 +163,7 @@ impl Posts {
             _ => {}
         }
         let window = self.window(stream)?;
+        // With a window, the answer waits until one further letter is with the actor. Without one, it waits for all of this post.
         let awaited = if is_windowed { window.taken().min(window.passed() + 1) } else { end };
         if is_poll && self.held_posts.borrow().len() >= MAX_HELD && window.passed() < window.taken() {
             return Err(busy("the messages of too many streams wait for their actors"));
@@ -211,12 +237,13 @@ impl Posts {
         }
         // the caller learns in time that the call was not performed
         let due = self.state.clock.after(request.origin().time_for_a_call());
-        let position = (stream, post.first, self.arrivals.replace(self.arrivals.get() + 1));
+        let key = FollowerKey { stream, letters_before: post.first, arrival: self.arrivals.get() };
+        self.arrivals.set(key.arrival + 1);
         let (begun, beginning) = oneshot::channel();
         let admission =
             if self.window(stream)?.taken() >= post.first { self.admit(&request.call.service) } else { None };
-        self.followers.borrow_mut().insert(position, WaitingFollower { request, message, begun, admission });
-        let withdrawal = Withdrawal(self.clone(), position);
+        self.followers.borrow_mut().insert(key, WaitingFollower { request, message, begun, admission });
+        let withdrawal = Withdrawal { posts: self.clone(), key };
         Ok(Response::Later(Box::pin(async move {
             let response = timeout_at(due, beginning).await.ok().and_then(Result::ok);
             drop(withdrawal);
@@ -229,16 +256,15 @@ impl Posts {
 
     /// Begins the calls that follow no more than `end` letters of a stream.
     fn begin_followers(&self, stream: u32, end: u64) {
-        let positions = (stream, 0, 0)..=(stream, end, u64::MAX);
-        let due = Vec::from_iter(self.followers.borrow().range(positions).map(|(position, _)| *position));
-        for position in due {
-            let follower = self.followers.borrow_mut().remove(&position);
+        let keys = Vec::from_iter(self.followers.borrow().range(FollowerKey::up_to(stream, end)).map(|(key, _)| *key));
+        for key in keys {
+            let follower = self.followers.borrow_mut().remove(&key);
             let Some(WaitingFollower { request, message, begun, admission }) = follower else { continue };
             drop(begun.send(self.inbox.pipeline.clone().run_admitted(request, message, admission.is_some()).polled()));
         }
     }
 
-    /// Lets messages pass the door of a key's instance.
+    /// Admits messages to the instance of a key, unless that instance has begun to refuse new ones.
     fn admit(&self, actor: &str) -> Option<WorkToken> {
         self.inbox.pipeline.caller.wiring().offers.find(actor)?.admit()
     }
@@ -297,8 +323,10 @@ impl Posts {
         let end = post.first.saturating_add(count as u64);
         let admission = offered.and_then(|offered| offered.admit());
         if admission.is_some() {
-            for (_, follower) in self.followers.borrow_mut().range_mut((stream, 0, 0)..=(stream, end, u64::MAX)) {
-                follower.admission = follower.admission.take().or_else(|| self.admit(&post.actor));
+            for (_, follower) in self.followers.borrow_mut().range_mut(FollowerKey::up_to(stream, end)) {
+                if follower.admission.is_none() {
+                    follower.admission = self.admit(&post.actor);
+                }
             }
         }
         // the inbox reports what becomes of each message

@@ -45,14 +45,14 @@ const MAX_LOCAL_BACKLOG: usize = 4 << 20;
 const MAX_SPARE_BYTES: usize = 256;
 
 thread_local! {
-    /// The memory of the last message, if that was copied into a batch.
+    /// The buffer of the last message, for reuse, if that message was copied into a batch.
     static SPARE: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
 /// What the sender of a one-way message waits for.
 pub(super) enum Pause {
     None,
-    /// The message is on its way, and this closes once there is room for further ones.
+    /// The message is on its way. The receiver resolves once there is room for further ones.
     Room(oneshot::Receiver<()>),
     /// Any other wait. The box keeps the future of each message small.
     Other(Delivery<()>),
@@ -114,6 +114,7 @@ impl Endpoint {
         self.resolved().tell_within(message, pacing, None)
     }
 
+    /// Sends the message with the `room` that it has waited for, or reserves room now.
     fn tell_within<M: RemoteMessage>(
         &self,
         message: M,
@@ -121,15 +122,20 @@ impl Endpoint {
         room: Option<Permit>,
     ) -> Result<Pause, CallError> {
         let (caller, local) = self.open()?;
-        // an actor that is offered with another type of message gets it packed
+        // The message is serialized if the actor is on another node, or is offered here with another type of message.
         let Some((way, address)) = local.as_ref().and_then(|local| local.way::<M>()) else {
             let message = Packed::write_reusing(SPARE.take(), &message).map_err(|why| self.to.unwritable(why))?;
             return self.post(caller, message, pacing);
         };
         let context = caller.one_way_context()?;
         let wiring = caller.wiring();
+        // `reserve` adds `LETTER_BYTES`
         let bytes = LOCAL_BYTES.saturating_sub(LETTER_BYTES) + size_of::<M>();
-        let permit = match room.map_or_else(|| reserve(&wiring.budgets, self.destination(), bytes), Ok) {
+        let reserved = match room {
+            Some(permit) => Ok(permit),
+            None => reserve(&wiring.budgets, self.destination(), bytes),
+        };
+        let permit = match reserved {
             Ok(permit) => permit,
             Err(why) if pacing == Pacing::None => return Err(why),
             Err(_) => {
@@ -147,7 +153,7 @@ impl Endpoint {
             }
         };
         let mut sent = sent.ok_or_else(|| has_stopped(&self.to))?;
-        // This keeps the message in the mailbox, and its permit, until the actor has handled it.
+        // actix drops a message whose answer nobody awaits. This task awaits it, and holds the permit until then.
         wiring.post(Box::pin(poll_fn(move |task| {
             let _permit = &permit;
             let Poll::Ready(result) = sent.poll_unpin(task) else { return wait.poll_deadline(task).map(drop) };

@@ -143,21 +143,26 @@ where
             start_permit = None;
             let is_refused = why.is_answer() || why.kind == ErrorKind::Unauthorized;
             let is_new = self.bag.with_stream(|stream| stream.window.is_new());
+            let has_stream = is_new.is_some();
+            let has_used_stream = is_new == Some(false);
             match why.kind {
-                ErrorKind::Stale if is_new.is_some() => return self.end_for_retry(&why, FlowEnd::Done),
+                ErrorKind::Stale if has_stream => return self.end_for_retry(&why, FlowEnd::Done),
                 // the node may have been restarted with an earlier release, which cannot read these posts
-                ErrorKind::BadArgument if !follows_taken && is_new == Some(false) => {
+                ErrorKind::BadArgument if !follows_taken && has_used_stream => {
                     return self.end_for_retry(&why, FlowEnd::Done);
                 }
-                // thousands of streams to sessions that hang would keep both nodes busy
+                // The pauses keep growing, because thousands of streams to actors that hang would keep both nodes busy.
                 ErrorKind::Busy if self.bag.is_one_of_many() => heard = Instant::now(),
-                ErrorKind::Busy => (heard, backoff) = (Instant::now(), SILENCE_BACKOFF),
+                ErrorKind::Busy => {
+                    heard = Instant::now();
+                    backoff = SILENCE_BACKOFF;
+                }
                 _ if why.lacks_method() => return self.end_for_retry(&why, FlowEnd::Unsupported),
                 // the letters of the next stream could overtake those that wait at the receiver
                 _ if is_refused && follows_taken => {}
                 _ if is_refused || why.is_refusal() || clock.since(heard) >= PATIENCE => {
                     self.end_stream(&why, FirstBatch::ReportLost);
-                    self.bag.give_up(&why, is_new.is_some());
+                    self.bag.give_up(&why, has_stream);
                     return FlowEnd::Done;
                 }
                 _ => {}
@@ -204,7 +209,7 @@ where
         }
     }
 
-    /// Lets the task of the link run. If that was not enough the last time, the line is the limit, and this waits longer and longer.
+    /// Lets the task of the link run. If that was not enough the last time, the network is the limit, and this waits longer and longer.
     async fn wait_for_link(&self, congestion: &mut Option<Backoff>) {
         match congestion {
             Some(backoff) => self.time.clock.sleep(backoff.pause()).await,
@@ -229,6 +234,7 @@ where
         Ok(())
     }
 
+    /// Removes the credit from an update if posts can overtake each other, so that only one is under way.
     fn usable_update(&self, update: Option<WindowUpdate>) -> Option<WindowUpdate> {
         update.map(|update| if (self.keeps_order)() { update } else { update.without_credit() })
     }
@@ -248,7 +254,9 @@ where
     fn note_failure(&self, ticket: Ticket, why: CallError) -> Setback {
         let follows_taken = self.bag.with_stream(|Stream { is_windowed, window, .. }| {
             // a node of an earlier release that is busy may have taken the letters, and wait for their actor
-            window.failed(ticket, why.performed() != Performed::No || !*is_windowed && why.kind == ErrorKind::Busy);
+            let is_busy_earlier_release = !*is_windowed && why.kind == ErrorKind::Busy;
+            let may_have_arrived = why.performed() != Performed::No || is_busy_earlier_release;
+            window.failed(ticket, may_have_arrived);
             window.has_taken() && !ticket.is_empty()
         });
         Setback { why, follows_taken: follows_taken.unwrap_or(false) }
@@ -276,7 +284,7 @@ where
         // An actor's refusal shows that the receiver has taken none of these, whatever became of earlier copies.
         let is_refused = first == FirstBatch::ReportLost && why.is_refused_as(&ErrorKind::NoOffer);
         for (index, (mut batch, fate)) in batches.enumerate() {
-            if fate == Fate::Taken || fate == Fate::Unknown && !is_refused {
+            if fate == Fate::Taken || (fate == Fate::Unknown && !is_refused) {
                 self.bag.report(&mut batch, &unknown);
                 continue;
             }

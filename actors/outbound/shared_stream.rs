@@ -52,23 +52,46 @@ const REFUSAL_TIME: Duration = Duration::from_secs(10);
 /// The bytes of a post from which on outboxes with a backlog wait for a later one.
 const BACKLOG_SHARE: usize = MAX_SHARED_BYTES / 2;
 
+/// The result of listing an outbox.
+enum Listed {
+    /// The shared stream has no task yet.
+    NeedsTask,
+    HasTask,
+    /// The peer shares no streams, so the outbox is not listed.
+    Refused,
+}
+
+/// What an outbox has added to a post, and its next turn.
+enum Added {
+    Part(PartSize, SharedTurn),
+    Nothing(SharedTurn),
+    /// Its first letters do not fit, so it keeps its turn.
+    PostIsFull,
+}
+
 /// Lets an outbox wait for its turn in the shared stream of its actor's node, from any thread.
 pub(super) fn list(to: TargetOutbox<'_>) {
     let (wiring, target, outbox) = to;
-    let needs_task = wiring.traffic.outboxes.shared.with(&target.key.of_its_node(), |shared| {
+    let listed = wiring.traffic.outboxes.shared.with(&target.key.of_its_node(), |shared| {
         shared.refused_until.take_if(|until| *until <= wiring.time.now());
-        shared.refused_until.is_none().then(|| shared.list(outbox.clone()))
+        if shared.refused_until.is_some() {
+            return Listed::Refused;
+        }
+        if shared.list(outbox.clone()) { Listed::NeedsTask } else { Listed::HasTask }
     });
-    match needs_task {
-        Some(true) => {
+    match listed {
+        Listed::NeedsTask => {
             let peer = Arc::new(Target::new(target.node.clone(), Text::default()));
             let stream = SharedStream { wiring: wiring.clone(), peer, in_flight: Mutex::default(), is_done: false };
             // a node that has ended drops the task
             let _ = wiring.post(Box::pin(stream.run()));
         }
-        Some(false) => {}
-        None if outbox.with(NODE_QUEUE, Queue::end_sharing) == SharedTurn::OwnTask => Pump::start(to, NODE_QUEUE, None),
-        None => {}
+        Listed::HasTask => {}
+        Listed::Refused => {
+            if outbox.with(NODE_QUEUE, Queue::end_sharing) == SharedTurn::OwnTask {
+                Pump::start(to, NODE_QUEUE, None);
+            }
+        }
     }
 }
 
@@ -166,7 +189,8 @@ impl SharedStream {
         }
     }
 
-    /// Gives the listed outboxes their turns until a post is full. Returns it with its count of numbers and its bytes, unless it is empty.
+    /// Gives the listed outboxes their turns until a post is full. Returns `None` if it is empty. Otherwise it returns the post,
+    /// how many sequence numbers it takes, which is always one, and its bytes.
     fn fill(&self, calling: &mut VecDeque<Arc<Outbox>>, now: Duration) -> Option<(SharedBatch, u64, usize)> {
         let mut turns =
             self.with_list(|shared| VecDeque::from_iter(shared.listed.drain(..shared.listed.len().min(MAX_PARTS))));
@@ -186,21 +210,30 @@ impl SharedStream {
                 passed_over.push(outbox);
                 continue;
             }
-            let taken = outbox.with(NODE_QUEUE, |queue| match queue.shared_turn(now) {
-                SharedTurn::Part => Some((Some(queue.take_part(&mut batch.letters, count)?), queue.shared_turn(now))),
-                turn => Some((None, turn)),
+            let added = outbox.with(NODE_QUEUE, |queue| match queue.shared_turn(now) {
+                SharedTurn::Part => match queue.take_part(&mut batch.letters, count) {
+                    Some(part) => Added::Part(part, queue.shared_turn(now)),
+                    None => Added::PostIsFull,
+                },
+                turn => Added::Nothing(turn),
             });
-            let Some((part, turn)) = taken else {
-                turns.push_front(outbox);
-                break;
+            let turn = match added {
+                Added::Part(part, turn) => {
+                    count += part.letters;
+                    let length = outbox.actor.len() + bytes_of(&batch.letters[batch.letters.len() - part.runs..]);
+                    bytes += length;
+                    if has_backlog {
+                        backlog_bytes += length;
+                    }
+                    batch.parts.push((outbox.clone(), part));
+                    turn
+                }
+                Added::Nothing(turn) => turn,
+                Added::PostIsFull => {
+                    turns.push_front(outbox);
+                    break;
+                }
             };
-            if let Some(part) = part {
-                count += part.letters;
-                let length = outbox.actor.len() + bytes_of(&batch.letters[batch.letters.len() - part.runs..]);
-                bytes += length;
-                backlog_bytes += if has_backlog { length } else { 0 };
-                batch.parts.push((outbox.clone(), part));
-            }
             match turn {
                 SharedTurn::Call => calling.push_back(outbox),
                 SharedTurn::Part => served.push(outbox),
@@ -213,7 +246,7 @@ impl SharedStream {
             }
             shared.listed.extend(passed_over.into_iter().chain(served));
         });
-        (!batch.parts.is_empty()).then_some((batch, 1, bytes))
+        if batch.parts.is_empty() { None } else { Some((batch, 1, bytes)) }
     }
 
     /// Sends the next call behind the last post.
@@ -247,8 +280,12 @@ impl SharedStream {
 
     /// Returns what the stream waits for while no post can leave.
     fn wait(&self, window: &SendWindow<SharedBatch>, now: Duration) -> Next {
+        if !window.has_room_for(now, BatchSize::Full) {
+            return Next::Wait(None);
+        }
+        // the window can have room for a full post although it has none for a smaller one
         let count = if window.has_room(now) { 1 } else { MAX_PARTS };
-        Next::Wait(window.has_room_for(now, BatchSize::Full).then(|| self.with_list(|shared| shared.arrival_of(count))))
+        Next::Wait(Some(self.with_list(|shared| shared.arrival_of(count))))
     }
 
     /// Notes that a part is no longer under way, and lets its outbox go on.
@@ -286,8 +323,11 @@ impl Mailbag for SharedStream {
     }
 
     fn opening(&self) -> Option<(Post, CallContext)> {
-        let post = || Post { stream: None, first: SHARED, actor: Text::default(), letters: Vec::new() };
-        locked(&self.in_flight).stream.is_none().then(|| (post(), CallContext::default()))
+        if locked(&self.in_flight).stream.is_some() {
+            return None;
+        }
+        let post = Post { stream: None, first: SHARED, actor: Text::default(), letters: Vec::new() };
+        Some((post, CallContext::default()))
     }
 
     fn note_opened(&self, stream: Stream<SharedBatch>, verdict: Option<Verdict>) {
@@ -309,7 +349,7 @@ impl Mailbag for SharedStream {
             }
             let listed = self.with_list(|shared| shared.listed.len());
             let size = if listed >= MAX_PARTS { BatchSize::Full } else { BatchSize::Any };
-            if !stream.window.has_room_for(now, size) || listed == 0 && !stream.window.has_unsent() {
+            if !stream.window.has_room_for(now, size) || (listed == 0 && !stream.window.has_unsent()) {
                 return self.wait(&stream.window, now);
             }
             let transport = self.wiring.shortcuts.transport.get();

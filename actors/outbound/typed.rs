@@ -58,6 +58,7 @@ impl ThreadTransport {
         threads.transport(wiring).map_or(ThreadTransport::None, ThreadTransport::Own)
     }
 
+    /// Returns a number that identifies the thread's own transport, if it has one.
     fn transport_id(&self) -> Option<usize> {
         if let ThreadTransport::Own(transport) = self { Some(Rc::as_ptr(transport).addr()) } else { None }
     }
@@ -66,8 +67,8 @@ impl ThreadTransport {
     fn for_queue(&self, index: usize) -> Option<&Rc<dyn Transport>> {
         match self {
             ThreadTransport::Node(transport) => Some(transport),
-            ThreadTransport::Own(transport) => (index != NODE_QUEUE).then_some(transport),
-            ThreadTransport::None => None,
+            ThreadTransport::Own(transport) if index != NODE_QUEUE => Some(transport),
+            ThreadTransport::Own(_) | ThreadTransport::None => None,
         }
     }
 }
@@ -120,25 +121,26 @@ impl Future for Answering {
     }
 }
 
-/// Who has to be told that a queue has a new item.
+/// The tasks that have to be started or told after a queue has got an item. That happens once the outbox is unlocked.
 #[derive(Default)]
 struct QueueWakeup {
     /// The index of the queue, if it needs a task.
     pump: Option<usize>,
     /// Whether it waits for a turn in the shared stream.
     needs_turn: bool,
-    /// Set if it needs a task once that stream has let go of it.
+    /// Resolves when the shared stream releases the queue. Set if the queue needs a task of its own then.
     successor: Option<oneshot::Receiver<()>>,
 }
 
 impl QueueWakeup {
-    /// Adds an item to the queue with an index. A letter for a key, or for an unnamed actor of another node, `may_share`.
+    /// Adds an item to the queue with an index. `may_share` says whether it may take the shared stream, as a letter for a key or
+    /// for an unnamed actor of another node may.
     fn after_push(queue: &mut Queue, index: usize, item: Item, may_share: bool) -> QueueWakeup {
         let is_call = matches!(item, Item::Call(_));
         let is_first = queue.push(item);
         let is_shared = is_first && may_share && index == NODE_QUEUE && queue.begin_sharing();
         QueueWakeup {
-            pump: (is_first && !is_shared).then_some(index),
+            pump: if is_first && !is_shared { Some(index) } else { None },
             needs_turn: queue.ask_for_turn(),
             // somebody has to watch the deadline of a call
             successor: if is_call { queue.watch_release() } else { None },
@@ -166,22 +168,26 @@ pub(super) fn enqueue_call(to: TargetOutbox<'_>, typed: Typed, mut replier: Repl
         replier.tidying = Some(Tidying(outbox.clone()));
     }
     // Another thread may forward the next message, and can only put that into the queue of the node.
-    let step = outbox.with_queue_of_thread(here.transport_id(), forwarding().is_none(), |queue, index| {
+    let may_change_queue = forwarding().is_none();
+    let step = outbox.with_queue_of_thread(here.transport_id(), may_change_queue, |queue, index| {
         if outbox.is_of_unnamed && index == NODE_QUEUE && typed.message.bytes().len() > MAX_SHARED_BYTES {
             queue.note_long_call();
         }
-        // the sender may be a task that cannot start the task of a link
+        // The call leaves at once only over an open link, because the sender may be a task that cannot start the task of a new one.
         let is_next_to_leave = !queue.is_pumped && !target.is_of(&wiring.me);
-        let linked = here.for_queue(index).filter(|transport| is_next_to_leave && transport.is_linked(&target.node));
-        if let Some((transport, permit)) =
-            linked.and_then(|transport| Some((transport, queue.under_way().try_turn(client)?)))
+        if let Some(transport) = here.for_queue(index)
+            && is_next_to_leave
+            && transport.is_linked(&target.node)
+            && let Some(permit) = queue.under_way().try_turn(client)
         {
             replier.permit = Some(permit);
             return Either::Left((transport, typed, replier));
         }
-        // a queue has room for what it could send at once, if it did not have to start a task first
-        let is_next = queue.calls_under_way() + queue.calls_waiting() < wiring.traffic.outboxes.bounds.under_way;
-        match if is_next { Ok(queue.waiting().charge(client, 1)) } else { queue.waiting().take(client, 1) } {
+        // A call that only waits for the queue's task to start is not refused by the bound on waiting calls.
+        let has_free_slot = queue.calls_under_way() + queue.calls_waiting() < wiring.traffic.outboxes.bounds.under_way;
+        let permit =
+            if has_free_slot { Ok(queue.waiting().charge(client, 1)) } else { queue.waiting().take(client, 1) };
+        match permit {
             Ok(permit) => {
                 let deadline = wiring.time.clock.after(typed.call.context.time_left);
                 let call = Item::Call(Box::new(QueuedCall { typed, deadline, replier, waiting: Some(permit) }));
@@ -201,7 +207,7 @@ pub(super) fn enqueue_call(to: TargetOutbox<'_>, typed: Typed, mut replier: Repl
     }
 }
 
-/// Accepts a one-way message. If many wait for its actor, this returns what ends once some have arrived.
+/// Accepts a one-way message. If many wait for its actor, this returns a receiver that resolves once some have left.
 ///
 /// # Errors
 /// [`ErrorKind::Stopping`] if the node has ended, and [`ErrorKind::BadArgument`] if the address is not valid.
@@ -217,7 +223,8 @@ pub(crate) fn post(
     let outbox = target.outbox(&wiring.traffic.outboxes)?;
     let here = ThreadTransport::of(wiring, target);
     let may_share = outbox.is_of_unnamed && (outgoing.place.is_some() || !target.is_of(&wiring.me));
-    let (room, wakeup) = outbox.with_queue_of_thread(here.transport_id(), false, |queue, index| {
+    let may_change_queue = false;
+    let (room, wakeup) = outbox.with_queue_of_thread(here.transport_id(), may_change_queue, |queue, index| {
         (queue.room(pacing), QueueWakeup::after_push(queue, index, Item::Letter(outgoing), may_share))
     });
     wakeup.wake((wiring, target, outbox), &here);

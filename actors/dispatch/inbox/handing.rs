@@ -16,7 +16,7 @@ use chinwag_protocol::{
 };
 use futures_util::{
     StreamExt as _,
-    future::{OptionFuture, pending, select},
+    future::{pending, select},
     stream::FuturesUnordered,
 };
 use tokio::time::Instant;
@@ -25,7 +25,7 @@ use super::{Absence, Accepted, Inbox, InboxItem, METHOD_WAIT};
 use crate::{
     cluster::providers::is_unlisted,
     delivery::Pace,
-    persistence::backlog::RunningMessage,
+    persistence::backlog::{Receipt, RunningMessage},
     request::{
         Request, Source,
         letters::{EndedMessages, Letters, Outcomes},
@@ -73,9 +73,11 @@ impl Inbox {
             spawn(self.clone().hand_to_program(queued, program));
             return;
         }
+        // the messages that do not end at once
         let mut unfinished = None::<FuturesUnordered<_>>;
         let mut alike = queued.first_not_begun()..queued.first_not_begun();
         let mut last = value(Value::Null);
+        // A rumor with a receipt needs room at its service first, so it cannot be left to the queue of its actor's thread.
         let may_join_queue = queued.receipt.is_none();
         while alike.start < message.count() {
             if alike.is_empty() {
@@ -85,15 +87,11 @@ impl Inbox {
             let mut count = alike.len().min(pace.at_once);
             let mut running = Vec::new();
             if let Some(receipt) = queued.receipt.clone() {
-                // the service has room again when earlier messages end
-                let ending = async {
-                    while OptionFuture::from(unfinished.as_mut().map(FuturesUnordered::next)).await.flatten().is_some()
-                    {
+                match begin_when_room(&receipt, count, &mut unfinished).await {
+                    Ok(begun) => {
+                        count = begun.len();
+                        running = begun;
                     }
-                    pending().await
-                };
-                match select(pin!(receipt.begin(count)), pin!(ending)).await.factor_first().0 {
-                    Ok(begun) => (count, running) = (begun.len(), begun),
                     Err(why) => {
                         self.fail_from(&message, first, &why);
                         queued.report_outcome(Err(why));
@@ -102,10 +100,8 @@ impl Inbox {
                 }
             }
             let mut worked = self.handing_over.lock().await;
-            let mut started = Started {
-                running,
-                ..self.start(&message, first..first + count, may_join_queue.then(|| alike.clone()))
-            };
+            let crossing = if may_join_queue { Some(alike.clone()) } else { None };
+            let mut started = Started { running, ..self.start(&message, first..first + count, crossing) };
             let took = pace.let_actor_run(count, started.began, &mut worked).await;
             drop(worked);
             if message.letters.is_some() {
@@ -230,7 +226,10 @@ impl Inbox {
             (mut ended, true) => Poll::Ready(ended.others.pop()),
             _ => Poll::Pending,
         };
-        poll_fn(ended).await.map_or_else(|| value(Value::Null), |(_, reply)| reply)
+        match poll_fn(ended).await {
+            Some((_, reply)) => reply,
+            None => value(Value::Null),
+        }
     }
 
     /// Tries a message again for as long as its service is full, or its actor or program may come back. It was `tried` at that time.
@@ -250,7 +249,7 @@ impl Inbox {
         };
         let clock = self.pipeline.state.clock;
         let began = self.pipeline.state.now();
-        // it was refused together with an earlier message, which has waited for the actor meanwhile
+        // The refusal is out of date if an earlier message of the same batch has waited for the actor since.
         let mut is_outdated = clock.since(tried) >= RETRY_PAUSE;
         loop {
             leave_if_stopping(&reply)?;
@@ -269,7 +268,10 @@ impl Inbox {
                     false
                 }
             };
-            let (true, Err(why)) = (should_retry, &reply) else { break };
+            let Err(why) = &reply else { break };
+            if !should_retry {
+                break;
+            }
             if absence.get().is_some() && message.rumor_of.is_some() && !message.is_set_aside.get() {
                 self.set_all_aside(self.messages_of(&message.line()));
             }
@@ -285,8 +287,24 @@ impl Inbox {
     /// Returns whether a message was refused because its actor is gone, or its program is not running.
     fn may_come_back(&self, message: &Accepted, why: &CallError) -> bool {
         let is_of_program = || self.program_of(message).is_some() && !self.is_for_others(message);
-        self.is_gone(message) || why.kind == ErrorKind::NoOffer && is_of_program()
+        self.is_gone(message) || (why.kind == ErrorKind::NoOffer && is_of_program())
     }
+}
+
+/// Begins up to `count` messages of a rumor once their service has room. Meanwhile it polls the `unfinished` ones, whose end makes room.
+async fn begin_when_room<F: Future>(
+    receipt: &Rc<Receipt>,
+    count: usize,
+    unfinished: &mut Option<FuturesUnordered<F>>,
+) -> Result<Vec<RunningMessage>, CallError> {
+    let finish_earlier = async {
+        if let Some(unfinished) = unfinished {
+            while unfinished.next().await.is_some() {}
+        }
+        pending().await
+    };
+    let (begun, _) = select(pin!(receipt.begin(count)), pin!(finish_earlier)).await.factor_first();
+    begun
 }
 
 /// Returns whether a message has not run, for a reason that can be over in the node's next process.

@@ -1,7 +1,8 @@
 //! The messages that have nothing to wait for, and so get no line and no task.
 //!
 //! The letters of a shared stream are for unnamed actors, which nothing replaces. A *lone* rumor is one small typed message with nothing
-//! ahead of it, for an actor on another thread. A process that wakes for one rumor is cold, so its time follows the code that it touches.
+//! ahead of it, for an actor on another thread. A process that wakes for one rumor has cold caches, so a shorter path through
+//! the code makes it faster.
 
 use std::{
     ops::Range,
@@ -45,10 +46,13 @@ struct SortedPost {
 impl SortedPost {
     fn add(&mut self, offered: &Arc<Offered>, method: usize, letters: &[Letter], indices: Range<usize>) {
         let name = &letters[indices.start].method;
-        let tag = self.methods.iter().position(|known| known == name).unwrap_or(self.methods.len());
-        if tag == self.methods.len() {
-            self.methods.push(name.clone());
-        }
+        let tag = match self.methods.iter().position(|known| known == name) {
+            Some(tag) => tag,
+            None => {
+                self.methods.push(name.clone());
+                self.methods.len() - 1
+            }
+        };
         self.count += indices.len();
         self.bytes +=
             letters[indices.clone()].iter().map(|letter| charge_of(letter.message.bytes().len())).sum::<usize>();
@@ -65,6 +69,7 @@ impl Inbox {
         true
     }
 
+    /// Returns the message ready for delivery, if it is a lone rumor and its service has a free turn.
     fn as_lone_rumor(&self, message: &Accepted) -> Option<UnattendedLetters> {
         let state = &self.pipeline.state;
         let wiring = self.pipeline.caller.wiring();
@@ -79,7 +84,7 @@ impl Inbox {
         names.method = letter.method.clone();
         names.context.rights = message.call.context.rights;
         let (actor, meter) = self.pipeline.actor_for(&names)?;
-        // a handler on the node's thread needs the pace of a line, and a rumor for an actor that has stopped waits in one
+        // Only a line limits how long handlers occupy the node's thread, and only a line waits for an actor that has stopped.
         if !wiring.queues.is_elsewhere(&actor.inlet) || actor.inlet.has_waiting() || !actor.is_connected() {
             return None;
         }

@@ -40,7 +40,7 @@ const MIN_SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 /// The longest interval between two searches.
 const MAX_SEARCH_INTERVAL: Duration = Duration::from_secs(16);
 
-/// A search that is this late shows a busy machine, on which no link is opened ahead of time. A guess.
+/// If the timer of a search is later than this, the machine is busy, and the search opens no links in advance. A guess.
 const MAX_SEARCH_DELAY: Duration = Duration::from_millis(10);
 
 /// The actor that drives the gossip of all groups.
@@ -48,6 +48,7 @@ const MAX_SEARCH_DELAY: Duration = Duration::from_millis(10);
 pub(crate) struct Gossip {
     pub(super) state: Rc<NodeState>,
     pub(super) caller: Caller,
+    /// The state that outlives a panic of this actor.
     pub(super) shared: Rc<GossipState>,
     pub(super) liveness: LivenessObserver,
     pub(super) inbox: Rc<Inbox>,
@@ -179,7 +180,7 @@ impl Gossip {
         });
     }
 
-    /// Starts gossip in the groups where this node has company and no state machine yet. It starts in `all` only if
+    /// Starts gossip in the groups that have this node, another member, and no state machine yet. It starts in `all` only if
     /// membership is on. Also opens the links that the groups need. Repeats itself.
     fn search_groups(&mut self, context: &mut Context<Gossip>) {
         let found: Vec<Gid> = {
@@ -202,15 +203,19 @@ impl Gossip {
         self.shared.deleted_groups.borrow_mut().expire(self.state.now());
         self.shared.outcomes.borrow_mut().expire(self.state.now());
         self.state.count_clock_steps();
-        let is_at_rest = found.is_empty();
+        let has_found_groups = !found.is_empty();
         for gid in found {
             if let Err(why) = self.drive(&gid, |_, _, _, _| Ok(())) {
                 log::debug!(target: "chinwag::gossip", cause:% = why; "gossip does not start in {gid}: {why}");
             }
         }
-        let is_at_rest = !self.keep_links(self.state.now() > self.next_search + MAX_SEARCH_DELAY) && is_at_rest;
-        self.search_interval =
-            if is_at_rest { (2 * self.search_interval).min(MAX_SEARCH_INTERVAL) } else { MIN_SEARCH_INTERVAL };
+        let is_machine_busy = self.state.now() > self.next_search + MAX_SEARCH_DELAY;
+        let has_links_to_open = self.keep_links(is_machine_busy);
+        self.search_interval = if has_found_groups || has_links_to_open {
+            MIN_SEARCH_INTERVAL
+        } else {
+            (2 * self.search_interval).min(MAX_SEARCH_INTERVAL)
+        };
         self.next_search = self.state.now() + self.search_interval;
         context.run_later(self.state.clock.to_real(self.search_interval), Gossip::search_groups);
     }
@@ -228,7 +233,7 @@ impl Gossip {
         }
     }
 
-    /// Handles a timer that has expired.
+    /// Handles a timer that has expired. `instance` identifies the state machine that has set it, which may have been replaced since.
     pub(super) fn expired(&self, gid: &Gid, instance: u64, wait: TimerKind) {
         match wait {
             TimerKind::Machine(timer) => self.timer(gid, instance, timer),
@@ -262,8 +267,8 @@ pub(super) fn left_group() -> CallError {
 impl Actor for Gossip {
     type Context = Context<Gossip>;
 
-    /// Starts, or continues after a panic. The state machines, their timers and the pending requests have survived that, but the former
-    /// actor may have been handling one of the timers.
+    /// Starts, or continues after a panic. The state machines, their timers and the pending requests survive a panic. But it may have
+    /// interrupted the handling of a timer, so every timer fires once now.
     fn started(&mut self, context: &mut Context<Gossip>) {
         let groups =
             Vec::from_iter(self.shared.groups.borrow().iter().map(|(gid, group)| (gid.clone(), group.instance)));

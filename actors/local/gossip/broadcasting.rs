@@ -47,17 +47,23 @@ impl Gossip {
     /// its rumor after half of its time in any case, so that one slow member does not make the calls of all origins fail.
     fn start_in_turn(&self, gid: Gid, broadcast: Broadcast) -> Result<ReplyFuture, CallError> {
         let left = broadcast.origin.time_left();
-        let (start, mut started) = oneshot::channel();
+        let (start, mut turn) = oneshot::channel();
         // A caller with a deadline keeps half of it for the answers. The sender of a bundle has none, and sends it again.
-        let due = (!broadcast.message.is_bundle()).then(|| self.state.now() + left / 2);
+        let due = if broadcast.message.is_bundle() { None } else { Some(self.state.now() + left / 2) };
         self.drive_flow(&gid, FlowInput::Submitted { rumor: Box::new(OwnRumor { broadcast, start }), due })?;
-        if let Ok(replies) = started.try_recv() {
+        if let Ok(replies) = turn.try_recv() {
             return Ok(replies);
         }
         let end = self.state.clock.after(left - left / 8);
         Ok(Box::pin(async move {
-            let deleted = |_| CallError::new(ErrorKind::UnknownGroup, format!("the group {gid} was deleted"));
-            timeout_at(end, started).await.map_err(|_| too_far_behind())?.map_err(deleted)?.await
+            let replies = match timeout_at(end, turn).await {
+                Ok(Ok(replies)) => replies,
+                Ok(Err(_)) => {
+                    return Err(CallError::new(ErrorKind::UnknownGroup, format!("the group {gid} was deleted")));
+                }
+                Err(_) => return Err(too_far_behind()),
+            };
+            replies.await
         }))
     }
 
@@ -86,7 +92,7 @@ impl Gossip {
         call.check_names()?;
         check_rights(&call)?;
         let own_sid = entry.members.sid_of(&self.state.nid).cloned();
-        // peers can have the rumor before this thread goes on
+        // the time is taken before the rumor is sent, because peers can have it before this thread continues
         let began = self.state.now();
         let message = Shared::new(if message.is_news() { message } else { group.placed(message, began) });
         let mut outputs = Vec::new();
@@ -94,15 +100,16 @@ impl Gossip {
             group.broadcast(entry, &self.state, message.clone(), Manner { urgency, replay }, &mut outputs)?;
         self.carry_out(&gid, group, entry, outputs);
         if let Some(place) = message.place() {
-            let started = FlowInput::Started {
+            let (_, _, messages) = message.calls();
+            let input = FlowInput::Started {
                 id: id.clone(),
                 place,
-                messages: message.calls().2,
+                messages,
                 bytes: message.memory_bytes(),
                 replay,
                 is_write: is_write(&call, letters.as_deref()),
             };
-            self.tell_flow(&gid, group, entry, started);
+            self.tell_flow(&gid, group, entry, input);
         }
         if let Some(hearing) = Hearing::started(&gid, &id, &message, urgency, began) {
             self.shared.heard.borrow_mut().note(hearing, Way::Started);
@@ -140,8 +147,9 @@ async fn collect_replies(
         Some((sid, outcome.unwrap_or_else(|| Err(not_finished()))))
     };
     let settled = timeout_at(deadline, broadcast.settled).await;
-    // the sender of a bundle waits for one member, which is this node only if it has no peers
-    let own = if is_bundle && *broadcast.replies.borrow() != GroupReply::default() { None } else { own.await };
+    // The sender of a bundle needs the answer of only one member. It waits for this node's own only if no peer has answered.
+    let has_peer_answered = *broadcast.replies.borrow() != GroupReply::default();
+    let own = if is_bundle && has_peer_answered { None } else { own.await };
     let mut replies = broadcast.replies.take();
     if matches!(settled, Ok(Err(_))) && replies == GroupReply::default() {
         let message = format!("the group {gid} was deleted before any of its members answered");

@@ -58,11 +58,11 @@ pub(super) fn can_ask(origin: Nid, members: &Group, state: &NodeState) -> bool {
     members.contains(&origin) || state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.contains(&origin))
 }
 
-/// Returns whether the inbox takes a rumor of this node. One that stops exceeds its share, so that the members get its last ones.
+/// Returns whether the inbox takes a rumor of this node. A node that stops may exceed its share, so that the members get its last ones.
 pub(super) fn has_room_for_own(inbox: &Inbox) -> bool {
     let budgets = &inbox.pipeline.state.budgets;
     budgets.has_room_in_inbox(Client::NODE)
-        || inbox.pipeline.caller.wiring().stage.is_stopping() && !budgets.is_inbox_full()
+        || (inbox.pipeline.caller.wiring().stage.is_stopping() && !budgets.is_inbox_full())
 }
 
 pub(super) struct FlowHost<'a> {

@@ -13,8 +13,11 @@
 //! a peer answers        -> SentRequest, Reply -> the group's state machine
 //! ```
 //!
-//! A group's state machine is created when the group is put, when this node first gossips in it, or soon after this node
-//! has company in it. The last case matters in overlays where a node that lacks a rumor has to ask for it, because the
+//! Each group also has a *flow* (`flow.rs`), a second state machine. It decides when a rumor of this node may start, and puts the rumors
+//! of other nodes in order.
+//!
+//! A group's state machine is created when the group is put, when this node first gossips in it, or soon after the group
+//! has this node and another member. The last case matters in overlays where a node that lacks a rumor has to ask for it, because the
 //! nodes that have the rumor draw other peers. The state machines and the pending requests are held outside the actor, so
 //! that a panic loses no rumor. A peer that does not know `offer` is treated as a reference node: it gets whole
 //! messages until it sends a request of this protocol. Deleting a group deletes its state machine; `deleted_groups.rs`
@@ -23,14 +26,16 @@
 //! # Requests bypass the queues of calls
 //!
 //! Requests between nodes go straight to the transport, past the bounds of `comm`, and straight to this actor, past the
-//! bounds on calls in flight. One that a link reads on the node's thread is answered without the mailbox. The state machine bounds both the requests that it has in flight and those that it accepts,
-//! and it answers at once. A message that is performed goes to the inbox (`dispatch/inbox.rs`), which has bounds of its own.
+//! bounds on calls in flight. If a link reads a request on the node's thread, it gets the answer without the actor's mailbox. The state
+//! machine bounds both the requests that it has in flight and those that it accepts, and it answers at once. A rumor that has to run goes
+//! to the inbox (`dispatch/inbox.rs`), which has bounds of its own.
 //!
 //! # Entering
 //!
-//! A node performs the rumors that are started during its *stay* in a group. The rosters say when that begins and ends, and each input
-//! lets the state machine follow them. A newcomer also asks a few members which rumors the group has had. `groups.put` and joining wait
-//! for that (`Enter`) for at most a second. A node that was started with a group, as in a simulation, has been in it from the beginning.
+//! A node performs the rumors that are started during its *stay* in a group. The rosters say when that begins and ends, and the state
+//! machine reads them before each input. A newcomer also asks a few members which rumors the group has had. `groups.put` and
+//! joining wait for that (`Enter`) for at most a second. A node that was started with a group, as in a simulation, has been in it from the
+//! beginning.
 
 mod actor;
 mod broadcasting;

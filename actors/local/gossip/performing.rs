@@ -57,9 +57,8 @@ impl Gossip {
         if backlog.is_none() && self.inbox.hand_over_if_lone(&accepted) {
             return report_outcome(outcome, value(Value::Null));
         }
-        self.inbox.add(accepted, backlog.map(|backlog| backlog.accept(gid, id, message, None)), |reply| {
-            report_outcome(outcome, reply)
-        });
+        let receipt = backlog.map(|backlog| backlog.accept(gid, id, message, None));
+        self.inbox.add(accepted, receipt, |reply| report_outcome(outcome, reply));
     }
 
     /// Returns the backlog that stores a rumor with this call, if any.
@@ -99,7 +98,7 @@ impl Gossip {
         receiver
     }
 
-    /// Performs a rumor that the former process has left. `left` holds its number, and how many of its messages have begun.
+    /// Performs a rumor that the former process has left. `left` is its number in the file, and how many of its messages have begun.
     pub(super) fn perform_left(&self, gid: &Gid, Rumor { id, message, .. }: Rumor<Nid, Shared>, left: (u64, usize)) {
         let Some(backlog) = self.shared.backlog.get() else { return };
         let members = self.state.groups.borrow().get(gid).unwrap_or_default();
@@ -143,7 +142,7 @@ pub(super) fn report_outcome(outcome: Option<oneshot::Sender<Reply>>, reply: Rep
     }
 }
 
-/// Returns what keeps a rumor in order with the others of its origin.
+/// Returns the number of a rumor's origin. The inbox keeps the rumors with the same number in order.
 fn sender_key(id: &Id<Nid>) -> u64 {
     id.origin().map_or(0, |origin| origin.bits())
 }
@@ -165,14 +164,14 @@ fn accepted(
 /// Returns the call that performs a message on this node, with these rights at the most, and the letters if it is a bundle.
 pub(super) fn to_call(message: &Message, rights: Rights) -> Result<(Call, Option<Vec<Letter>>), CallError> {
     let (arguments, letters) = match Bundle::read(message).transpose()? {
-        Some(Bundle { letters, options, .. }) => {
-            (options.map(|options| vec![Value::Undefined, options]).unwrap_or_default(), Some(letters))
-        }
+        Some(Bundle { letters, options: Some(options), .. }) => (vec![Value::Undefined, options], Some(letters)),
+        Some(Bundle { letters, options: None, .. }) => (Vec::new(), Some(letters)),
         None => (arguments::elements("gossip.send", &message.arguments)?, None),
     };
     let (service, method, _) = message.calls();
     let mut call = Call::new(message.remote.gid.clone(), service, method, arguments);
-    // Rumors carry the news of membership and shared values. They make no other requests of the protocols, because nobody could check their sender.
+    // A rumor may carry the news of membership and the writes of shared values. It may make no other request of the protocols, because
+    // nobody could check its sender.
     let is_news = letters.is_none() && call.is_protocol() && matches!(call.method.as_str(), "changes" | "news");
     let needs_all_rights = is_news || is_write(&call, letters.as_deref());
     call.context.rights = rights.and(message.rights).and(if needs_all_rights { Rights::ALL } else { Rights::TOOL });

@@ -43,6 +43,7 @@ struct IncomingRequest {
     statement: Statement,
     cluster_name: Text,
     request: Request<Nid, Shared>,
+    /// The part of the ring of members to which this node has to forward the rumor.
     arc: Option<Handover>,
     /// Whether the sender does without the result of the rumor's call.
     is_quiet: bool,
@@ -122,10 +123,15 @@ impl Gossip {
         let life = statement.incarnation.life;
         let may_have_waited =
             || self.liveness.is_outdated(&sender, statement) || self.liveness.follows_long_pause(&self.state);
-        let delay = clock.map_or(Some(Duration::ZERO), |clock| {
-            let has_ended = self.liveness.has_ended(&sender, life);
-            self.shared.transits.borrow_mut().date(incoming.arrived, (sender, life), has_ended, clock, may_have_waited)
-        });
+        // `None` if it is unknown how long the request was under way
+        let delay = match clock {
+            Some(clock) => {
+                let has_ended = self.liveness.has_ended(&sender, life);
+                let mut transits = self.shared.transits.borrow_mut();
+                transits.date(incoming.arrived, (sender, life), has_ended, clock, may_have_waited)
+            }
+            None => Some(Duration::ZERO),
+        };
         self.liveness.request_received(sender, statement);
         let Request::Push(rumor) = &mut incoming.request else { return Ok(()) };
         if delay.is_none() && !rumor.replay {
@@ -156,14 +162,17 @@ impl Gossip {
         let pushed = incoming.pushed();
         let hearing = pushed.and_then(|rumor| Hearing::of(&incoming.gid, rumor, sender, incoming.arrived));
         let is_from_reference = incoming.is_direct && pushed.is_some_and(|rumor| rumor.id.origin().is_none());
-        let id = pushed.filter(|rumor| is_from_reference || rumor.message.is_bundle()).map(|rumor| rumor.id.clone());
+        let id = match pushed {
+            Some(rumor) if is_from_reference || rumor.message.is_bundle() => Some(rumor.id.clone()),
+            _ => None,
+        };
         let IncomingRequest { gid, method, from, request, arc, is_quiet, deadline, .. } = incoming;
         let awaits_result = !is_quiet && method != Method::Offer;
         let ((answer, reception), performed) = self.drive(&gid, |group, entry, state, out| {
             if let Some(Member { nid, node }) = from {
                 group.note_sender(nid, node, method, &entry.members);
                 if method == Method::Enter {
-                    // a running member enters other groups, too, and its request says nothing of the way back
+                    // With membership, only entering `all` shows a restart, because a running member enters other groups, too.
                     if gid.is_all() || !state.settings.membership.on {
                         state.paths.note_restart(nid);
                     }
@@ -175,7 +184,9 @@ impl Gossip {
             let relays = out.iter().any(|output| matches!(output, rumor::Output::Send { .. }));
             Ok((answer, Reception { awaits_result, is_from_reference, has_taken_arc, relays }))
         })?;
-        if let Some((hearing, way)) = hearing.zip(Way::of_push(&answer)) {
+        if let Some(hearing) = hearing
+            && let Some(way) = Way::of_push(&answer)
+        {
             self.shared.heard.borrow_mut().note(hearing, way);
         }
         Ok(Handled { gid, answer, reception, id, performed, deadline })
@@ -229,7 +240,10 @@ fn result_or(
     let Some(result) = result else { return Response::Now(answer) };
     Response::Later(Box::pin(async move {
         let result = timeout_at(deadline, result).await.map_err(|_| not_finished())?;
-        result.map_or(answer, |result| result.map(peer::Answer::Performed))
+        match result {
+            Some(result) => result.map(peer::Answer::Performed),
+            None => answer,
+        }
     }))
 }
 

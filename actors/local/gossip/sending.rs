@@ -8,7 +8,7 @@ use std::{
 
 use actix::{ActorFuture, AsyncContext, Context};
 use chinwag_protocol::{
-    call::{CallError, DEFAULT_DEADLINE, ErrorKind},
+    call::{DEFAULT_DEADLINE, ErrorKind},
     group::{Entry, Member},
     identity::{Gid, Nid, NodeAddr},
     path::Outcome,
@@ -50,16 +50,19 @@ impl Gossip {
             match output {
                 Output::Perform { id, message } => {
                     // a reference node may ask for the outcome later
-                    let outcome = (is_outcome_awaited || id.origin().is_none()).then(|| {
+                    let outcome = if is_outcome_awaited || id.origin().is_none() {
                         let (sender, outcome) = oneshot::channel();
                         performed.push(PendingOutcome { id: id.clone(), outcome });
-                        sender
-                    });
+                        Some(sender)
+                    } else {
+                        None
+                    };
+                    let (_, _, messages) = message.calls();
                     let arrived = FlowInput::Arrived {
                         id: id.clone(),
                         place: message.place(),
                         replayed: message.replayed(),
-                        messages: message.calls().2,
+                        messages,
                         bytes: message.memory_bytes(),
                         is_news: message.is_news(),
                         rumor: NewRumor { id, message, outcome, held_back: None },
@@ -69,16 +72,19 @@ impl Gossip {
                 Output::Send { token, to, request } => {
                     self.shared.heard.borrow_mut().note_sent(&request);
                     let own_push = group.own_push(self.state.nid, token, &to, &request, &entry.members);
-                    let address = group.address_of(&to, &entry.members);
-                    let address = address.or_else(|| self.origin_address(to, &request));
+                    let mut address =
+                        group.address_of(&to, &entry.members).or_else(|| self.origin_address(to, &request));
+                    // set if the request asks an origin for the rumor that its later ones wait for
                     let missing = group.flow.note_request(to, &request).map(Box::new);
-                    // only a refused connection tells an origin that has ended from one that is cut off
-                    let address = address.or_else(|| missing.as_ref().and_then(|_| self.liveness.last_address(&to)));
+                    if address.is_none() && missing.is_some() {
+                        // An origin that has failed is asked, too. Only a refused connection shows that it has ended, and is not cut off.
+                        address = self.liveness.last_address(&to);
+                    }
                     let writer = writer.get_or_insert_with(|| self.writer());
                     let message = writer.message(gid, request, group.handover(token), own_push.is_none());
                     let method = message.request().method();
                     let timeout = group.request_timeout(method, &self.state);
-                    // other requests reach a member through the third ones that hold its rumors
+                    // Only that request needs a detour. Any other one can go to another member that holds the rumors.
                     let is_direct = missing.is_none() || !self.state.paths.has_stalled(to);
                     let reply = match address {
                         Some(node) if !is_direct => RequestEnd::Reply(self.pull_around((to, node), message, timeout)),
@@ -120,8 +126,8 @@ impl Gossip {
         performed
     }
 
-    /// Asks an origin whose path has stalled for its rumors, also through third members. Each asks in its own name, which its certificate
-    /// allows.
+    /// Asks an origin whose path has stalled for its rumors, both directly and through other members. Each of those asks in its own name,
+    /// because its certificate allows no other.
     fn pull_around(
         &self,
         to: (Nid, NodeAddr),
@@ -155,7 +161,7 @@ impl Gossip {
     fn origin_address(&self, to: Nid, request: &rumor::Request<Nid, Shared>) -> Option<NodeAddr> {
         let rumor::Request::Pull(ids) = request else { return None };
         let address = self.address_in_cluster(to)?;
-        ids.iter().all(|id| id.origin() == Some(to)).then_some(address)
+        if ids.iter().all(|id| id.origin() == Some(to)) { Some(address) } else { None }
     }
 
     pub(super) fn address_in_cluster(&self, node: Nid) -> Option<NodeAddr> {
@@ -172,7 +178,7 @@ impl Gossip {
 
     /// Starts to poll them.
     pub(super) fn start_polling(&self, context: &mut Context<Gossip>) {
-        context.spawn(Polling(None));
+        context.spawn(Polling { timer: None });
     }
 
     /// Handles a notice that a link has taken.
@@ -189,7 +195,7 @@ impl Gossip {
     /// Handles a request that a peer has answered, or that has failed.
     fn complete(&self, sent: SentRequest, reply: peer::Reply) {
         let SentRequest { gid, instance, token, to, method, at, own_push, missing, is_direct } = sent;
-        // these are the first requests after a put
+        // `enter` is the first request after a group is put, so it gives the first measure of the round trip
         if method == Method::Enter && reply.is_ok() {
             self.liveness.note_round_trip(self.state.now().saturating_sub(at));
         }
@@ -208,15 +214,21 @@ impl Gossip {
                 "{} to {}: {why}", method.name(), to.sid()
             );
         }
-        let is_taken = reply.as_ref().err().is_none_or(CallError::is_answer);
-        let taken = own_push.as_ref().filter(|_| is_taken).map(|push| push.sequence);
+        let has_peer_answered = match &reply {
+            Ok(_) => true,
+            Err(why) => why.is_answer(),
+        };
+        let taken_sequence = match &own_push {
+            Some(push) if has_peer_answered => Some(push.sequence),
+            _ => None,
+        };
         if let Some(own_push) = own_push {
             own_push.record(&reply);
         }
         if !self.shared.is_current(&gid, instance) {
             return;
         }
-        // the ages of pulled rumors leave out the time that the answer has lain in a socket
+        // The ages of pulled rumors omit the time that the answer has waited in a socket. After a long pause, they are too low to use.
         let is_undated = method == Method::Pull
             && self.state.now().saturating_sub(at) >= DEFAULT_DEADLINE
             && self.liveness.follows_long_pause(&self.state);
@@ -233,7 +245,7 @@ impl Gossip {
             if let Some(id) = missing.filter(|id| denies(&reply, id)) {
                 self.tell_flow(&gid, group, entry, FlowInput::Denied { id: *id, is_refusal: reply.is_err() });
             }
-            if let Some(sequence) = taken {
+            if let Some(sequence) = taken_sequence {
                 self.tell_flow(&gid, group, entry, FlowInput::Taken { sequence });
             }
             // A node of the previous version knows every method but `enter`, so a failed `enter` proves nothing.
@@ -256,8 +268,10 @@ impl Gossip {
                 Ok(_) => None,
                 Err(error) if outcome == Outcome::Silent && error.kind == ErrorKind::Unreachable => None,
                 // a peer that lacks the group has declined, too
-                Err(error) => peer::answer_of_failure(method, &error)
-                    .or_else(|| (awaits_receipt && error.is_answer()).then_some(rumor::Answer::Busy)),
+                Err(error) => match peer::answer_of_failure(method, &error) {
+                    None if awaits_receipt && error.is_answer() => Some(rumor::Answer::Busy),
+                    answer => answer,
+                },
             };
             let input = match answer {
                 Some(answer) => Input::Answer { token, from: to, answer },
@@ -284,8 +298,11 @@ fn denies(reply: &peer::Reply, id: &rumor::Id<Nid>) -> bool {
     }
 }
 
-/// Handles answers and timers, for as long as the actor lives. It has the timer of the runtime.
-struct Polling(Option<Pin<Box<Sleep>>>);
+/// Handles answers and timers, for as long as the actor lives.
+struct Polling {
+    /// The one tokio timer, which is set to the first of the groups' timers.
+    timer: Option<Pin<Box<Sleep>>>,
+}
 
 impl ActorFuture<Gossip> for Polling {
     type Output = ();
@@ -296,7 +313,7 @@ impl ActorFuture<Gossip> for Polling {
         _: &mut Context<Gossip>,
         task: &mut task::Context<'_>,
     ) -> Poll<()> {
-        // what this poll sets needs no further one
+        // The waker is taken out, so that the requests and timers that this poll adds cause no further poll.
         let waker = gossip.shared.waker.take().filter(|waker| waker.will_wake(task.waker()));
         loop {
             // answers come first, so that none counts as late while it waits here
@@ -312,7 +329,7 @@ impl ActorFuture<Gossip> for Polling {
                         continue;
                     }
                     let Some(first) = gossip.shared.timers.borrow().first() else { break };
-                    let timer = self.0.get_or_insert_with(|| Box::pin(sleep_until(first)));
+                    let timer = self.timer.get_or_insert_with(|| Box::pin(sleep_until(first)));
                     if timer.deadline() != first {
                         timer.as_mut().reset(first);
                     }

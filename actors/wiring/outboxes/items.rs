@@ -46,7 +46,7 @@ pub(crate) struct Outgoing {
     pub place: Option<Place>,
 }
 
-/// What the line of a key needs to know of letters that come back to it.
+/// The position of letters in the line of their key. If an instance refuses them, the line takes them back at this position.
 #[derive(Clone, Copy)]
 pub(crate) struct Place {
     /// The number of the first one among the messages of the line.

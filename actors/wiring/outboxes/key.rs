@@ -8,7 +8,7 @@ use chinwag_protocol::{
     value::Text,
 };
 
-/// An actor of one node, or of the members of a group. Unlike the key of a node, this needs no hashing.
+/// An actor of one node, or of the members of a group. Unlike a NID, it is built without hashing the address.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Key {
     /// `None` for a group.

@@ -73,27 +73,22 @@ impl Outbox {
     pub(crate) fn append(&self, draft: &Draft<'_>, pacing: Pacing) -> Option<Appended> {
         let mut queues = self.lock();
         let (queue, others) = queues.split_first_mut()?;
-        (others.iter().all(Queue::is_idle) && queue.append(draft)).then(|| Appended { room: queue.room(pacing) })
+        if others.iter().all(Queue::is_idle) && queue.append(draft) {
+            Some(Appended { room: queue.room(pacing) })
+        } else {
+            None
+        }
     }
 
-    /// Works on the queue that takes the next message of a thread, and on its index. `transport_id` is the thread's own transport.
+    /// Works on the queue that takes the next message of a thread, and on its index. `transport_id` identifies the thread's own transport.
     pub(crate) fn with_queue_of_thread<T>(
         &self,
         transport_id: Option<usize>,
-        is_call: bool,
+        may_change_queue: bool,
         work: impl FnOnce(&mut Queue, usize) -> T,
     ) -> T {
         let mut queues = self.lock();
-        let own = transport_id.and_then(|_| queues.iter().position(|queue| queue.transport_id == transport_id));
-        let may_call = || is_call && transport_id.is_some() && queues.get(NODE_QUEUE).is_none_or(Queue::is_idle);
-        let index = match own {
-            Some(own) if may_call() || !queues[own].is_idle() => own,
-            // threads come and go
-            None if may_call() => {
-                queues.iter().skip(1).position(Queue::is_idle).map_or(queues.len().max(1), |free| free + 1)
-            }
-            _ => NODE_QUEUE,
-        };
+        let index = queue_of_thread(&queues, transport_id, may_change_queue);
         self.work_on(&mut queues, index, |queue| {
             if index != NODE_QUEUE {
                 queue.transport_id = transport_id;
@@ -102,7 +97,7 @@ impl Outbox {
         })
     }
 
-    /// Returns what ends as the one-way messages arrive that wait now, or never will.
+    /// Returns a receiver for each busy queue. It resolves once the one-way messages that wait there now have arrived or are lost.
     pub(crate) fn arrivals(&self) -> Vec<oneshot::Receiver<()>> {
         self.lock().iter_mut().filter_map(Queue::watch).collect()
     }
@@ -112,8 +107,24 @@ impl Outbox {
     }
 }
 
+/// Returns the index of the queue for the next message of a thread. To keep its order, a thread leaves a queue only while that is idle.
+fn queue_of_thread(queues: &[Queue], transport_id: Option<usize>, may_change_queue: bool) -> usize {
+    if transport_id.is_none() {
+        return NODE_QUEUE;
+    }
+    let may_leave_node_queue = may_change_queue && queues.get(NODE_QUEUE).is_none_or(Queue::is_idle);
+    match queues.iter().position(|queue| queue.transport_id == transport_id) {
+        Some(own) if may_leave_node_queue || !queues[own].is_idle() => own,
+        // threads come and go, so a new one takes over an idle queue if there is one
+        None if may_leave_node_queue => {
+            (1..queues.len()).find(|index| queues[*index].is_idle()).unwrap_or(queues.len().max(1))
+        }
+        _ => NODE_QUEUE,
+    }
+}
+
 impl Tidy for Outbox {
-    /// Whoever has the lock tidies, too. That may be this thread.
+    /// Does nothing if the outbox is locked, possibly by this thread, because the holder of the lock tidies it.
     fn tidy(&self) {
         if let Ok(mut queues) = self.queues.try_lock() {
             self.drop_if_blank(&mut queues);

@@ -54,13 +54,13 @@ pub(crate) struct Queue {
     pub stream: Option<Box<Stream<PostBatch>>>,
     /// Set while the shared stream empties it.
     pub(super) sharing: Option<StreamShare>,
-    /// Set if its next letters need a stream of their own. All do until that time.
+    /// While this is set, its letters need a stream of their own. It is cleared when letters arrive that way after this time.
     pub(super) alone_until: Option<Duration>,
     /// The senders that wait for room. Each has a letter here, and is dropped once any letters leave.
     paced_senders: Vec<(Pacing, oneshot::Sender<()>)>,
     /// How many batches have left it.
     pub taken: u64,
-    /// A number of letters, and a sender that is dropped once that number of letters waits, or anything else does.
+    /// Wakes the queue's task: the sender is dropped once this many letters wait, or an item comes that is no letter.
     arrival_signal: Option<(usize, oneshot::Sender<()>)>,
 }
 
@@ -135,7 +135,9 @@ impl Queue {
             _ => self.arrival_signal = None,
         }
         // most queues of unnamed actors never get a second item
-        self.items.reserve_exact(usize::from(self.items.capacity() == 0));
+        if self.items.capacity() == 0 {
+            self.items.reserve_exact(1);
+        }
         self.items.push_back(item);
         !std::mem::replace(&mut self.is_pumped, true)
     }
@@ -160,9 +162,12 @@ impl Queue {
         self.arrival_signal.take_if(|(count, _)| *count <= self.letters || self.bytes >= MOST_BYTES);
     }
 
-    /// Returns what ends once there is room again, if many letters wait.
+    /// If the sender has to wait because many letters do, returns a receiver that resolves once there is room again.
     pub(crate) fn room(&mut self, pacing: Pacing) -> Option<oneshot::Receiver<()>> {
-        let (sender, room) = (self.bytes > MAX_QUEUED_BYTES && pacing != Pacing::None).then(oneshot::channel)?;
+        if self.bytes <= MAX_QUEUED_BYTES || pacing == Pacing::None {
+            return None;
+        }
+        let (sender, room) = oneshot::channel();
         self.paced_senders.push((pacing, sender));
         Some(room)
     }
@@ -172,9 +177,12 @@ impl Queue {
         self.paced_senders.retain(|(pacing, _)| *pacing != Pacing::UntilStuck);
     }
 
-    /// Returns what ends once all that is in the queue has been sent, unless that is so now.
+    /// Returns a receiver that resolves once all items in the queue have been sent, or `None` if there are none.
     pub(crate) fn watch(&mut self) -> Option<oneshot::Receiver<()>> {
-        let (watcher, arrival) = self.is_pumped.then(oneshot::channel)?;
+        if !self.is_pumped {
+            return None;
+        }
+        let (watcher, arrival) = oneshot::channel();
         self.push(Item::Watcher(watcher));
         Some(arrival)
     }
@@ -201,16 +209,22 @@ impl Queue {
         let mut batch = Vec::<Outgoing>::new();
         let mut count = 0;
         let mut bytes = 0;
-        self.taken += u64::from(self.first_letter().is_some());
+        if self.first_letter().is_some() {
+            self.taken += 1;
+        }
         while let Some(next) = self.first_letter() {
             count += next.letters.count();
             bytes += next.letters.bytes();
-            if batch.first().is_some_and(|first| count > MOST_LETTERS || bytes > MOST_BYTES || !shares(first, next)) {
-                break;
+            match batch.first() {
+                Some(first) if count > MOST_LETTERS || bytes > MOST_BYTES || !shares(first, next) => break,
+                Some(_) => {}
+                None => batch.reserve_exact((MOST_LETTERS / count).min(self.items.len())),
             }
-            batch.reserve_exact(if batch.is_empty() { (MOST_LETTERS / count).min(self.items.len()) } else { 0 });
             let Some(next) = self.pop_letter() else { break };
-            batch.extend(Some(next).filter(|next| !next.outcome.as_ref().is_some_and(oneshot::Sender::is_closed)));
+            let has_sender_given_up = next.outcome.as_ref().is_some_and(oneshot::Sender::is_closed);
+            if !has_sender_given_up {
+                batch.push(next);
+            }
         }
         batch
     }
@@ -239,7 +253,7 @@ impl Queue {
         self.paced_senders.clear();
     }
 
-    /// Takes the first item if it is a call for which something holds and a place is free, and gives it that place.
+    /// Takes the first item if it is a call that satisfies `predicate`, and if a further call may be under way. The call gets that permit.
     pub(crate) fn take_call(&mut self, predicate: impl FnOnce(&QueuedCall) -> bool) -> Option<QueuedCall> {
         let Item::Call(first) = self.items.front()? else { return None };
         if !predicate(first) {
@@ -276,7 +290,7 @@ impl Queue {
         self.items.push_front(item);
     }
 
-    /// Takes the first item if something holds of it.
+    /// Takes the first item if it satisfies `predicate`.
     pub(crate) fn pop_if(&mut self, predicate: impl FnOnce(&Item) -> bool) -> Option<Item> {
         if !predicate(self.items.front()?) {
             return None;
@@ -299,14 +313,16 @@ impl Queue {
         }
     }
 
-    /// Takes out the items for which something holds.
+    /// Takes out the items that satisfy `predicate`.
     pub(crate) fn extract(&mut self, predicate: impl Fn(&Item) -> bool) -> Vec<Item> {
         let (taken, left): (Vec<Item>, Vec<Item>) = self.items.drain(..).partition(predicate);
         let letters = left.iter().filter_map(|item| if let Item::Letter(left) = item { Some(left) } else { None });
         self.letters = letters.clone().map(|left| left.letters.count()).sum();
         self.bytes = letters.map(Outgoing::bytes).sum();
         self.items = left.into();
-        self.paced_senders.retain(|_| self.bytes > MAX_QUEUED_BYTES);
+        if self.bytes <= MAX_QUEUED_BYTES {
+            self.paced_senders.clear();
+        }
         taken
     }
 
@@ -316,7 +332,7 @@ impl Queue {
         letters.filter_map(|item| if let Item::Letter(letter) = item { Some(letter) } else { None }).collect()
     }
 
-    /// Notes that its task ends. Whatever is left is dropped.
+    /// Notes that its task ends, and returns the items that are left.
     pub(crate) fn end_pump(&mut self) -> VecDeque<Item> {
         self.is_pumped = false;
         self.letters = 0;

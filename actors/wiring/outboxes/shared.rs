@@ -53,10 +53,10 @@ impl SharedQueue {
         !std::mem::replace(&mut self.is_pumped, true)
     }
 
-    /// Returns what ends once `count` outboxes are listed.
+    /// Returns a receiver that resolves once `count` outboxes are listed.
     pub(crate) fn arrival_of(&mut self, count: usize) -> oneshot::Receiver<()> {
         let (arrived, arriving) = oneshot::channel();
-        self.arrival_signal = (self.listed.len() < count).then_some((count, arrived));
+        self.arrival_signal = if self.listed.len() < count { Some((count, arrived)) } else { None };
         arriving
     }
 
@@ -70,7 +70,7 @@ impl SharedQueue {
     }
 }
 
-/// Those queues, by the keys of their peers.
+/// The shared queues, by the keys of their peers.
 #[derive(Default)]
 pub(crate) struct SharedQueues(Mutex<BTreeMap<Key, SharedQueue>>);
 

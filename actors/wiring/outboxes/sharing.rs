@@ -63,10 +63,13 @@ impl Queue {
 
     /// Returns whether the shared stream has to be told that the queue waits for a turn, and notes that it will be.
     pub(crate) fn ask_for_turn(&mut self) -> bool {
-        self.sharing.as_mut().is_some_and(|sharing| !std::mem::replace(&mut sharing.is_listed, true))
+        let Some(sharing) = &mut self.sharing else { return false };
+        let was_listed = std::mem::replace(&mut sharing.is_listed, true);
+        !was_listed
     }
 
-    /// Returns what ends once the shared stream has let go of the queue, unless it does not have the queue or a task waits for that already.
+    /// Returns a receiver that resolves once the shared stream releases the queue. Returns `None` if the queue is not in that stream, or if
+    /// a task already waits for its release.
     pub(crate) fn watch_release(&mut self) -> Option<oneshot::Receiver<()>> {
         let sharing = self.sharing.as_mut().filter(|sharing| sharing.successor.is_none())?;
         let (successor, released) = oneshot::channel();
@@ -79,8 +82,9 @@ impl Queue {
         self.alone_until = Some(now + ALONE_TIME);
     }
 
-    /// Does so for the next letters only. They then arrive behind a long call, even if its caller has given up.
+    /// Makes only the next letters take a stream of their own. They then arrive behind a long call, even if its caller has given up.
     pub(crate) fn note_long_call(&mut self) {
+        // time zero has passed, so the first letters that arrive clear it
         self.alone_until.get_or_insert_default();
     }
 
@@ -131,6 +135,7 @@ impl Queue {
         match self.sharing.take() {
             Some(StreamShare { successor: None, .. }) if self.items.is_empty() => drop(self.end_pump()),
             Some(StreamShare { successor: None, .. }) => return SharedTurn::OwnTask,
+            // dropping a `successor` starts the task that waits for the queue
             Some(_) | None => {}
         }
         SharedTurn::Nothing

@@ -31,12 +31,18 @@ const MAX_STARTS: usize = 1_024;
 pub(crate) struct Outboxes {
     pub bounds: CallBounds,
     pub shared: SharedQueues,
-    /// The outboxes, and the number from which on unused ones are dropped.
-    boxes: Mutex<(BTreeMap<Key, Arc<Outbox>>, usize)>,
+    boxes: Mutex<OutboxTable>,
     /// The queues whose oldest one-way message has waited for longer than its path explains, each with its index and that time.
     stuck: Mutex<BTreeMap<(Key, usize), Duration>>,
     has_stuck: AtomicBool,
+    /// For each node, the limiter of the streams that start.
     starts: Mutex<BTreeMap<Key, Arc<Limiter>>>,
+}
+
+struct OutboxTable {
+    by_key: BTreeMap<Key, Arc<Outbox>>,
+    /// The unused outboxes are dropped when the table has this many.
+    max_len: usize,
 }
 
 impl Outboxes {
@@ -44,25 +50,25 @@ impl Outboxes {
         Outboxes {
             bounds,
             shared: SharedQueues::default(),
-            boxes: Mutex::new((BTreeMap::new(), MAX_UNUSED_OUTBOXES)),
+            boxes: Mutex::new(OutboxTable { by_key: BTreeMap::new(), max_len: MAX_UNUSED_OUTBOXES }),
             stuck: Mutex::default(),
             has_stuck: false.into(),
             starts: Mutex::default(),
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, (BTreeMap<Key, Arc<Outbox>>, usize)> {
+    fn lock(&self) -> MutexGuard<'_, OutboxTable> {
         self.boxes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn of(&self, key: &Key) -> Arc<Outbox> {
-        let (boxes, most) = &mut *self.lock();
+        let OutboxTable { by_key: boxes, max_len } = &mut *self.lock();
         if let Some(outbox) = boxes.get(key) {
             return outbox.clone();
         }
-        if boxes.len() >= *most {
+        if boxes.len() >= *max_len {
             boxes.retain(|_, outbox| Arc::strong_count(outbox) > 1 || !outbox.is_idle());
-            *most = 2 * boxes.len() + MAX_UNUSED_OUTBOXES;
+            *max_len = 2 * boxes.len() + MAX_UNUSED_OUTBOXES;
         }
         let outbox = Arc::new(Outbox::new(key.actor.clone(), self.bounds));
         boxes.entry(key.clone()).or_insert(outbox).clone()
@@ -70,7 +76,7 @@ impl Outboxes {
 
     /// Closes the addresses of an actor, if there are any.
     pub(crate) fn close(&self, key: &Key) {
-        let outbox = self.lock().0.get(key).cloned();
+        let outbox = self.lock().by_key.get(key).cloned();
         if let Some(outbox) = outbox {
             outbox.closing.close();
         }
@@ -84,12 +90,12 @@ impl Outboxes {
             let shared = queue.sharing.as_ref().map_or(0, |sharing| sharing.letters);
             queue.letters + shared + under_way.map(|outgoing| outgoing.letters.count()).sum::<usize>()
         };
-        self.lock().0.values().map(|outbox| outbox.lock().iter().map(of_queue).sum::<usize>()).sum()
+        self.lock().by_key.values().map(|outbox| outbox.lock().iter().map(of_queue).sum::<usize>()).sum()
     }
 
     /// Returns whether a message to an actor waits or has no answer yet.
     pub(crate) fn is_busy(&self, key: &Key) -> bool {
-        self.lock().0.get(key).is_some_and(|outbox| !outbox.is_idle())
+        self.lock().by_key.get(key).is_some_and(|outbox| !outbox.is_idle())
     }
 
     /// Returns for how long the oldest batch of one-way messages to an actor has waited for its acknowledgement.
@@ -97,7 +103,7 @@ impl Outboxes {
         let lag = |outbox: &Arc<Outbox>| {
             outbox.lock().iter().filter_map(|queue| Some(queue.stream.as_ref()?.window.lag(now))).max()
         };
-        self.lock().0.get(key).and_then(lag).unwrap_or_default()
+        self.lock().by_key.get(key).and_then(lag).unwrap_or_default()
     }
 
     /// Notes for how long a queue has been stuck, or that it is not.
@@ -127,7 +133,7 @@ impl Outboxes {
         stuck.iter().map(|((key, _), time)| (key.clone(), *time)).collect()
     }
 
-    /// Returns what ends as the one-way messages arrive that wait for the actors of a node.
+    /// Returns receivers that resolve once the one-way messages that wait for the actors of a node have arrived or are lost.
     pub(crate) fn arrivals_at(&self, node: &NodeAddr) -> Vec<oneshot::Receiver<()>> {
         self.of_node(node).iter().flat_map(|(_, outbox)| outbox.arrivals()).collect()
     }
@@ -135,22 +141,22 @@ impl Outboxes {
     /// Returns the same for the actors of all nodes.
     pub(crate) fn arrivals(&self) -> Vec<oneshot::Receiver<()>> {
         let boxes = self.lock();
-        let of_actors = boxes.0.iter().filter(|(key, _)| key.is_of_node() && !key.actor.starts_with("comm/"));
+        let of_actors = boxes.by_key.iter().filter(|(key, _)| key.is_of_node() && !key.actor.starts_with("comm/"));
         of_actors.flat_map(|(_, outbox)| outbox.arrivals()).collect()
     }
 
     /// Returns the outboxes for the actors of a node, each with the actor's name.
     pub(crate) fn of_node(&self, node: &NodeAddr) -> Vec<(Text, Arc<Outbox>)> {
         let boxes = self.lock();
-        if boxes.0.is_empty() {
+        if boxes.by_key.is_empty() {
             return Vec::new();
         }
         let first = Key::of_node(node, Text::default());
-        let of_node = boxes.0.range(&first..).take_while(|(key, _)| key.has_node_of(&first));
+        let of_node = boxes.by_key.range(&first..).take_while(|(key, _)| key.has_node_of(&first));
         of_node.map(|(key, outbox)| (key.actor.clone(), outbox.clone())).collect()
     }
 
-    /// Returns the places of the streams to an actor's node whose first messages have no answer yet.
+    /// Returns the limiter of the streams that start to an actor's node. A stream holds a permit until its first messages have an answer.
     pub(crate) fn start_limiter(&self, actor: &Key) -> Arc<Limiter> {
         let node = actor.of_its_node();
         let mut starts = self.starts.lock().unwrap_or_else(PoisonError::into_inner);
@@ -162,9 +168,14 @@ impl Outboxes {
 
     /// Returns the most calls of the node's thread that are under way to one actor, and the most that wait for one.
     pub(crate) fn fullest(&self) -> (usize, usize) {
-        let held = |outbox: &Arc<Outbox>| {
-            outbox.lock().get(NODE_QUEUE).map(|queue| (queue.calls_under_way(), queue.calls_waiting()))
-        };
-        self.lock().0.values().filter_map(held).fold((0, 0), |most, held| (most.0.max(held.0), most.1.max(held.1)))
+        let mut most_under_way = 0;
+        let mut most_waiting = 0;
+        for outbox in self.lock().by_key.values() {
+            if let Some(queue) = outbox.lock().get(NODE_QUEUE) {
+                most_under_way = most_under_way.max(queue.calls_under_way());
+                most_waiting = most_waiting.max(queue.calls_waiting());
+            }
+        }
+        (most_under_way, most_waiting)
     }
 }
