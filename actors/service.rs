@@ -291,7 +291,7 @@ impl<S: 'static> Service<S> {
     }
 
     /// Adds a method that can fail. An error that is text becomes a [`CallError`] with that message; a [`CallError`] keeps its
-    /// kind. Either way, the caller learns that the method was [performed](CallError::performed).
+    /// kind. Either way, the caller learns that the method [has run](CallError::performed).
     ///
     /// ```
     /// # use chinwag_actors::prelude as chinwag;

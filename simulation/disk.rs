@@ -94,7 +94,7 @@ pub(super) struct Found {
     pub knows_group: bool,
     /// Whether the node was in the group's gossip, and continues there.
     pub has_entered: bool,
-    /// How many messages of gossip the former process was performing when it ended. They are not performed again.
+    /// How many messages of gossip the former process was running when it ended. They are not run again.
     pub skipped: u64,
 }
 

@@ -329,8 +329,8 @@ impl Simulation {
         self
     }
 
-    /// Sets the share of calls that arrive and are performed twice, from 0 to less than 1. The transports of this
-    /// project perform a call at most once; a network with a proxy that repeats requests does not.
+    /// Sets the share of calls that arrive and are run twice, from 0 to less than 1. The transports of this
+    /// project run a call at most once; a network with a proxy that repeats requests does not.
     #[must_use]
     pub fn duplication(mut self, share: f64) -> Simulation {
         self.conditions.duplication = share;

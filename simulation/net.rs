@@ -657,7 +657,7 @@ impl Net {
         self.slot(index, |slot| slot.entered.get())
     }
 
-    /// The first life of a node that it remembers: the present one, unless it has a disk. It performs no message twice since
+    /// The first life of a node that it remembers: the present one, unless it has a disk. It runs no message twice since
     /// then.
     pub fn remembers(&self, index: usize) -> u32 {
         self.slot(index, |slot| slot.past.first_life)
@@ -672,12 +672,12 @@ impl Net {
         self.0.disks.borrow().contains_key(&index)
     }
 
-    /// How many messages a node may never perform, because it ended while it performed them and remembers them as seen.
+    /// How many messages a node may never run, because it ended while it ran them and remembers them as seen.
     pub fn skipped(&self, index: usize) -> u64 {
         self.slot(index, |slot| slot.past.skipped)
     }
 
-    /// Those of them that it was performing when it was killed. A clean stop may lose none.
+    /// Those of them that it was running when it was killed. A clean stop may lose none.
     pub(crate) fn skipped_in_crashes(&self, index: usize) -> u64 {
         self.slot(index, |slot| slot.past.skipped_in_crashes)
     }

@@ -60,7 +60,7 @@ const PERIODS: u64 = 500;
 const LATENCIES: f64 = 40.0;
 const LATENCIES_PER_NODE: f64 = 8.0;
 
-/// The further time in writes to the slowest disk, on which a node saves what it has seen before it performs it. A guess.
+/// The further time in writes to the slowest disk, on which a node saves what it has seen before it runs it. A guess.
 const WRITES: f64 = 20.0;
 
 /// The further time for topics and values, whose pauses do not depend on the period: several of the longest between comparisons.
@@ -444,7 +444,7 @@ async fn restore(net: &Net) {
     }
 }
 
-/// Performs an action. Returns its task if the network must not heal before that has ended.
+/// Runs an action. Returns its task if the network must not heal before that has ended.
 fn perform(action: &Action, net: &Net, history: &mut History, application: &Application) -> Option<JoinHandle<()>> {
     // a node that has just joined does not know the group yet
     let is_member =

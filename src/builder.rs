@@ -313,8 +313,8 @@ impl Builder {
     }
 
     /// Sets the folder in which the node keeps its state. After a restart at the same address it joins again through the members
-    /// that it knew, has its groups, its tags and the services that were put permanently, and performs the gossip that it missed,
-    /// but nothing that it performed before. Each node needs a folder of its own. Default: the node writes no files, and begins as a
+    /// that it knew, has its groups, its tags and the services that were put permanently, and runs the gossip that it missed,
+    /// but nothing that it ran before. Each node needs a folder of its own. Default: the node writes no files, and begins as a
     /// new one each time.
     ///
     /// ```

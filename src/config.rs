@@ -111,7 +111,7 @@ pub struct Config {
     /// The function to call once the node listens, as source text.
     pub on_start: Option<Value>,
     /// The folder in which the node keeps what it must not forget: its life, members, groups and tags, and the gossip that it has
-    /// performed. Without one, a restarted node begins as a new one. [`Config::parse`] never sets it.
+    /// run. Without one, a restarted node begins as a new one. [`Config::parse`] never sets it.
     pub data_dir: Option<PathBuf>,
     /// The folder in which the service `store` keeps values. Without one there is no such service. [`Config::parse`] never sets it, because
     /// other nodes write the configurations of nodes that they spawn.

@@ -167,7 +167,7 @@ impl Node {
 
     /// Stops the node, and waits until it is gone.
     ///
-    /// The node performs no call that arrives from now on. It says farewell to the other members, finishes the calls under
+    /// The node runs no call that arrives from now on. It says farewell to the other members, finishes the calls under
     /// way, closes its socket, and ends its actors. Calls that take longer than 1.5 s are abandoned.
     ///
     /// The service method `status.stop` and `begin_stop`, of the [server](ServerHandle::begin_stop) or of the

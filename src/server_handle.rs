@@ -70,7 +70,7 @@ impl ServerHandle {
         self.running.addr()
     }
 
-    /// Begins to stop the node, and returns at once. The node performs no call that arrives after this returns.
+    /// Begins to stop the node, and returns at once. The node runs no call that arrives after this returns.
     ///
     /// [`Node::stop`](crate::Node::stop) does the same and waits for the end. [`NodeHandle::begin_stop`] does the same through the node's
     /// actors. Once the node is stopping, a further call has no effect.

@@ -40,7 +40,7 @@ pub(crate) struct Offered {
     bindings: Binding,
     /// What all addresses of an actor without a name have in common.
     pub identity: Option<u64>,
-    /// Whether a program beside the node performs the messages.
+    /// Whether a program beside the node runs the messages.
     pub is_program: bool,
     is_withdrawn: AtomicBool,
     /// Whether the actor has stopped before it was withdrawn.
@@ -117,7 +117,7 @@ pub(crate) struct Method {
     pub performer: Performer,
 }
 
-/// What performs the messages of a method.
+/// What runs the messages of a method.
 #[derive(Clone)]
 pub(crate) enum Performer {
     /// A `LocalAddress<M>`, which also takes the messages of the same program.

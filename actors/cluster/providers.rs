@@ -5,8 +5,8 @@
 //! | `offer/NAME` | the names of the methods of an actor that is offered in every group |
 //! | `offer/NAME@GID` | the same, of an actor that is offered in one group, where it comes before the other |
 //! | `keyed/NAME`, `keyed/NAME@GID` | that offer is [keyed](crate::offer::AnyOffer::keyed) |
-//! | `program/NAME`, `program/NAME@GID` | a program performs that offer, so that an error is its failure and no result |
-//! | `bundles` | the node performs bundles of rumors, which earlier releases only pass on; stated with the first offer |
+//! | `program/NAME`, `program/NAME@GID` | a program runs that offer, so that an error is its failure and no result |
+//! | `bundles` | the node runs bundles of rumors, which earlier releases only pass on; stated with the first offer |
 //! | `draining` | the node is about to stop, and takes only messages that no other member can take |
 
 use std::{
@@ -27,7 +27,7 @@ use chinwag_protocol::{
 
 use crate::cluster::facts::{KEYED, KnownFacts, MemberFacts, zone};
 
-/// The key of the fact by which a node says that it performs [bundles](chinwag_protocol::peer::Bundle).
+/// The key of the fact by which a node says that it runs [bundles](chinwag_protocol::peer::Bundle).
 pub(crate) const BUNDLES: &str = "bundles";
 
 /// The key of the fact by which a node says that it offers an actor under this name.
@@ -40,7 +40,7 @@ pub(crate) fn keyed_key(service: &str) -> Text {
     Text::from(KEYED) + service
 }
 
-/// The key of the fact by which a node says that a program performs its offer of this name.
+/// The key of the fact by which a node says that a program runs its offer of this name.
 pub(crate) fn program_key(service: &str) -> Text {
     Text::from("program/") + service
 }
@@ -145,7 +145,7 @@ pub struct Provider {
     pub(crate) service: Text,
     /// Whether the offer is [keyed](crate::offer::AnyOffer::keyed).
     pub(crate) is_keyed: bool,
-    /// Whether a program performs it.
+    /// Whether a program runs it.
     pub(crate) is_program: bool,
 }
 

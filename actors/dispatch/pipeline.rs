@@ -137,7 +137,7 @@ impl Pipeline {
                 self.caller.wiring().check_admits(source, call)?;
                 self.state.admission.admit_served(call)
             }
-            // a call that a handle has made before the node was told to stop is still performed
+            // a call that a handle has made before the node was told to stop is still run
             Source::Handle | Source::Nested => self.state.admission.admit(call),
             Source::Inbox => Ok(None),
         }

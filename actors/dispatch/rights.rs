@@ -23,7 +23,7 @@ pub(crate) fn check_rights(call: &Call) -> Result<(), CallError> {
         return Ok(());
     }
     call.check_rights()?;
-    // what a message of gossip contains is checked when it is performed
+    // what a message of gossip contains is checked when it is run
     if call.context.rights.has(Rights::CODE) || call.is_protocol() || !ships_code(call) {
         return Ok(());
     }

@@ -2,7 +2,7 @@
 //!
 //! | method | answers | error |
 //! |---|---|---|
-//! | `send(message, remote[, {replay, with}])` | the answers of the peers it was sent to first, by member; with `replay`, newcomers perform it too; `with` names the tags of the members that perform it, if the remote is an offered actor | unknown group |
+//! | `send(message, remote[, {replay, with}])` | the answers of the peers it was sent to first, by member; with `replay`, newcomers run it too; `with` names the tags of the members that run it, if the remote is an offered actor | unknown group |
 //! | `at(milliseconds, function)` | the timer's name | invalid interval |
 //! | `del(name)` | the name | no timer has this name |
 //! | `list()` | the timers, name to interval | |
@@ -113,7 +113,7 @@ fn interval_and_function(arguments: &[Value]) -> Result<(f64, Function), CallErr
 #[derive(Default)]
 struct SendOptions {
     replay: bool,
-    /// The tags of the members that perform the message.
+    /// The tags of the members that run the message.
     with: Vec<(Text, Value)>,
 }
 
@@ -132,7 +132,7 @@ impl SendOptions {
     }
 }
 
-/// Returns the arguments of a message that only members with these tags perform. Each member compares its own tags when it gets the
+/// Returns the arguments of a message that only members with these tags run. Each member compares its own tags when it gets the
 /// message, which offered actors do.
 fn filtered(scope: &Scope, remote: &Remote, message: Vec<Value>, with: &[(Text, Value)]) -> Result<Value, CallError> {
     if !is_offered(&scope.caller().wiring().cluster.facts.known(), scope.gid(), &remote.service) {

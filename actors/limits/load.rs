@@ -19,7 +19,7 @@
 //! | `groupOptionBytes` | the memory of the options of groups, and of nodes' keys beside `ip` and `port` | [`MAX_TOTAL_OPTION_BYTES`](chinwag_protocol::group::MAX_TOTAL_OPTION_BYTES) |
 //! | `gossip.retained` … `gossip.strangers` | the fullest group's | [`rumor::GossipConfig`](chinwag_protocol::rumor::GossipConfig) |
 //! | `gossip.totalBytes`, `gossip.deletedGroupBytes`, `gossip.outcomes`, `gossip.outcomeBytes` | those of all groups together | constants of the gossip service |
-//! | `gossip.performing`, `gossip.performs`, `gossip.performBytes` | messages that are being performed, those and the ones that wait for it, and the memory of both | [`Settings`](crate::settings::Settings), constants of the gossip service |
+//! | `gossip.performing`, `gossip.performs`, `gossip.performBytes` | messages that are being run, those and the ones that wait for it, and the memory of both | [`Settings`](crate::settings::Settings), constants of the gossip service |
 //! | `gossip.unroutedBytes`, `postedBytes` | the memory of rumors that wait for their service, and of the messages that `do_send` has accepted and not yet delivered | 64 MiB each |
 //! | `facts.ownBytes`, `facts.memberBytes` | what this node and the other members say of themselves: tags and offers | constants of [`facts`](chinwag_protocol::facts) |
 //! | `topics.ownBytes`, `topics.totalOwnBytes` | the subscriptions and entries of this node, in the fullest group and in all | 32 and 64 MiB |
@@ -30,7 +30,7 @@
 //! | `sessions` | sessions of those that sign their requests | a constant of the HTTP server |
 //! | `data.unsaved` | with a folder for its state: changes that are not on the disk yet | |
 //! | `data.failing` | 1 while the disk takes no changes | |
-//! | `data.skipped` | messages of gossip that the former process was performing when it ended | |
+//! | `data.skipped` | messages of gossip that the former process was running when it ended | |
 //! | `http.connections`, `http.slowBytes` | connections of clients, and the memory of bodies that have not arrived, of calls with large bodies and of answers that are not read; not in a simulation | [`Settings`](crate::settings::Settings), 32 of the largest bodies |
 //! | `http.streams` | connections that read server-sent events | three quarters of the connections |
 //! | `http.peerBytes` | the memory of large answers that arrive, and of large requests of gossip under way | 32 of the largest bodies |

@@ -179,7 +179,7 @@ impl Serving {
         self.answers.frames.unfinished() + self.answers.frames.unsent()
     }
 
-    /// Performs what arrives, and returns the next batch of answers, or `None` when the link ends. A caller that does not read its answers
+    /// Runs what arrives, and returns the next batch of answers, or `None` when the link ends. A caller that does not read its answers
     /// keeps this from being polled, so that no further call of it is read either.
     pub fn poll(&mut self, host: &mut impl Host, task: &mut Context<'_>) -> Poll<Option<Bytes>> {
         if !self.has_to_yield {

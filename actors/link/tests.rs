@@ -220,7 +220,7 @@ impl Linked {
         self.0.carry(&self.1, (Instant::now() + Duration::from_secs(5), manner), |_| Ok(parcel(method))).await.unwrap()
     }
 
-    /// Returns what the node has performed once nothing happens any more, and the number of connections.
+    /// Returns what the node has run once nothing happens any more, and the number of connections.
     async fn settled(&self) -> (String, usize) {
         sleep(Duration::from_secs(1)).await;
         (self.0.network().performed.borrow().join(" "), self.0.network().wires.borrow().len())

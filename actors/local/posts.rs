@@ -235,7 +235,7 @@ impl Posts {
             let has_passed_door = false;
             return Ok(self.inbox.pipeline.clone().run_admitted(request, message, has_passed_door));
         }
-        // the caller learns in time that the call was not performed
+        // the caller learns in time that the call was not run
         let due = self.state.clock.after(request.origin().time_for_a_call());
         let key = FollowerKey { stream, letters_before: post.first, arrival: self.arrivals.get() };
         self.arrivals.set(key.arrival + 1);

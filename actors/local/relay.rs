@@ -1,4 +1,4 @@
-//! `local.comm.relay`: performs a call on a large group for a part of it. See [`chinwag_protocol::tree`].
+//! `local.comm.relay`: runs a call on a large group for a part of it. See [`chinwag_protocol::tree`].
 
 use std::{cell::RefCell, collections::BTreeMap, pin::pin, rc::Rc, time::Duration};
 
@@ -88,7 +88,7 @@ impl Relay {
         value(Answer::Done(kept.await?).into_value())
     }
 
-    /// Performs the task on this node, unless it may have done so.
+    /// Runs the task on this node, unless it may have done so.
     fn perform(&self, caller: &Caller, id: String, task: Task) -> Result<KeptAnswers, CallError> {
         let own = caller.clone();
         let wiring = caller.wiring();
@@ -192,7 +192,7 @@ async fn call_here(caller: &Caller, task: &Task, method: &str, arguments: Vec<Va
     caller.call(remote.gid.clone(), &service, method, arguments).await
 }
 
-/// Performs `comm.deliver(gid, actor, method, message)`, the task of a typed call on a large group. The message and the result are
+/// Runs `comm.deliver(gid, actor, method, message)`, the task of a typed call on a large group. The message and the result are
 /// packed, so that they are the same as on a link.
 pub(super) async fn deliver(caller: Caller, arguments: Vec<Value>) -> Reply {
     let (gid, actor, method, message) = <(Gid, String, String, Value)>::from_arguments("comm.deliver", arguments)?;

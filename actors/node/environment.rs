@@ -67,7 +67,7 @@ pub struct Environment {
     /// The number of the node's life, which is higher after every start at the same address.
     pub incarnation: u64,
     /// Whether the node is in `groups` from their beginning. A node that is started again without what it knew is a
-    /// newcomer in them: it performs no gossip that was started before it came back.
+    /// newcomer in them: it runs no gossip that was started before it came back.
     pub founding: bool,
     /// The node's own clock.
     pub clock: Clock,

@@ -167,7 +167,7 @@ impl Handler<Stop> for Lifecycle {
     type Result = ();
 
     fn handle(&mut self, _: Stop, _: &mut Context<Lifecycle>) {
-        // this happens before the answer, so that a node performs no call of a caller that has the answer
+        // this happens before the answer, so that a node runs no call of a caller that has the answer
         self.node.refuse_calls();
         self.advance(Input::Stop);
         let on_stop = self.running.borrow_mut().on_stop.take();

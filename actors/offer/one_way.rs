@@ -71,12 +71,12 @@ impl Pause {
 
 impl<M: RemoteMessage> RemoteRecipient<M> {
     /// Sends a message and waits for nothing. It has no deadline, and waits for the actor for as long as that lives. A result is
-    /// ignored. A message that is lost with its node or cannot be performed is logged and counted. It keeps its order
+    /// ignored. A message that is lost with its node or cannot be run is logged and counted. It keeps its order
     /// among the messages of its thread to this actor.
     ///
     /// # Errors
     /// [`ErrorKind::Busy`] if too many messages wait for this actor, [`ErrorKind::NoOffer`] if the address is closed or led
-    /// to an actor of this node that has stopped, and [`ErrorKind::Stopping`]. The message was not performed.
+    /// to an actor of this node that has stopped, and [`ErrorKind::Stopping`]. The message was not run.
     ///
     /// ```
     /// # use chinwag_actors::example::*;

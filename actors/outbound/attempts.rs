@@ -163,7 +163,7 @@ impl<'a, A> Attempts<'a, A> {
     }
 }
 
-/// Performs a call on a service of a group that this node does not run, on a member that offers an actor of that name. `unknown` is the
+/// Makes a call on a service of a group that this node does not run, on a member that offers an actor of that name. `unknown` is the
 /// error if no member does. A keyed offer outlasts its members, so a call on one waits for the next.
 pub(crate) async fn call_one_member(caller: Caller, call: Call, unknown: CallError) -> Reply {
     if is_per_key(&caller.wiring().cluster.facts.known(), &call.gid, &call.service) {

@@ -58,7 +58,7 @@ pub(crate) struct Offering<A> {
     is_keyed: bool,
     /// Whether members host an actor of this name for each key, and none offers it.
     pub is_per_key: bool,
-    /// Whether all members that offer the actor perform bundles, and whether this node knows no facts of some member.
+    /// Whether all members that offer the actor run bundles, and whether this node knows no facts of some member.
     takes_bundles: bool,
     lacks_facts: bool,
     balancer: Balancer,
@@ -148,7 +148,7 @@ impl<A> Offering<A> {
         })
     }
 
-    /// Whether every member that may offer the actor performs bundles. A node that has just started may lack the facts of some.
+    /// Whether every member that may offer the actor runs bundles. A node that has just started may lack the facts of some.
     pub(crate) fn takes_bundles(&self, time: &NodeTime) -> bool {
         self.takes_bundles && self.unknown.is_empty() && !self.awaits_facts(time)
     }

@@ -1,7 +1,7 @@
-//! Brings a call to a [keyed](crate::offer::AnyOffer::keyed) offer, which any of its members can perform.
+//! Brings a call to a [keyed](crate::offer::AnyOffer::keyed) offer, which any of its members can run.
 //!
 //! ```text
-//! this node has the offer     it performs the call itself, so that the call needs no other node to stay alive
+//! this node has the offer     it runs the call itself, so that the call needs no other node to stay alive
 //! it does not                 it numbers the call, and sends it to the owner of the key
 //!                             the member refuses, ends or falls silent -> the next member gets the same number
 //! ```
@@ -28,7 +28,7 @@ use crate::{
 /// The pause after all members have been tried. A guess.
 pub(super) const PAUSE: Duration = Duration::from_millis(100);
 
-/// Whether a member can perform a call on a keyed offer.
+/// Whether a member can run a call on a keyed offer.
 pub(super) fn takes(member: &Provider, method: &str) -> bool {
     member.is_keyed && member.methods.iter().any(|offered| offered == method)
 }
@@ -37,7 +37,7 @@ fn call_of(member: &Provider, call: &Call, arguments: Vec<Value>) -> Call {
     Call::new(Gid::local(), member.service.clone(), call.method.clone(), arguments)
 }
 
-/// Performs a call on this node or another one of the members with these tags.
+/// Runs a call on this node or another one of the members with these tags.
 pub(super) async fn call(caller: &Caller, call: &Call, with: &[(Text, Value)], first: Vec<Provider>) -> Reply {
     let wiring = caller.wiring();
     let message = call.arguments.first().cloned().unwrap_or_default();

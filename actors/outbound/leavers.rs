@@ -31,7 +31,7 @@ impl<'a> Leavers<'a> {
     }
 
     /// Removes the refusals of stopping members that leave the group well before the call's deadline. Use it only if some member has
-    /// performed the call, which would otherwise look like a success.
+    /// run the call, which would otherwise look like a success.
     pub(crate) async fn omit(&self, gid: &Gid, errors: &mut BTreeMap<Sid, CallError>) {
         let wiring = self.caller.wiring();
         if errors.is_empty() || wiring.actors.membership.is_none() {

@@ -51,7 +51,7 @@ struct BacklogRumor {
     message: Shared,
     count: usize,
     begun: Cell<usize>,
-    /// Whether a crash would lose its messages, so that they count as being performed.
+    /// Whether a crash would lose its messages, so that they count as being run.
     is_at_risk: Cell<bool>,
     /// Whether the file has the whole rumor.
     is_in_file: Cell<bool>,
@@ -175,12 +175,12 @@ impl Receipt {
         if self.backlog.saving.is_closed() { Err(stopping(&"this message")) } else { Ok(()) }
     }
 
-    /// Makes the next batch say that the rumor is being performed. Returns whether that is new.
+    /// Makes the next batch say that the rumor is being run. Returns whether that is new.
     pub(crate) fn mark(&self) -> bool {
         self.mark_by(|gid, id| (self.backlog.reserve)(gid, id))
     }
 
-    /// Marks the rumor as being performed, for a caller that has its group at hand and reserves it there with `reserve`. Returns whether
+    /// Marks the rumor as being run, for a caller that has its group at hand and reserves it there with `reserve`. Returns whether
     /// the mark is new.
     pub(crate) fn mark_by(&self, reserve: impl FnOnce(&Gid, &Id<Nid>)) -> bool {
         let saving = &self.backlog.saving;

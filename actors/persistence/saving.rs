@@ -2,10 +2,10 @@
 //!
 //! ```text
 //! something changes             wakes the task, which collects all changes of the next 50 ms into one batch
-//! a message gets its turn       is marked as seen; the batch with the mark is written at once, and then the message is performed
-//! the node is told to stop      the state is collected once more, and stays as it is then: what arrives later is not performed
+//! a message gets its turn       is marked as seen; the batch with the mark is written at once, and then the message is run
+//! the node is told to stop      the state is collected once more, and stays as it is then: what arrives later is not run
 //! the node has ended its calls  begins no more messages; those that wait go into the file (`backlog.rs`)
-//! the node has finished         the last batch says that nothing is being performed any more
+//! the node has finished         the last batch says that nothing is being run any more
 //! ```
 
 use std::{
@@ -66,13 +66,13 @@ pub(crate) struct Saving {
     recorder: RefCell<Recorder>,
     /// `None` before the node has started, and after it has ended.
     collect: RefCell<Option<Collect>>,
-    /// How many messages of gossip are being performed.
+    /// How many messages of gossip are being run.
     performing: Cell<u64>,
     /// Records the rumors that are left to the next process.
     leave: RefCell<Option<Box<dyn Fn()>>>,
     /// Since when the node begins no more messages.
     closed: Cell<Option<Instant>>,
-    /// How many messages the former process was performing when it ended.
+    /// How many messages the former process was running when it ended.
     skipped: u64,
     /// The number of the last request to write, and that of the last one that was fulfilled.
     requested: Cell<u64>,
@@ -175,7 +175,7 @@ impl Saving {
         self.touch();
     }
 
-    /// Counts messages of gossip as being performed.
+    /// Counts messages of gossip as being run.
     pub(super) fn performs(&self, count: usize) {
         self.performing.set(self.performing.get() + count as u64);
     }
@@ -271,7 +271,7 @@ impl Saving {
                 }
             }
         }
-        // Without a disk, a message is performed nevertheless: the node works, but a crash may make it do so twice.
+        // Without a disk, a message is run nevertheless: the node works, but a crash may make it do so twice.
         self.written.send_if_modified(|written| std::mem::replace(written, number.max(*written)) < number);
         outcome.is_ok() && !is_empty
     }
@@ -301,7 +301,7 @@ impl Saving {
         }
     }
 
-    /// Writes the last changes with the rumors that are left, waits for those that are being performed, and lets go of the storage.
+    /// Writes the last changes with the rumors that are left, waits for those that are being run, and lets go of the storage.
     pub(crate) async fn finish(&self, time_left: Duration) {
         let end = self.clock.after(time_left);
         self.freeze();

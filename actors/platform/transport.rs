@@ -40,9 +40,9 @@ pub type MakeTransport = Arc<dyn Fn() -> Rc<dyn Transport> + Send + Sync>;
 /// The contract:
 ///
 /// - The call's `time_left` bounds the whole exchange. Past it the call ends as `DeadlineExceeded`.
-/// - If nothing listens at the node's address, the call ends as `Unreachable`, which means that nothing was performed.
-/// - If a connection breaks before the answer, the call ends as `Interrupted`: it may have been performed.
-/// - A call is performed at most once, unless it is [repeatable](Call::is_repeatable).
+/// - If nothing listens at the node's address, the call ends as `Unreachable`, which means that nothing was run.
+/// - If a connection breaks before the answer, the call ends as `Interrupted`: it may have been run.
+/// - A call is run at most once, unless it is [repeatable](Call::is_repeatable).
 /// - Calls are independent of each other: a slow call delays no other.
 ///
 /// ```

@@ -53,7 +53,7 @@ pub(crate) enum Source {
     Server,
     /// The program or the simulator makes it.
     Handle,
-    /// A call that has been admitted makes it. It is performed even while the node stops.
+    /// A call that has been admitted makes it. It is run even while the node stops.
     Nested,
     /// It is a rumor or a one-way message that the inbox has accepted, and bounds.
     Inbox,

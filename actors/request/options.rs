@@ -62,7 +62,7 @@ pub(crate) fn tags(value: &Value) -> Result<Vec<(Text, Value)>, String> {
     Ok(tags.iter().map(|(tag, value)| (tag.into(), value.clone())).collect())
 }
 
-/// Returns the arguments of a call that only members with these tags perform.
+/// Returns the arguments of a call that only members with these tags run.
 pub(crate) fn arguments(message: Value, with: &[(Text, Value)]) -> Vec<Value> {
     if with.is_empty() {
         return vec![message];

@@ -24,7 +24,7 @@ pub(crate) fn stopping(refused: &dyn fmt::Display) -> CallError {
     CallError::stopping(format!("the node is stopping and does not perform {refused}"))
 }
 
-/// The error for a message to an actor that has stopped. The message was not performed.
+/// The error for a message to an actor that has stopped. The message was not run.
 pub(crate) fn has_stopped(what: &dyn fmt::Display) -> CallError {
     CallError::new(ErrorKind::NoOffer, format!("{what} has stopped"))
 }

@@ -59,7 +59,7 @@ pub async fn run_without_node(
 struct TransportOnly(Rc<dyn Transport>);
 
 impl Host for TransportOnly {
-    /// Performs a call of `comm.send`. The directory names nothing else.
+    /// Runs a call of `comm.send`. The directory names nothing else.
     fn call(&self, origin: Origin, call: Call) -> LocalBoxFuture<'static, Reply> {
         let prepared = message_and_remote("comm.send", &call.arguments).and_then(|(arguments, remote)| {
             let missing = || CallError::argument("comm.send", 2, "remote", "the remote has no node");

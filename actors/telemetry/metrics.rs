@@ -42,7 +42,7 @@ pub struct Metrics {
     /// The requests that gossip and membership have made on other nodes, by method.
     #[serde(default)]
     pub requests: BTreeMap<String, u64>,
-    /// The rumors and one-way messages that this node could not perform or deliver, or whose handlers have failed.
+    /// The rumors and one-way messages that this node could not run or deliver, or whose handlers have failed.
     #[serde(default)]
     pub message_failures: Vec<MessageFailures>,
     /// The bytes on the links that this node has opened, by the zone of the peer. The empty name stands for peers without one. There are
@@ -161,7 +161,7 @@ pub struct ZoneBytes {
 pub struct MessageFailures {
     /// `rumor`, `message` for one of `do_send`, or `value` for a shared value or an entry of presence that has another type.
     pub kind: String,
-    /// `missing` if there was no such service or method, `refused` if it was not performed for another reason, `failed` if its handler
+    /// `missing` if there was no such service or method, `refused` if it was not run for another reason, `failed` if its handler
     /// returned an error, and `unknown` if its handler or its connection ended without an answer.
     pub reason: String,
     /// The number of messages.

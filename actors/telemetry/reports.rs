@@ -1,4 +1,4 @@
-//! Reports what no caller learns: messages that were not performed, and handlers that block the node's thread.
+//! Reports what no caller learns: messages that were not run, and handlers that block the node's thread.
 
 use std::{
     collections::BTreeMap,
@@ -57,12 +57,12 @@ pub(crate) struct Reports {
 }
 
 impl Reports {
-    /// Counts and logs a message that was not performed, or whose handler has failed.
+    /// Counts and logs a message that was not run, or whose handler has failed.
     pub(crate) fn message_failed(&self, kind: MessageKind, method: &dyn fmt::Display, why: &CallError) {
         self.messages_failed(1, kind, method, why);
     }
 
-    /// Counts and logs `count` messages that were not performed, or whose handlers have failed.
+    /// Counts and logs `count` messages that were not run, or whose handlers have failed.
     pub(crate) fn messages_failed(&self, count: usize, kind: MessageKind, method: &dyn fmt::Display, why: &CallError) {
         let (reason, what) = match (why.performed(), &why.kind) {
             (Performed::Yes, _) => ("failed", "has failed"),

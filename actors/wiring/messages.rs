@@ -248,7 +248,7 @@ pub(crate) struct Broadcast {
     pub message: peer::Message,
     pub origin: Origin,
     pub urgency: Urgency,
-    /// Whether nodes that enter the group later perform it too.
+    /// Whether nodes that enter the group later run it too.
     pub replay: bool,
     /// Told once the rumor has its place among those of this node.
     pub started: Option<oneshot::Sender<()>>,
@@ -391,7 +391,7 @@ pub(crate) struct Keep(pub mpsc::UnboundedReceiver<Posted>);
 /// A message that the program sends without waiting for its result.
 pub(crate) type Posted = BoxFuture<'static, ()>;
 
-/// Ends the node, once the calls under way are answered. From now on it performs no further call. Sending it again has no
+/// Ends the node, once the calls under way are answered. From now on it runs no further call. Sending it again has no
 /// effect.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
@@ -412,7 +412,7 @@ pub(crate) struct AddPart(pub Text, pub Box<dyn AnyPart + Send>);
 #[rtype(result = "bool")]
 pub(crate) struct SaveChanges;
 
-/// Waits for the messages of gossip that the node performs, and saves its state for the last time.
+/// Waits for the messages of gossip that the node runs, and saves its state for the last time.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 pub(crate) struct FinishSaving;

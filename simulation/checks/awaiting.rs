@@ -24,7 +24,7 @@ fn may_need_survey(history: &History) -> bool {
 /// tell that it has ended. All nodes wait for a member that is gone and may hold the rumor, and for an origin that has vanished without a
 /// verdict.
 fn waits_for_told(net: &Net, history: &History, overlay: Overlay) -> bool {
-    // a disk keeps only the ids of the rumors that were performed
+    // a disk keeps only the ids of the rumors that were run
     let is_held = |told: &Told| {
         (0..net.len()).filter(|node| net.lives(*node)).any(|node| {
             net.heard(node).iter().any(|heard| heard.life == net.life(node) && *heard.message == *told.message)

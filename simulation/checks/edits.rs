@@ -22,7 +22,7 @@ use crate::{
 /// How long right views must last, and rumors may travel. Anti-entropy needs some seconds to bring a rumor to a wrong node.
 const OBSERVING: Duration = Duration::from_secs(12);
 
-/// A rumor that a removed node has performed. Later attempts of the check cannot make up for it.
+/// A rumor that a removed node has run. Later attempts of the check cannot make up for it.
 #[derive(Default)]
 struct Leak(RefCell<Option<String>>);
 

@@ -28,7 +28,7 @@ const DATED_RUMORS: usize = 1_024;
 struct OriginCounts {
     /// Those that the node may have missed during its stay.
     missed: u64,
-    /// Those that it has not performed, and is not owed.
+    /// Those that it has not run, and is not owed.
     earlier: u64,
     performed: u64,
 }
@@ -53,7 +53,7 @@ pub(super) fn reported_gaps(net: &Net, node: usize) -> u64 {
 }
 
 /// Finds a node that has reported more missed rumors than it has missed of those that were due to it. None is due that had started before
-/// the first life that the node remembers. A node that performs a rumor after its gap fails this check, too.
+/// the first life that the node remembers. A node that runs a rumor after its gap fails this check, too.
 pub(super) fn false_gaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     let mut reporting = (0..net.len()).filter(|node| net.is_up(*node) && reported_gaps(net, *node) > 0);
     Box::pin(ready(

@@ -79,7 +79,7 @@ fn may_be_dropped(net: &Net, history: &History, entry: &Entry, by: Duration) -> 
     age >= settings.retained_age || rumors > settings.retained_rumors
 }
 
-/// Returns the other processes that have run since they have performed all rumors of an operation, until after a gap.
+/// Returns the other processes that have been up since they ran all rumors of an operation, until after a gap.
 fn holders(net: &Net, entry: &Entry, gap: &ReportedGap) -> Vec<ProcessId> {
     let streams = Streams::of(net);
     let had_them_by = |(node, life): ProcessId| {

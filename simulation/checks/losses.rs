@@ -24,7 +24,7 @@ pub(super) fn until_delivered(net: &Net, entry: &Entry, sent: Duration, receiver
     entry.start..timeline.spread_despite(entry.start, sent, |span| timeline.concerns(span, &ends))
 }
 
-/// The units that are left of what each process has counted as not performed. Each missing message uses up one.
+/// The units that are left of what each process has counted as not run. Each missing message uses up one.
 pub(super) struct Counters<'a> {
     net: &'a Net,
     history: &'a History,

@@ -1,4 +1,4 @@
-//! Checks of messages: nodes perform them once, and connected nodes have the same ones.
+//! Checks of messages: nodes run them once, and connected nodes have the same ones.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -52,7 +52,7 @@ pub(super) fn duplicates<'a>(net: &'a Net, _: &'a History) -> CheckFuture<'a> {
     })
 }
 
-/// A node that was to start a message, and is still in the same life, must have performed it.
+/// A node that was to start a message, and is still in the same life, must have run it.
 pub(super) fn unperformed_own_messages<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
         let stays = Stays::of(net, history, &gid(net.group()));
@@ -141,7 +141,7 @@ async fn seeing(net: &Net, nodes: Vec<usize>, others: &[usize]) -> Vec<usize> {
 
 /// A message that a node has heard in its present life must reach every node that is connected with it through running
 /// nodes and was in the group when the message was sent. A message that only ended nodes had is lost. A node that remembers an
-/// earlier life performs also what was sent while it was down, except for as many messages as it was performing when it crashed.
+/// earlier life runs also what was sent while it was down, except for as many messages as it was running when it crashed.
 pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
         if history.told.is_empty() {
@@ -250,7 +250,7 @@ fn is_denied_after_restart(net: &Net, history: &History, told: &Told) -> bool {
     (has_sent || !history.watched) && restart.is_some_and(|restart| chronicle.separates_nodes_after(restart))
 }
 
-/// Finds two messages of one sender to one service that a node has performed in another order than they were sent in.
+/// Finds two messages of one sender to one service that a node has run in another order than they were sent in.
 pub(super) fn overtaken_messages<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
         let posts =

@@ -61,7 +61,7 @@ fn is_undatable(timeline: &Timeline, history: &History, entry: &Entry, node: usi
         && witnesses.all(|((witness, _), _)| is_out_of_reach(*witness))
 }
 
-/// A node performs no rumor that was sent while it was outside the group, unless that has `replay` and the node has entered since.
+/// A node runs no rumor that was sent while it was outside the group, unless that has `replay` and the node has entered since.
 pub(super) fn stray_rumors<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     let stays = Stays::of_clients(net, history);
     let journal = history.journal.borrow();
@@ -110,7 +110,7 @@ pub(super) fn swapped_rumors<'a>(net: &'a Net, history: &'a History) -> CheckFut
     })))
 }
 
-/// A member performs each rumor that was sent during its stay. A clean stop loses none.
+/// A member runs each rumor that was sent during its stay. A clean stop loses none.
 pub(super) fn missing_rumors<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(ready(account_for_rumors(net, history).err()))
 }
@@ -169,7 +169,7 @@ struct RumorAudit<'a> {
     stays: Stays<'a>,
     /// By node, when its present stay began.
     entered: Vec<Duration>,
-    /// By node, the operations that its present process has performed.
+    /// By node, the operations that its present process has run.
     held: &'a [BTreeSet<usize>],
 }
 
@@ -179,7 +179,7 @@ impl RumorAudit<'_> {
     }
 
     fn account(&self, node: usize, performed: &BTreeSet<usize>, reports: &mut Reports) -> Result<(), String> {
-        // for each origin, the last rumor that this node has performed, and when it sent the first one that this node may lack
+        // for each origin, the last rumor that this node has run, and when it sent the first one that this node may lack
         let mut last_performed = BTreeMap::new();
         let mut first_lacking = BTreeMap::new();
         for entry in self.rumors() {
@@ -280,7 +280,7 @@ impl RumorAudit<'_> {
             || history.exempts(Exemption::OriginWasForgotten, is_forgotten(net, history, entry))
     }
 
-    /// Whether a member that runs has performed a rumor, or a later one of its origin.
+    /// Whether a living member has run a rumor, or a later one of its origin.
     fn is_number_known(&self, node: usize, entry: &Entry) -> bool {
         let mut since = self.rumors().filter(|other| {
             other.process == entry.process && (other.number == entry.number || other.start > entry.end)

@@ -51,7 +51,7 @@ fn take_out(messages: &mut Vec<Range<u32>>, taken: &Range<u32>) -> bool {
     count(messages) < before
 }
 
-/// Returns the accepted messages of a stream that a node has not performed in some of its lives.
+/// Returns the accepted messages of a stream that a node has not run in some of its lives.
 pub(super) fn lacking(net: &Net, entry: &Entry, node: usize, lives: RangeInclusive<u32>) -> Vec<Range<u32>> {
     let streams = Streams::of(net);
     let all = 0..streams.length(entry.number);
@@ -63,7 +63,7 @@ pub(super) fn lacking(net: &Net, entry: &Entry, node: usize, lives: RangeInclusi
     lacking
 }
 
-/// A node performs the rumors of a stream once and in order for as long as it remembers them, and one-way messages in any case.
+/// A node runs the rumors of a stream once and in order for as long as it remembers them, and one-way messages in any case.
 pub(super) fn disordered_streams<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     let streams = Streams::of(net);
     for entry in history.journal.borrow().entries.iter().filter(|entry| entry.what.is_stream()) {
@@ -132,7 +132,7 @@ impl<'a> StreamAudit<'a> {
         StreamAudit { net, history, entry, length: Streams::of(net).length(entry.number) }
     }
 
-    /// Returns the messages from the first to the last that a node has performed in some lives.
+    /// Returns the messages from the first to the last that a node has run in some lives.
     fn reach(&self, node: usize, lives: RangeInclusive<u32>) -> Option<Range<u32>> {
         let performed = Streams::of(self.net).performed(self.entry.number, node, lives);
         Some(performed.first()?.start..performed.last()?.end)
@@ -187,7 +187,7 @@ impl<'a> StreamAudit<'a> {
         }
         let under_way = self.under_way();
         for (process, losses) in net.timeline().losses.range((receiver, 0)..=(receiver, u32::MAX)) {
-            // its mailbox began after the last message that it had performed
+            // its mailbox began after the last message that it had run
             let first = self.reach(receiver, 0..=process.1).map_or(0, |reach| reach.end);
             let next = missing.iter().find(|stretch| stretch.contains(&first)).map_or(first, |stretch| stretch.end);
             let mailbox = first..next.min(Streams::of(net).accepted_by(entry.number, losses.at));
@@ -210,7 +210,7 @@ impl<'a> StreamAudit<'a> {
         }
     }
 
-    /// Returns the rumors that a member lacks and is owed: those that were sent after it was ready, or follow one that it has performed.
+    /// Returns the rumors that a member lacks and is owed: those that were sent after it was ready, or follow one that it has run.
     fn owed_to(&self, node: usize, lives: RangeInclusive<u32>) -> Vec<Range<u32>> {
         let StreamAudit { net, history, entry, .. } = *self;
         let mut missing = lacking(net, entry, node, lives.clone());
@@ -223,7 +223,7 @@ impl<'a> StreamAudit<'a> {
         let first_performed = self.reach(node, lives).map_or(u32::MAX, |reach| reach.start);
         let first_owed = Streams::of(net).accepted_by(entry.number, ready).min(first_performed);
         history.exempts(Exemption::BeforeEntry, take_out(&mut missing, &(0..first_owed)));
-        // what a process has performed shows how far the origin had come, unless that knowledge has ended with it
+        // what a process has run shows how far the origin had come, unless that knowledge has ended with it
         let witnesses = timeline.lives.iter().filter(|(process, life)| {
             life.ended == Duration::MAX
                 || **process != entry.process && timeline.has_only_drains(entry.start, life.ended + SPREAD)
@@ -233,7 +233,7 @@ impl<'a> StreamAudit<'a> {
         missing
     }
 
-    /// Returns the rumors that lives which have ended have left out between those that they have performed.
+    /// Returns the rumors that lives which have ended have left out between those that they have run.
     fn holes(&self, node: usize, lives: RangeInclusive<u32>) -> Vec<Range<u32>> {
         let Some(reach) = self.reach(node, lives.clone()) else { return Vec::new() };
         let mut holes = lacking(self.net, self.entry, node, lives);

@@ -77,7 +77,7 @@ fn missing_effects_of_joins_and_puts_are_found() {
         net.advance(Duration::from_millis(3_000)).await;
         let mut history = History::new(3, &[1], true, BTreeSet::new());
         let before = (puts(&net, &history).await, joins(&net, &history).await, mixed_clusters(&net, &history).await);
-        // the put was not performed
+        // the put was not run
         history.put(&net, "g", 1, &[1, 2]);
         history.join(&net, 3, &[2], false);
         let missing = (puts(&net, &history).await, joins(&net, &history).await);
@@ -101,7 +101,7 @@ fn a_group_unknown_after_a_restart_is_found_if_a_member_noticed_the_restart() {
         net.advance(Duration::from_millis(3_000)).await;
         let history = || {
             let mut history = History::new(3, &[], true, BTreeSet::new());
-            // the put was not performed
+            // the put was not run
             history.put(&net, "g", 1, &[1, 2]);
             history
         };

@@ -99,7 +99,7 @@ pub(crate) struct ReportedGap {
     pub missed: u64,
 }
 
-/// What a process has counted as not performed, apart from gaps.
+/// What a process has counted as not run, apart from gaps.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Losses {
     /// When they were read.

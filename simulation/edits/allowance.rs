@@ -7,7 +7,7 @@ pub(crate) enum Allowance {
     ///
     /// `docs/groups.md`: "If two edits conflict, the later one wins"
     Overlap,
-    /// No node has confirmed the call, but one may have performed it.
+    /// No node has confirmed the call, but one may have run it.
     ///
     /// `docs/semantics.md`: "A call is performed at most once"
     Unanswered,

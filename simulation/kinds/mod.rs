@@ -74,7 +74,7 @@ pub enum Kind {
     /// A rolling restart that waits for each node to be ready. Like the following kinds, it is an episode of an operator's day: a
     /// scenario of its own, with a small cluster that has seeds and clients.
     Rolls,
-    /// Nodes that drain while they are called, or while they have rumors to perform.
+    /// Nodes that drain while they are called, or while they have rumors to run.
     Drains,
     /// Several nodes that end and start together, while another one may hang.
     Outages,

@@ -47,8 +47,8 @@ pub(crate) struct Past {
     /// The first life that the node remembers, and when that began.
     pub first_life: u32,
     pub since: Duration,
-    /// How many messages of gossip the node may never perform, because it ended while it performed them.
+    /// How many messages of gossip the node may never run, because it ended while it ran them.
     pub skipped: u64,
-    /// Those of them that it was performing when it was killed.
+    /// Those of them that it was running when it was killed.
     pub skipped_in_crashes: u64,
 }

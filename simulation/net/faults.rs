@@ -40,7 +40,7 @@ impl Net {
         self.0.network.close_connections(index);
     }
 
-    /// Ends a node together with its host, as a power failure does. Calls to it, and calls that it was performing, are
+    /// Ends a node together with its host, as a power failure does. Calls to it, and calls that it was running, are
     /// never answered.
     pub fn vanish(&self, index: usize) {
         self.0.network.event(format_args!("vanish {index}"));
@@ -70,7 +70,7 @@ impl Net {
     /// Restarts a node at the same address. A node that runs crashes first.
     ///
     /// A node with a [disk](crate::Simulation::disk) continues with what it has saved. Any other knows its group as at the start,
-    /// and nothing of its previous life. It is new in the group's gossip, and performs messages that are sent after it has
+    /// and nothing of its previous life. It is new in the group's gossip, and runs messages that are sent after it has
     /// [entered](Net::entered_at). A node with [seeds](crate::Simulation::seeds) joins through them, and knows no members unless its
     /// disk has them.
     pub fn restart(&self, index: usize) {

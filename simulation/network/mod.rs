@@ -7,7 +7,7 @@
 //!      process ended ──┤──> the caller receives `Unreachable`
 //!      host gone ──────┤──> the caller waits until its deadline
 //!      paused ─────────┤──> the call waits until the node resumes
-//!      up ─────────────┴──> performed in a task of its own, which continues if the caller gives up
+//!      up ─────────────┴──> run in a task of its own, which continues if the caller gives up
 //!                             │
 //!                           answer ──latency──> arrives? ──no──> the caller waits until its deadline
 //!                                                  └──yes──> the caller receives it, unless it has given up

@@ -1,7 +1,7 @@
 //! Calls that are under way, each with its answer.
 //!
 //! ```text
-//! open ──> the call is under way ──enter──> the node performs it ──answer──> the answer is under way ──arrived──┐
+//! open ──> the call is under way ──enter──> the receiver runs it ──answer──> the answer is under way ──arrived──┐
 //!              │ lost                                                            │ lost                          │
 //!              └───────────────────────────> over: the caller waits until it expires <──────────────────────────┘
 //! ```
@@ -56,9 +56,9 @@ pub(crate) struct CallInfo {
 /// The part of a call that is under way.
 enum InFlight {
     Call(Outbound),
-    /// The receiver performs the call, or the answer is being handed to the caller.
+    /// The receiver runs the call, or the answer is being handed to the caller.
     WithNode,
-    /// The answer. The answer to a call is [performed](chinwag_protocol::peer::Answer::Performed).
+    /// The answer. The answer to a call is [`Performed`](chinwag_protocol::peer::Answer::Performed).
     Reply(Box<Reply>),
     /// The answer has arrived, or a message was lost.
     Nothing,
@@ -110,7 +110,7 @@ impl PendingCalls {
         calls.get(key).and_then(|call| call.name.as_deref()).unwrap_or_default().to_owned()
     }
 
-    /// Takes the call, which the node now performs. Returns `None` if it was lost.
+    /// Takes the call, which the node now runs. Returns `None` if it was lost.
     pub(crate) fn enter(&self, key: Key) -> Option<Outbound> {
         self.change(key, |call| match std::mem::replace(&mut call.in_flight, InFlight::WithNode) {
             InFlight::Call(outbound) => Some(outbound),

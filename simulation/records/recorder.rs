@@ -1,4 +1,4 @@
-//! The messages that each node has performed and when, and the number of messages that the network has carried.
+//! The messages that each node has run and when, and the number of messages that the network has carried.
 //!
 //! Every simulated node runs a service `record`, whose method `hear(message)` adds to this log. The method has no other
 //! effect, so a message that is sent to `record.hear` shows which nodes it has reached.
@@ -78,13 +78,13 @@ impl Counts {
     }
 }
 
-/// A message that a node has performed.
+/// A message that a node has run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Delivery {
     /// The virtual time since the start.
     pub at: Duration,
-    /// The life of the node in which it performed the message, from 0.
+    /// The life of the node in which it ran the message, from 0.
     pub life: u32,
     /// The message. Text is kept as it is, and any other value in its wire form.
     pub message: Arc<str>,
@@ -94,9 +94,9 @@ pub struct Delivery {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Reach {
-    /// The number of nodes that have performed the message.
+    /// The number of nodes that have run the message.
     pub nodes: u32,
-    /// The number of nodes that had performed the message by each time at which it reached one.
+    /// The number of nodes that had run the message by each time at which it reached one.
     pub curve: Vec<(Duration, u32)>,
     /// The counts when the message reached the last node, or `None` if it has not reached all nodes.
     pub complete: Option<Counts>,
@@ -214,7 +214,7 @@ impl Recorder {
         found.map(|(_, reach)| reach.clone()).unwrap_or_default()
     }
 
-    /// Whether every node has performed the message. This is cheaper than `reach`.
+    /// Whether every node has run the message. This is cheaper than `reach`.
     pub(crate) fn is_complete(&self, message: &str) -> bool {
         let records = self.lock();
         let found = records.names.get(message).and_then(|&id| records.messages.get(id));

@@ -48,7 +48,7 @@ pub(crate) enum MessageFate {
     Refused,
     /// The receiver's host is gone.
     Unheard,
-    /// The receiver ended while it performed the call.
+    /// The receiver ended while it ran the call.
     Died,
     /// An answer arrived.
     Answered(Option<ErrorKind>),

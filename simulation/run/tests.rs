@@ -55,7 +55,7 @@ fn assert_can_fail(name: &str, scenario: Scenario, spoil: impl AsyncFnOnce(&Net,
     assert_eq!(trial.unwrap().findings.violations, []);
 }
 
-/// Records that a node has performed a message.
+/// Records that a node has run a message.
 fn hear(net: &Net, node: usize, message: &str) {
     net.0.recorder.hear(node, net.life(node), &[message.into()]);
 }

@@ -185,7 +185,7 @@ impl Day {
         count as u64 * (1_000 + rest)
     }
 
-    /// One or two nodes drain while another one calls them, or while they have rumors to perform.
+    /// One or two nodes drain while another one calls them, or while they have rumors to run.
     pub(crate) fn drain(&mut self) -> u64 {
         if self.one_in(4) {
             return self.end_while_rumor_waits();

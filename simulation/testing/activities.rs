@@ -64,7 +64,7 @@ impl Drop for Closing {
 }
 
 impl Activities {
-    /// Notes that an activity begins, and returns the future that performs it.
+    /// Notes that an activity begins, and returns the future that runs it.
     pub(crate) fn run<'a, T: 'a>(
         self: &Rc<Self>,
         activity: Activity,

@@ -203,7 +203,7 @@ impl Entry {
         self.result.as_ref()?.as_ref().err()
     }
 
-    /// What the nodes record when they perform the operation.
+    /// What the nodes record when they run the operation.
     pub(crate) fn message(&self) -> String {
         format!("operation {}", self.number)
     }

@@ -46,7 +46,7 @@ pub enum Sending {
     Gossip,
     /// By `do_send`, to the node itself and to the next one.
     Post,
-    /// As a call on the next node, which is made again for as long as its error says that it was not performed.
+    /// As a call on the next node, which is made again for as long as its error says that it was not run.
     Call,
 }
 

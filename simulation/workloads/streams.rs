@@ -42,7 +42,7 @@ pub(crate) struct Streams {
     /// Those whose loops have not ended.
     pub running: RefCell<BTreeSet<usize>>,
     performed: RefCell<BTreeMap<(usize, ProcessId), Tally>>,
-    /// For each message of a stream, when any process first performed it or a later one.
+    /// For each message of a stream, when any process first ran it or a later one.
     first_performed: RefCell<BTreeMap<usize, Vec<Duration>>>,
     /// How long the actor of a process takes for each message, and until when.
     pub throttled: RefCell<BTreeMap<ProcessId, (Duration, Duration)>>,
@@ -50,7 +50,7 @@ pub(crate) struct Streams {
     pub quitting: RefCell<BTreeSet<ProcessId>>,
 }
 
-/// What a process has performed of a stream.
+/// What a process has run of a stream.
 #[derive(Default)]
 struct Tally {
     /// The messages, in the order in which they have run.
@@ -73,7 +73,7 @@ impl Streams {
         self.accepted_at.borrow().get(&stream).map_or(0, |times| times.partition_point(|at| *at <= time) as u32)
     }
 
-    /// Returns the messages of a stream that a node has performed in some of its lives, in the order in which they have run.
+    /// Returns the messages of a stream that a node has run in some of its lives, in the order in which they have run.
     pub(crate) fn performed(&self, stream: usize, node: usize, lives: RangeInclusive<u32>) -> Vec<Range<u32>> {
         let performed = self.performed.borrow();
         let tallies = performed.range((stream, (node, *lives.start()))..=(stream, (node, *lives.end())));
@@ -90,7 +90,7 @@ impl Streams {
         self.first_performed.borrow().get(&stream).map_or(0, |times| times.partition_point(|at| *at < time) as u32)
     }
 
-    /// Returns when a process has last performed a message of a stream.
+    /// Returns when a process has last run a message of a stream.
     pub(crate) fn last_at(&self, stream: usize, process: ProcessId) -> Duration {
         self.performed.borrow().get(&(stream, process)).map_or(Duration::ZERO, |tally| tally.last_at)
     }
@@ -170,7 +170,7 @@ pub(crate) async fn send(
     result
 }
 
-/// Records that a stream had one more message, which only one process has performed.
+/// Records that a stream had one more message, which only one process has run.
 #[cfg(test)]
 pub(crate) fn invent(net: &Net, stream: usize, process: ProcessId) {
     let streams = Streams::of(net);

@@ -6,9 +6,9 @@
 //!
 //! If a server says when it closes an idle connection (`Keep-Alive: timeout=5`, as Node.js does), the connection is not used in the last
 //! second before that. If the server closes it while a request is being sent, a call that is [repeatable](Call::is_repeatable) is sent
-//! again, once, over a fresh connection. Any other call is `Interrupted`, because it may have been performed.
+//! again, once, over a fresh connection. Any other call is `Interrupted`, because it may have been run.
 //!
-//! With a secret, requests are signed (`signer.rs`). A node that refuses one with a challenge has not performed it, and gets it again.
+//! With a secret, requests are signed (`signer.rs`). A node that refuses one with a challenge has not run it, and gets it again.
 
 use std::{cell::RefCell, io, rc::Rc, time::Duration};
 
@@ -304,7 +304,7 @@ fn late(to: &NodeAddr, call: &Call) -> CallError {
     CallError::new(ErrorKind::DeadlineExceeded, format!("{to} did not answer {call} in time"))
 }
 
-/// The error of a request that was not answered. Its kind says whether the call may have been performed.
+/// The error of a request that was not answered. Its kind says whether the call may have been run.
 pub(super) fn refused(to: &NodeAddr, why: &SendRequestError) -> CallError {
     let broken = match why {
         SendRequestError::Connect(ConnectError::Io(why)) => Some(why),

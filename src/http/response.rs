@@ -28,7 +28,7 @@ pub(super) const RETRY_SOON: (HeaderName, &str) = (header::RETRY_AFTER, "1");
 /// The protocol that a response with the status 426 asks for.
 const UPGRADE: &str = "chinwag/2";
 
-/// Performs a call, and logs how it ended.
+/// Runs a call, and logs how it ended.
 pub(super) fn perform(node: &Crossing, call: Call) -> Response {
     if !log::log_enabled!(target: "chinwag::http", log::Level::Debug) {
         return node.dispatch(call);

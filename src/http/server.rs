@@ -152,7 +152,7 @@ pub(super) enum Answer<'a> {
     Refusal(LocalBoxFuture<'static, HttpResponse>),
 }
 
-/// Performs the call that a request makes. `prefix` is in front of its path in an application's server.
+/// Runs the call that a request makes. `prefix` is in front of its path in an application's server.
 ///
 /// Little is awaited here, so that the future is small.
 pub(super) async fn answer_call<'a>(request: Head<'_>, body: Payload, prefix: &str, served: &'a Served) -> Answer<'a> {
@@ -235,7 +235,7 @@ fn check_arrived(request: Head<'_>, call: &Call, node: &NodeHandle, form: Form) 
     Ok(())
 }
 
-/// What is needed to answer a call that is performed.
+/// What is needed to answer a call that is run.
 pub(super) struct Performed<'a> {
     /// The peer that keeps the connection open.
     keeper: Option<NodeAddr>,

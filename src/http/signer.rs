@@ -33,7 +33,7 @@ const MAX_SESSIONS: usize = 1_024;
 /// node has dropped at that moment.
 const SIGNATURES: usize = 3;
 
-/// Sends a request, signed if there is a signer. A node that answers with a challenge has not performed the request, and gets it again.
+/// Sends a request, signed if there is a signer. A node that answers with a challenge has not run the request, and gets it again.
 /// `headers` returns the headers that are not in the head. At most `most` bytes of a challenge's body are read.
 pub(super) async fn send(
     signer: Option<&Signer>,

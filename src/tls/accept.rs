@@ -113,7 +113,7 @@ impl Handshakes {
         Handshakes(Rc::new(AcceptorState { tls, places: Places::new(MAX_HANDSHAKES), warned: Cell::default() }))
     }
 
-    /// Performs the handshake with a client, which must present a certificate.
+    /// Runs the handshake with a client, which must present a certificate.
     ///
     /// # Errors
     /// Why the client was refused. It has been logged.

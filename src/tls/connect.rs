@@ -36,7 +36,7 @@ pub(crate) struct ClientStream {
 }
 
 impl Tls {
-    /// Performs the handshake with the node at this host and port.
+    /// Runs the handshake with the node at this host and port.
     async fn connect(&self, tcp: TcpStream, host: &str, port: u16) -> io::Result<ClientStream> {
         let refused = |why: String| io::Error::other(NotAdmitted(why));
         // an IPv6 address has brackets in a URL
@@ -69,7 +69,7 @@ impl Tls {
         Ok(ClientStream { stream, identity })
     }
 
-    /// Returns a service that performs the handshake over the connections of another service.
+    /// Returns a service that runs the handshake over the connections of another service.
     pub(crate) fn over<S>(&self, tcp: S) -> Secured<S> {
         Secured { tls: self.clone(), tcp }
     }

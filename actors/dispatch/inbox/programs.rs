@@ -15,7 +15,7 @@ use super::{Accepted, Inbox, InboxItem, Program};
 use crate::request::value;
 
 impl Inbox {
-    /// Returns the program that performs a message, if one does.
+    /// Returns the program that runs a message, if one does.
     pub(super) fn program_of(&self, message: &Accepted) -> Option<Rc<Program>> {
         let offers = &self.pipeline.caller.wiring().offers;
         if !offers.has_programs() {
@@ -26,7 +26,7 @@ impl Inbox {
         Some(self.programs.borrow_mut().entry(offered.name.clone()).or_default().clone())
     }
 
-    /// Performs the messages once the earlier ones for the program have ended.
+    /// Runs the messages once the earlier ones for the program have ended.
     pub(super) async fn hand_to_program(self: Rc<Inbox>, mut queued: InboxItem, program: Rc<Program>) {
         let message = queued.message.clone();
         if message.letters.is_some() {

@@ -79,7 +79,7 @@ impl Gossip {
     }
 
     /// Runs `act` on the state machine of a group and carries out the machine's outputs. Creates the machine if the group
-    /// has none. The result includes the messages that this node now performs.
+    /// has none. The result includes the messages that this node now runs.
     pub(super) fn drive<T>(
         &self,
         gid: &Gid,
@@ -88,7 +88,7 @@ impl Gossip {
         if let Some(saving) = self.state.saving.as_ref()
             && self.caller.wiring().stage.is_stopping()
         {
-            // what arrives from now on is not performed, and must not be stored as if it were
+            // what arrives from now on is not run, and must not be stored as if it were
             saving.freeze();
         }
         let entry = self.state.groups.borrow().entry(gid)?.clone();

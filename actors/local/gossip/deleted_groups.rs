@@ -1,9 +1,9 @@
-//! What a node remembers of deleted groups, so that a group that is put again performs no message twice and reuses no
+//! What a node remembers of deleted groups, so that a group that is put again runs no message twice and reuses no
 //! sequence number.
 //!
 //! A deleted group is remembered until its peers hold no rumors of it any more. The memory is bounded: past the bound, the
 //! groups that were deleted first are forgotten early. After that, a new group without a memory refuses rumors that started
-//! before the last forgotten group was deleted, because it may have performed them already.
+//! before the last forgotten group was deleted, because it may have run them already.
 //!
 //! The end of this node's own stream is kept at any age. A member may have stayed in the group without having had its last rumors.
 
@@ -52,7 +52,7 @@ struct DeletedGroup {
     remember_until: Duration,
     bytes: usize,
     memory: Memory<Nid>,
-    /// The rumors that were performed ahead of missing ones, which must not be replayed after them.
+    /// The rumors that were run ahead of missing ones, which must not be replayed after them.
     overtakers: Vec<Id<Nid>>,
 }
 
@@ -231,7 +231,7 @@ mod tests {
         }
         let now = Duration::from_millis(count as u64);
         assert!(deleted.by_group.len() < count && deleted.by_group.len() > 9_000, "{}", deleted.by_group.len());
-        // Group 0 is forgotten, so rumors that it may have performed are refused.
+        // Group 0 is forgotten, so rumors that it may have run are refused.
         let mut first = deleted.restore(&gid(0), fresh());
         assert_eq!(hear(&mut first, 1, Duration::ZERO, now), Answer::Had);
         assert_eq!(hear(&mut first, 2, now, now), Answer::Fresh);

@@ -1,4 +1,4 @@
-//! Drives the [flow](chinwag_protocol::rumor::flow) of each group, which decides when rumors start and are performed.
+//! Drives the [flow](chinwag_protocol::rumor::flow) of each group, which decides when rumors start and are run.
 
 use actix::{Context, Handler};
 use chinwag_protocol::{
@@ -61,7 +61,7 @@ impl Gossip {
         }
     }
 
-    /// Performs or reports the rumors that wait in a group that is gone.
+    /// Runs or reports the rumors that wait in a group that is gone.
     pub(super) fn end_flow(&self, gid: &Gid, group: &mut GroupMachines) {
         while let Some((origin, step)) = group.next_step_after_stay(self.state.now()) {
             match step {

@@ -317,7 +317,7 @@ impl GroupMachines {
         false
     }
 
-    /// Notes whether this node accepts no further messages to perform.
+    /// Notes whether this node accepts no further messages to run.
     pub(super) fn set_full(&mut self, is_full: bool) {
         self.machine.set_full(is_full);
     }
@@ -485,7 +485,7 @@ impl GroupMachines {
         self.computed_for = Some(members);
     }
 
-    /// Returns whether rumors can spread by arcs. A reference node would get each rumor from several nodes, and may perform it twice.
+    /// Returns whether rumors can spread by arcs. A reference node would get each rumor from several nodes, and may run it twice.
     pub(super) fn has_arcs(&self, members: &Group) -> bool {
         self.options.has_arcs && !self.reference_nodes.iter().any(|nid| members.contains(nid))
     }

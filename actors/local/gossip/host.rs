@@ -25,14 +25,14 @@ pub(super) type Flow = flow::Flow<Nid, NewRumor, Box<OwnRumor>>;
 pub(super) type FlowInput = flow::Input<Nid, NewRumor, Box<OwnRumor>>;
 pub(super) type FlowOutput = flow::Output<Nid, NewRumor, Box<OwnRumor>>;
 
-/// A rumor that this node has to perform.
+/// A rumor that this node has to run.
 #[derive(Debug)]
 pub(super) struct NewRumor {
     pub id: Id<Nid>,
     pub message: Shared,
     /// Set if its sender waits for the result, as few do.
     pub outcome: Option<oneshot::Sender<Reply>>,
-    /// Held while an accepted rumor waits for its turn. A node that drains still performs it.
+    /// Held while an accepted rumor waits for its turn. A node that drains still runs it.
     pub held_back: Option<Permit>,
 }
 
@@ -148,7 +148,7 @@ impl flow::Host<Nid, NewRumor, Box<OwnRumor>> for FlowHost<'_> {
     }
 
     fn promise(&self, rumor: &mut NewRumor) {
-        // with a folder, the next process performs it
+        // with a folder, the next process runs it
         if self.state.saving.is_none() {
             rumor.held_back = Some(self.state.budgets.held_back.charge(Client::NODE, 1));
         }

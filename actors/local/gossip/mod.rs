@@ -3,13 +3,13 @@
 //!
 //! | method | answers | error |
 //! |---|---|---|
-//! | `recv({message, remote, mid, gid, …})` | the answer of the performed method | already received |
+//! | `recv({message, remote, mid, gid, …})` | the answer of the rumor's method | already received |
 //! | `progress`, `positions` | used between chinwag nodes, see `questions.rs` | |
 //! | `offer`, `pull`, `compare`, `enter` | used between chinwag nodes, see [`peer`](chinwag_protocol::peer) | |
 //!
 //! ```text
 //! group gossip.send     -> Broadcast        -> the group's state machine -> requests to peers
-//! a request arrives     -> FromPeer         -> the group's state machine -> an answer, and messages to perform here
+//! a request arrives     -> FromPeer         -> the group's state machine -> an answer, and messages to run here
 //! a peer answers        -> SentRequest, Reply -> the group's state machine
 //! ```
 //!
@@ -32,7 +32,7 @@
 //!
 //! # Entering
 //!
-//! A node performs the rumors that are started during its *stay* in a group. The rosters say when that begins and ends, and the state
+//! A node runs the rumors that are started during its *stay* in a group. The rosters say when that begins and ends, and the state
 //! machine reads them before each input. A newcomer also asks a few members which rumors the group has had. `groups.put` and
 //! joining wait for that (`Enter`) for at most a second. A node that was started with a group, as in a simulation, has been in it from the
 //! beginning.

@@ -9,7 +9,7 @@
 //! | `epidemic` | whether every rumor spreads as an epidemic, and none by arcs | `false` |
 //! | `eagerBytes` | payloads up to this size are pushed also to a peer that may have them; larger ones are offered | 1,024 |
 //! | `round` | milliseconds between two rounds in which a relay pushes all its young, small rumors together | no rounds |
-//! | `replay` | whether newcomers perform every rumor that is still retained, not only those sent after they entered | `false` |
+//! | `replay` | whether newcomers run every rumor that is still retained, not only those sent after they entered | `false` |
 //! | `retainedCount`, `retainedAge` | how many rumors are retained for peers that lack them, and for how many milliseconds | as the node's settings say |
 
 use std::{sync::Arc, time::Duration};

@@ -28,10 +28,10 @@ use crate::{
 /// How long an outcome is kept. A guess: twice the default deadline of a call.
 const MAX_AGE: Duration = Duration::from_secs(10);
 
-/// The most outcomes that are kept, including those of messages that are still being performed. A guess.
+/// The most outcomes that are kept, including those of messages that are still being run. A guess.
 const MAX_COUNT: usize = 4_096;
 
-/// A message that this node performs, and the receiver of its outcome.
+/// A message that this node runs, and the receiver of its outcome.
 pub(super) struct PendingOutcome {
     pub id: rumor::Id<Nid>,
     pub outcome: oneshot::Receiver<Reply>,

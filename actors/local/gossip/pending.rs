@@ -61,7 +61,7 @@ impl RequestEnd {
 }
 
 impl PendingRequest {
-    /// Begins a request. The first poll gives it to its link, so that it leaves before this node performs the rumor.
+    /// Begins a request. The first poll gives it to its link, so that it leaves before this node runs the rumor.
     pub(crate) fn begin(sent: SentRequest, mut reply: RequestEnd) -> PendingRequest {
         if let Poll::Ready(ended) = reply.poll(&mut task::Context::from_waker(task::Waker::noop())) {
             reply = RequestEnd::Notice(Box::pin(std::future::ready(ended)));

@@ -1,7 +1,7 @@
-//! Puts the rumors that this node has to perform into its [inbox](crate::dispatch::inbox).
+//! Puts the rumors that this node has to run into its [inbox](crate::dispatch::inbox).
 //!
 //! A node with a folder for its state stores a rumor as seen just before it runs. If the node crashes earlier, the next process obtains the
-//! rumor from a peer. If it crashes later, the next process counts the rumor as skipped, and does not perform it again. A node that stops
+//! rumor from a peer. If it crashes later, the next process counts the rumor as skipped, and does not run it again. A node that stops
 //! leaves what has not begun in its [file](crate::persistence::backlog).
 
 use std::rc::Rc;
@@ -32,7 +32,7 @@ use crate::{
 };
 
 impl Gossip {
-    /// Performs a rumor of another node.
+    /// Runs a rumor of another node.
     pub(super) fn perform_received(&self, gid: &Gid, group: &mut GroupMachines, members: &Group, rumor: NewRumor) {
         let NewRumor { id, message, outcome, held_back } = rumor;
         let (call, letters) = match to_call(&message, self.state.settings.rumors) {
@@ -46,7 +46,7 @@ impl Gossip {
         if backlog.is_some() {
             group.postpone(&id);
         }
-        // A rumor that a stopping node never stores as seen is left to the next process. Earlier ones are still performed.
+        // A rumor that a stopping node never stores as seen is left to the next process. Earlier ones are still run.
         if let Err(why) = self.caller.wiring().stage.check_admits(Source::Server, &call)
             && held_back.is_none()
         {
@@ -64,11 +64,11 @@ impl Gossip {
     /// Returns the backlog that stores a rumor with this call, if any.
     fn backlog_for(&self, call: &Call) -> Option<&Rc<RumorBacklog>> {
         let backlog = self.shared.backlog.get()?;
-        // news of membership can be performed twice, and need not be stored first
+        // news of membership can be run twice, and need not be stored first
         if call.is_protocol() { None } else { Some(backlog) }
     }
 
-    /// Performs a message that this node has sent, which makes this call. A node that stops does so, too, because the other members do.
+    /// Runs a message that this node has sent, which makes this call. A node that stops does so, too, because the other members do.
     pub(super) fn perform_own(
         &self,
         gid: &Gid,
@@ -98,7 +98,7 @@ impl Gossip {
         receiver
     }
 
-    /// Performs a rumor that the former process has left. `left` is its number in the file, and how many of its messages have begun.
+    /// Runs a rumor that the former process has left. `left` is its number in the file, and how many of its messages have begun.
     pub(super) fn perform_left(&self, gid: &Gid, Rumor { id, message, .. }: Rumor<Nid, Shared>, left: (u64, usize)) {
         let Some(backlog) = self.shared.backlog.get() else { return };
         let members = self.state.groups.borrow().get(gid).unwrap_or_default();
@@ -161,7 +161,7 @@ fn accepted(
     accepted
 }
 
-/// Returns the call that performs a message on this node, with these rights at the most, and the letters if it is a bundle.
+/// Returns the call that runs a message on this node, with these rights at the most, and the letters if it is a bundle.
 pub(super) fn to_call(message: &Message, rights: Rights) -> Result<(Call, Option<Vec<Letter>>), CallError> {
     let (arguments, letters) = match Bundle::read(message).transpose()? {
         Some(Bundle { letters, options: Some(options), .. }) => (vec![Value::Undefined, options], Some(letters)),

@@ -3,7 +3,7 @@
 //! ```text
 //! gossip.progress(gid, asker, "life/sequence/number", age)
 //!     null: the member has all rumors of the asker up to that sequence
-//!     a number: it has not; the number changes whenever it performs one
+//!     a number: it has not; the number changes whenever it runs one
 //!     the error Stopping: it will not keep them
 //! gossip.positions(gid, asker[, digest, isMutual])
 //!     [life, [[origin, "life/sequence/number", age], …]]: all that it knows, none if they have that digest, or without a digest its own

@@ -35,7 +35,7 @@ use super::{
 use crate::outbound::detours::Detour;
 
 impl Gossip {
-    /// Carries out the outputs of a state machine. Returns the messages that this node now performs.
+    /// Carries out the outputs of a state machine. Returns the messages that this node now runs.
     pub(super) fn carry_out(
         &self,
         gid: &Gid,

@@ -239,7 +239,7 @@ impl GossipState {
         let Some(mut group) = self.groups.borrow_mut().remove(gid) else { return };
         if let Some(saving) = state.saving.as_ref() {
             if !saving.is_frozen() {
-                // its messages that wait are still performed, and this is the last chance to store them as seen
+                // its messages that wait are still run, and this is the last chance to store them as seen
                 group.reserve_all();
             }
             group.follow(Tenure::Removed, state);

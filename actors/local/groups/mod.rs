@@ -19,7 +19,7 @@
 //! | `receive(order, roster)` | the number of members, once that node has the group |
 //!
 //! The sets are the views that the [rosters](chinwag_protocol::roster) compute. `put` and `del` answer once the group's services run or
-//! have ended. A node that a call adds to a group has also entered the group's gossip when the call is answered, so it performs every
+//! have ended. A node that a call adds to a group has also entered the group's gossip when the call is answered, so it runs every
 //! message that is sent after that. See `messages::Enter`.
 
 pub(crate) mod arguments;

@@ -224,7 +224,7 @@ impl Membership {
         }
     }
 
-    /// Makes gossip enter `all` as soon as this node has company there. It then performs what is sent afterwards, and treats
+    /// Makes gossip enter `all` as soon as this node has company there. It then runs what is sent afterwards, and treats
     /// what was sent before as old.
     fn enter_all(&self, membership: &mut MembershipState) {
         if membership.entered_all || !self.state.has_company() {

@@ -20,7 +20,7 @@ use crate::{local::groups::map::follow, request::value, runtime::task::outlastin
 type Done = ResponseFuture<Result<(), CallError>>;
 
 impl Membership {
-    /// Performs `declared(gid)`.
+    /// Runs `declared(gid)`.
     pub(super) fn declared(&self, gid: &Value) -> Reply {
         let gid = GroupConfig::from_value(gid)?.gid;
         let membership = self.membership.borrow();
@@ -29,7 +29,7 @@ impl Membership {
         value(Object::from_iter(lives.map(|(nid, life)| (nid.to_string(), life as f64))))
     }
 
-    /// Performs `inherit(gid, lives)`.
+    /// Runs `inherit(gid, lives)`.
     pub(super) fn inherit(&self, gid: &Value, lives: Option<&Value>) -> Reply {
         let gid = GroupConfig::from_value(gid)?.gid;
         let life = |(nid, life): (&str, &Value)| Some((nid.parse().ok()?, life.as_f64()? as u64));

@@ -45,7 +45,7 @@ impl Membership {
         }
     }
 
-    /// Performs `collect(news, sender)`.
+    /// Runs `collect(news, sender)`.
     pub(super) fn collect(
         &mut self,
         arguments: &[Value],

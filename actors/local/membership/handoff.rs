@@ -33,7 +33,7 @@ const MAX_SID_BYTES: usize = 256;
 const MAX_CALLS: usize = 32;
 
 impl Membership {
-    /// Performs `defer(among, method, gid[, argument[, isCopy]])`. After the change, the NIDs of the silent members take the place of `isCopy`.
+    /// Runs `defer(among, method, gid[, argument[, isCopy]])`. After the change, the NIDs of the silent members take the place of `isCopy`.
     /// The arguments of `groups.edit` may follow.
     pub(super) fn defer(&self, request: &Request) -> Result<Response, CallError> {
         let argument = |index: usize| request.call.arguments.get(index).unwrap_or(&Value::Undefined);

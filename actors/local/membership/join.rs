@@ -68,7 +68,7 @@ impl Membership {
         self.watch_seeds();
     }
 
-    /// Performs `join(node)`.
+    /// Runs `join(node)`.
     pub(super) fn join_once(&self, node: &Value) -> Result<Response, CallError> {
         let seed = NodeAddr::from_value(node).map_err(|why| CallError::argument("membership.join", 1, "node", why))?;
         if self.membership.borrow().swim.has_left() {

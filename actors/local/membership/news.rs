@@ -189,7 +189,7 @@ impl Membership {
         self.take_changes(facts, context);
     }
 
-    /// Makes each member of `all` perform this method of `local.gossip`. Completes when the first peers have the message, with
+    /// Makes each member of `all` run this method of `local.gossip`. Completes when the first peers have the message, with
     /// their SIDs.
     pub(super) fn broadcast(
         &self,

@@ -15,7 +15,7 @@ use chinwag_protocol::{
 use super::tending::KeyAddress;
 use crate::wiring::caller::Caller;
 
-/// Performs a call on a name whose members host keys. `start: false` keeps it from starting the key.
+/// Runs a call on a name whose members host keys. `start: false` keeps it from starting the key.
 pub(crate) async fn call_plainly(caller: &Caller, call: &Call) -> Reply {
     let method = format!("{}.{}", call.service, call.method);
     let malformed = |why: &dyn std::fmt::Display| CallError::argument(&method, 1, "call", why);

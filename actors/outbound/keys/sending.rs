@@ -88,7 +88,7 @@ impl SecondChance for CallOfLine {
     }
 }
 
-/// Ends a message that has not been performed.
+/// Ends a message that has not been run.
 pub(super) fn fail(wiring: &NodeWiring, name: &KeyName, item: Item, why: &CallError) {
     match item {
         Item::Letter(Outgoing { letters, .. }) => {

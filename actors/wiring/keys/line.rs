@@ -54,7 +54,7 @@ pub(crate) struct Refused {
     pub why: CallError,
 }
 
-/// Returns whether a message has failed because its instance or its host is gone, and was not performed.
+/// Returns whether a message has failed because its instance or its host is gone, and was not run.
 pub(crate) fn is_gone(why: &CallError) -> bool {
     use ErrorKind::{NoOffer, Stopping, UnknownService, Unreachable};
     why.performed() == Performed::No && matches!(why.kind, NoOffer | Stopping | UnknownService | Unreachable)

@@ -110,7 +110,7 @@ impl Keys {
         std::mem::take(&mut locked(&self.summoned))
     }
 
-    /// Gives letters that have not been performed back to their line, if they are for a key whose instance is gone. Returns the others.
+    /// Gives letters that have not been run back to their line, if they are for a key whose instance is gone. Returns the others.
     pub(crate) fn take_back(&self, outbox: &Outbox, letters: Vec<Outgoing>, why: &CallError) -> Vec<Outgoing> {
         let service = outbox.line.get().filter(|_| is_gone(why));
         let Some(line) = service.and_then(|service| locked(&self.lines).0.get(&**service).cloned()) else {

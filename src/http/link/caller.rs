@@ -1,4 +1,4 @@
-//! Performs the calls that arrive over a link, and counts their memory.
+//! Runs the calls that arrive over a link, and counts their memory.
 
 use std::{
     cell::{Cell, RefCell},
@@ -135,7 +135,7 @@ impl Caller {
         })
     }
 
-    /// Performs a call whose arguments are values. Long ones are decoded on another thread.
+    /// Runs a call whose arguments are values. Long ones are decoded on another thread.
     fn perform_values(self: &Rc<Caller>, call: Call, body: Bytes) -> Result<Response<Packed>, CallError> {
         let decode = |body: &[u8], limits: &_| wire::decode_arguments(body, limits).map(|arguments| arguments.values);
         let limits = call.limits_between_nodes(&self.state.limits);
