@@ -58,7 +58,7 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
     }
     let (load, not_limits) = sources.read();
     Metrics {
-        started: state.start_micros / 1_000,
+        started: state.started_at.as_millis() as u64,
         phase: Some(sources.wiring.stage.phase()),
         calls: state.meters.read(),
         gossip: sources.gossip.heard().traffic(),
@@ -171,7 +171,7 @@ fn by_member(state: &NodeState, known: &KnownFacts, read: fn(&str, &Value) -> Op
 
 /// How the last messages of gossip came to this node, or how the one with this id did.
 pub(super) fn rumors(state: &NodeState, heard: &Heard, mid: Option<&str>) -> Value {
-    let began = state.start_micros as f64 / 1_000.0;
+    let began = state.started_at.as_micros() as f64 / 1_000.0;
     let milliseconds = |time: std::time::Duration| time.as_secs_f64() * 1_000.0;
     let entries =
         heard.iter().map(|heard| (heard.id.to_string(), heard)).filter(|(id, _)| mid.is_none_or(|mid| mid == id));

@@ -136,8 +136,12 @@ pub type TimeOfDay = Arc<dyn Fn() -> u64 + Send + Sync>;
 #[derive(Clone)]
 pub(crate) enum WallClock {
     Given(TimeOfDay),
-    /// A clock that never jumps: its reading in milliseconds, and the instant of that reading.
-    Steady(u64, Instant, Clock),
+    /// A clock that never jumps. It has shown this time since 1970 at the instant `at`.
+    Steady {
+        shown: Duration,
+        at: Instant,
+        clock: Clock,
+    },
 }
 
 impl WallClock {
@@ -145,8 +149,8 @@ impl WallClock {
     pub(crate) fn read(&self) -> u64 {
         match self {
             WallClock::Given(read) => read(),
-            WallClock::Steady(shown, at, clock) => {
-                shown.saturating_mul(1_000).saturating_add(clock.since(*at).as_micros() as u64)
+            WallClock::Steady { shown, at, clock } => {
+                u64::try_from(shown.saturating_add(clock.since(*at)).as_micros()).unwrap_or(u64::MAX)
             }
         }
     }

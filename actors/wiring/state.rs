@@ -76,8 +76,8 @@ pub(crate) struct NodeState {
     pub paths: Arc<Paths<Nid>>,
     pub clock: Clock,
     pub wall_clock: WallClock,
-    /// The time of day at which `uptime` began, in microseconds since 1970. The life can be later, if a former process had a fast clock.
-    pub start_micros: u64,
+    /// The time since 1970 at which `uptime` began. The life can be later, if a former process had a fast clock.
+    pub started_at: Duration,
     pub uptime: Uptime,
     pub meters: Meters,
     pub admission: Admission,
@@ -102,8 +102,10 @@ impl NodeState {
         let returning = given.returning;
         let saving = given.saving;
         let standing = given.standing;
-        let wall_clock =
-            given.time_of_day.map_or(WallClock::Steady(incarnation, Instant::now(), clock), WallClock::Given);
+        let wall_clock = match given.time_of_day {
+            Some(read) => WallClock::Given(read),
+            None => WallClock::Steady { shown: Duration::from_millis(incarnation), at: Instant::now(), clock },
+        };
         let start_micros = wall_clock.read().saturating_sub(given.uptime.read().as_micros() as u64);
         let time_of_start = start_micros / 1_000;
         let setup = Setup::new(me.clone(), settings.scripts.clone());
@@ -135,7 +137,7 @@ impl NodeState {
             facts: given.facts,
             clock,
             wall_clock,
-            start_micros,
+            started_at: Duration::from_micros(start_micros),
             uptime: given.uptime,
             chance: RefCell::new(Chance::from_seed(seed)),
             clock_steps: Cell::new(ClockSteps::since(start_micros)),

@@ -4,6 +4,7 @@ use std::{
     env, fs,
     path::{Path, PathBuf},
     thread,
+    time::Duration,
 };
 
 use super::{
@@ -98,7 +99,7 @@ impl Reporter {
             }
             let lines = Vec::from_iter(story::lines(recording).into_iter().filter(|line| line.is_notable));
             // an invariant can have broken at any time since its last run
-            let since = lines.last().map_or(0, |line| line.at).saturating_sub(LOOK.as_millis() as u64);
+            let since = lines.last().map_or(Duration::ZERO, |line| line.at).saturating_sub(LOOK);
             let count = lines.iter().filter(|line| line.at >= since).count().clamp(MIN_SHOWN_LINES, MAX_LINES);
             let shown = Vec::from_iter(lines[lines.len().saturating_sub(count)..].iter().map(ToString::to_string));
             parts.push(format!("The run ends like this:\n{}", shown.join("\n")));

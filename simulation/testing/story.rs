@@ -17,8 +17,7 @@ const CONTEXT: usize = 4;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct StoryLine {
-    /// In milliseconds.
-    pub at: u64,
+    pub at: Duration,
     node: Option<usize>,
     text: String,
     /// Whether it is about the application or a fault, and not about how chinwag works.
@@ -32,7 +31,7 @@ impl StoryLine {
         let mut rest = self.text.chars().skip(skipped);
         let text: String = rest.by_ref().take(WIDTH).collect();
         let [before, after] = [skipped > 0, rest.next().is_some()].map(|is_cut| if is_cut { "…" } else { "" });
-        format!("{:>10}  {node:<7}  {before}{}{after}", Seconds(Duration::from_millis(self.at)), escaped(&text))
+        format!("{:>10}  {node:<7}  {before}{}{after}", Seconds(self.at), escaped(&text))
     }
 }
 
@@ -51,7 +50,8 @@ fn of_message(message: &Message) -> impl Iterator<Item = StoryLine> {
     let Message { from, to, method, sent, arrived, returned, reply, body, answer, .. } = message;
     let name = method.strip_prefix("local.").unwrap_or(method);
     let is_notable = !["gossip.", "comm.", "membership.", "status."].iter().any(|own| name.starts_with(own));
-    let line = |at, node, text, is_notable| StoryLine { at, node: Some(node), text, is_notable };
+    let line =
+        |at, node, text, is_notable| StoryLine { at: Duration::from_millis(at), node: Some(node), text, is_notable };
     let result = if answer.is_empty() { reply } else { answer };
     [
         Some(line(*sent, *from, format!("sends {name} to node {to}: {body}"), is_notable)),
@@ -65,7 +65,12 @@ fn of_message(message: &Message) -> impl Iterator<Item = StoryLine> {
 }
 
 fn of_event((at, text): &(u64, String)) -> StoryLine {
-    StoryLine { at: *at, node: None, text: text.clone(), is_notable: !text.starts_with("closed") }
+    StoryLine {
+        at: Duration::from_millis(*at),
+        node: None,
+        text: text.clone(),
+        is_notable: !text.starts_with("closed"),
+    }
 }
 
 /// Returns the faults and actions of a run.
@@ -75,13 +80,13 @@ pub(super) fn events(recording: &Recording) -> Vec<StoryLine> {
 
 pub(super) fn lines(recording: &Recording) -> Vec<StoryLine> {
     let logged = |(at, node, text): &(u64, Option<usize>, String)| StoryLine {
-        at: *at,
+        at: Duration::from_millis(*at),
         node: *node,
         text: text.clone(),
         is_notable: true,
     };
     let found = |(at, check, what): &(u64, &str, String)| StoryLine {
-        at: *at,
+        at: Duration::from_millis(*at),
         node: None,
         text: format!("fails: {check}: {what}"),
         is_notable: true,

@@ -36,9 +36,9 @@ const SESSIONS: usize = 24;
 const ROUNDS: usize = 30;
 const MAX_PAUSE: u64 = 200;
 
-/// How long a session hangs, which it does once, and how long a slow message takes, in milliseconds.
-const HANG_TIME: u64 = 2_000;
-const SLOW_TIME: u64 = 20;
+/// How long a session hangs, which it does once, and how long a slow message takes.
+const HANG_TIME: Duration = Duration::from_secs(2);
+const SLOW_TIME: Duration = Duration::from_millis(20);
 
 /// How many messages a burst has. Together they are too many for the shared stream.
 const BURST: u32 = 200;
@@ -135,7 +135,7 @@ impl Handler<Word> for Mingler {
                 return context.stop();
             }
         };
-        context.wait(sleep(Duration::from_millis(busy)).into_actor(self));
+        context.wait(sleep(busy).into_actor(self));
     }
 }
 
@@ -241,6 +241,6 @@ pub(crate) async fn mingle(net: &Net, process: ProcessId, operation: usize) -> R
         }
         sleep(Duration::from_millis(rng.random_range(0..=MAX_PAUSE))).await;
     }
-    sleep(Duration::from_millis(2 * HANG_TIME)).await;
+    sleep(2 * HANG_TIME).await;
     Ok(())
 }
