@@ -1,4 +1,4 @@
-//! A network in which each node has one [`Line`](crate::line::Line), for the experiment with a rumor.
+//! A network in which each node has one [`Uplink`](crate::line::Uplink), for the experiment with a rumor.
 //!
 //! Its nodes are realistic, because only on a link can a node tell a slow transfer from a lost one. The links of a node take turns on its
 //! line, as connections of TCP do, and are open from the start. What a node receives is not limited.
