@@ -32,18 +32,18 @@ use crate::{
 
 #[derive(Deserialize)]
 #[serde(untagged, expecting = "expected a text or a whole number")]
-enum Key {
+enum KeyArgument {
     Text(String),
     Number(i64),
     Large(u64),
 }
 
-impl From<Key> for String {
-    fn from(key: Key) -> String {
+impl From<KeyArgument> for String {
+    fn from(key: KeyArgument) -> String {
         match key {
-            Key::Text(text) => text,
-            Key::Number(number) => number.to_string(),
-            Key::Large(number) => number.to_string(),
+            KeyArgument::Text(text) => text,
+            KeyArgument::Number(number) => number.to_string(),
+            KeyArgument::Large(number) => number.to_string(),
         }
     }
 }
@@ -77,13 +77,13 @@ async fn caught_up(scope: &Scope, name: String) -> Result<Map<String, Value>, Ca
 /// Returns the definition of `maps`.
 pub(super) fn maps() -> AnyService {
     Service::new("maps", |_| Held::<()>::default())
-        .refusing_method("set", |_, scope, (map, key, value, options): (String, Key, Value, _)| async move {
+        .refusing_method("set", |_, scope, (map, key, value, options): (String, KeyArgument, Value, _)| async move {
             written(&scope, map, options).set(key, data(value)?).await
         })
-        .refusing_method("remove", |_, scope, (map, key, options): (String, Key, _)| {
+        .refusing_method("remove", |_, scope, (map, key, options): (String, KeyArgument, _)| {
             written(&scope, map, options).remove(key)
         })
-        .refusing_method("get", |_, scope, (map, key): (String, Key)| async move {
+        .refusing_method("get", |_, scope, (map, key): (String, KeyArgument)| async move {
             let key = String::from(key);
             let missing =
                 CallError::new(ErrorKind::NotFound, format!("the map {map:?} has no key {key:?}")).of_handler();

@@ -53,7 +53,7 @@ const REFUSAL_TIME: Duration = Duration::from_secs(10);
 const BACKLOG_SHARE: usize = MAX_SHARED_BYTES / 2;
 
 /// The result of listing an outbox.
-enum Listed {
+enum ListOutcome {
     /// The shared stream has no task yet.
     NeedsTask,
     HasTask,
@@ -75,19 +75,19 @@ pub(super) fn list(to: TargetOutbox<'_>) {
     let listed = wiring.traffic.outboxes.shared.with(&target.key.of_its_node(), |shared| {
         shared.refused_until.take_if(|until| *until <= wiring.time.now());
         if shared.refused_until.is_some() {
-            return Listed::Refused;
+            return ListOutcome::Refused;
         }
-        if shared.list(outbox.clone()) { Listed::NeedsTask } else { Listed::HasTask }
+        if shared.list(outbox.clone()) { ListOutcome::NeedsTask } else { ListOutcome::HasTask }
     });
     match listed {
-        Listed::NeedsTask => {
+        ListOutcome::NeedsTask => {
             let peer = Arc::new(Target::new(target.node.clone(), Text::default()));
             let stream = SharedStream { wiring: wiring.clone(), peer, in_flight: Mutex::default(), is_done: false };
             // a node that has ended drops the task
             let _ = wiring.post(Box::pin(stream.run()));
         }
-        Listed::HasTask => {}
-        Listed::Refused => {
+        ListOutcome::HasTask => {}
+        ListOutcome::Refused => {
             if outbox.with(NODE_QUEUE, Queue::end_sharing) == SharedTurn::OwnTask {
                 Pump::start(to, NODE_QUEUE, None);
             }
