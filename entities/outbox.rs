@@ -1,6 +1,6 @@
 //! [`Outbox`]: the one-way messages that wait in the row of their sender.
 //!
-//! The messages for one receiver form a *lane*. Lanes do not wait for each other. The first message of a lane has its state:
+//! The messages for one receiver form a *channel*. Channels do not wait for each other. The first message of a channel has its state:
 //!
 //! ```text
 //!             told                 Failed                          Arrived   the messages leave the row
@@ -9,7 +9,7 @@
 //! ```
 //!
 //! **The invariant.** Each message in a committed row has either not run, or its receiver has a [watermark](crate::watermarks) that covers
-//! it. So any host may send the beginning of a lane from any version of the row, at any time, and no message runs twice or out of order.
+//! it. So any host may send the beginning of a channel from any version of the row, at any time, and no message runs twice or out of order.
 //! Three rules keep it:
 //!
 //! 1. A message leaves the row only after its receiver has committed it, or an operator has dropped it.
@@ -17,11 +17,11 @@
 //!    stored, so neither a purge nor a restore makes a number return. Counts have gaps, and a receiver waits for none.
 //! 3. A message gets a new number only after its receiver has committed that the old one has not run, and never will.
 //!
-//! The row is due when the first message of a lane is, so that another host takes over if this one ends. Other writes do not postpone that.
-//! The longer a message waits for its receiver, the more rarely it is due.
+//! The row is due when the first message of a channel is, so that another host takes over if this one ends. Other writes do not postpone
+//! that. The longer a message waits for its receiver, the more rarely it is due.
 //!
-//! A *delayed* message is in no lane and has no number. When it is due, a host numbers it and commits that, as if it were told then. If it
-//! has a *name*, that is the end of its id, which hosts of 4677255b keep.
+//! A *delayed* message is in no channel and has no number. When it is due, a host numbers it and commits that, as if it were told then. If
+//! it has a *name*, that is the end of its id, which hosts of 4677255b keep.
 //!
 //! In tables of version 1, a message has an id in place of a number. Its receiver then keeps that id as it keeps those of callers.
 
@@ -138,8 +138,8 @@ impl Letter {
     }
 }
 
-/// What has become of the first messages of a lane.
-pub(crate) enum LaneProgress {
+/// What has become of the first messages of a channel.
+pub(crate) enum ChannelProgress {
     Arrived(Vec<Rc<Letter>>),
     Failed(Rc<Letter>, String),
     /// The receiver takes no count of its epoch up to `horizon`. `epoch` is a new one.
@@ -152,7 +152,7 @@ pub(crate) enum LaneProgress {
 
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
-    /// The messages of all lanes, in the order in which they were told or fell due.
+    /// The messages of all channels, in the order in which they were told or fell due.
     queued: Vec<Rc<Letter>>,
     /// Ordered by their times. Those with the same time are in the order in which they were told.
     delayed: Delayed,
@@ -211,7 +211,8 @@ impl Outbox {
         }
     }
 
-    /// Numbers the delayed messages that are due, except those with the `held` ids, and adds them to their lanes. Returns whether there were any.
+    /// Numbers the delayed messages that are due, except those with the `held` ids, and adds them to their channels. Returns whether there
+    /// were any.
     pub(crate) fn release(&mut self, now: i64, held: &BTreeSet<String>, number: impl Fn() -> Number) -> bool {
         let due = self.delayed.partition_point(|letter| letter.delayed_until <= Some(now));
         // a change would copy the messages, if a handler shares them
@@ -240,7 +241,7 @@ impl Outbox {
         }
     }
 
-    /// Returns the index of the first message of each lane.
+    /// Returns the index of the first message of each channel.
     fn firsts(&self) -> impl Iterator<Item = usize> {
         let mut firsts = BTreeMap::new();
         self.queued.iter().enumerate().for_each(|(index, letter)| _ = firsts.entry(letter.receiver()).or_insert(index));
@@ -254,16 +255,16 @@ impl Outbox {
             .min()
     }
 
-    /// Returns the lanes that are on their way.
-    pub(crate) fn lanes(&self) -> impl Iterator<Item = Vec<&Rc<Letter>>> {
-        let mut lanes = BTreeMap::<_, Vec<_>>::new();
+    /// Returns the channels that are on their way.
+    pub(crate) fn channels(&self) -> impl Iterator<Item = Vec<&Rc<Letter>>> {
+        let mut channels = BTreeMap::<_, Vec<_>>::new();
         for letter in &self.queued {
-            lanes.entry(letter.receiver()).or_default().push(letter);
+            channels.entry(letter.receiver()).or_default().push(letter);
         }
-        lanes.into_values().filter(|lane| !lane[0].is_paused)
+        channels.into_values().filter(|channel| !channel[0].is_paused)
     }
 
-    /// Puts the lanes whose time has come on their way. Returns whether there were any.
+    /// Puts the channels whose time has come on their way. Returns whether there were any.
     pub(crate) fn wake(&mut self, now: i64) -> bool {
         let due: Vec<usize> = self.firsts().filter(|index| self.queued[*index].due <= now).collect();
         for index in &due {
@@ -276,9 +277,9 @@ impl Outbox {
     }
 
     /// Returns whether the outbox has changed. It has not if another host or an operator was first.
-    pub(crate) fn apply(&mut self, outcome: &LaneProgress, now: i64) -> bool {
+    pub(crate) fn apply(&mut self, outcome: &ChannelProgress, now: i64) -> bool {
         match outcome {
-            LaneProgress::Arrived(arrived) => {
+            ChannelProgress::Arrived(arrived) => {
                 let before = self.queued.len();
                 self.queued.retain(|letter| !arrived.iter().any(|other| letter.is(other)));
                 let is_next = |letter: &&mut Rc<Letter>| {
@@ -293,7 +294,7 @@ impl Outbox {
                 }
                 has_changed
             }
-            LaneProgress::Failed(failed, why) => {
+            ChannelProgress::Failed(failed, why) => {
                 let Some(letter) = self.queued.iter_mut().find(|letter| letter.is(failed)) else { return false };
                 let letter = Rc::make_mut(letter);
                 letter.due = now + pause_after(letter.failures);
@@ -304,7 +305,7 @@ impl Outbox {
                 letter.renewals = 0;
                 true
             }
-            LaneProgress::TooOld { letter: first, horizon, epoch } => {
+            ChannelProgress::TooOld { letter: first, horizon, epoch } => {
                 let Some([old, _]) = first.number else { return false };
                 if !self.queued.iter().any(|letter| letter.is(first)) {
                     return false;

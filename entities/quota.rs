@@ -151,7 +151,7 @@ impl Quota {
                  over several entities"
             )));
         }
-        // a message that falls due joins its lane even if the lanes are full, so the sum needs a limit of its own
+        // a message that falls due joins its channel even if the channels are full, so the sum needs a limit of its own
         if growth.exceeds(|contents| contents.queued, self.0) || growth.exceeds(Contents::all, self.0 + self.0) {
             return Err(CallError::new(ErrorKind::Busy, "too many one-way messages of the entity wait"));
         }

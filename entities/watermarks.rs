@@ -28,24 +28,24 @@ pub(crate) struct Watermarks {
         serialize_with = "write_senders",
         deserialize_with = "read_senders"
     )]
-    senders: Senders,
+    senders: CountsBySender,
 }
 
 /// For each group, the sender as `group/kind/key`, and the count of each epoch.
-type Senders = BTreeMap<String, Vec<(String, Counts)>>;
-type Counts = BTreeMap<u64, u64>;
+type CountsBySender = BTreeMap<String, Vec<(String, CountsByEpoch)>>;
+type CountsByEpoch = BTreeMap<u64, u64>;
 
 fn without_group(name: &str) -> &str {
     name.split_once('/').map_or(name, |(_, entity)| entity)
 }
 
-fn write_senders<S: Serializer>(senders: &Senders, to: S) -> Result<S::Ok, S::Error> {
+fn write_senders<S: Serializer>(senders: &CountsBySender, to: S) -> Result<S::Ok, S::Error> {
     to.collect_map(senders.values().flatten().map(|(name, counts)| (name, counts)))
 }
 
-fn read_senders<'de, D: Deserializer<'de>>(from: D) -> Result<Senders, D::Error> {
-    let mut senders = Senders::new();
-    for (name, counts) in BTreeMap::<String, Counts>::deserialize(from)? {
+fn read_senders<'de, D: Deserializer<'de>>(from: D) -> Result<CountsBySender, D::Error> {
+    let mut senders = CountsBySender::new();
+    for (name, counts) in BTreeMap::<String, CountsByEpoch>::deserialize(from)? {
         senders.entry(without_group(&name).to_owned()).or_default().push((name, counts));
     }
     Ok(senders)
@@ -106,7 +106,7 @@ impl Watermarks {
     pub(crate) fn add(&mut self, from: &str, [epoch, count]: Number) {
         let groups = self.senders.entry(without_group(from).to_owned()).or_default();
         if groups.iter().all(|(name, _)| name != from) {
-            groups.push((from.to_owned(), Counts::new()));
+            groups.push((from.to_owned(), CountsByEpoch::new()));
         }
         // a host of 4677255b looks only under the name of its own group
         for (name, counts) in groups {
@@ -117,7 +117,7 @@ impl Watermarks {
     }
 
     pub(crate) fn list(&self) -> Vec<(String, Number)> {
-        let of_sender = |(from, counts): &(String, Counts)| {
+        let of_sender = |(from, counts): &(String, CountsByEpoch)| {
             Vec::from_iter(counts.iter().map(|(epoch, count)| (from.clone(), [*epoch, *count])))
         };
         self.senders.values().flatten().flat_map(of_sender).collect()

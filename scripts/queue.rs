@@ -30,7 +30,7 @@ const NEGLIGIBLE_NANOS: f64 = 10_000.0;
 #[derive(Debug)]
 pub(super) struct TurnQueue<T> {
     /// By shipper.
-    waiting: BTreeMap<u64, Line<T>>,
+    waiting: BTreeMap<u64, CallerLine<T>>,
     used: BTreeMap<User, Used>,
     /// The number of the next turn, in order of arrival.
     next: u64,
@@ -38,14 +38,14 @@ pub(super) struct TurnQueue<T> {
 
 /// The turns of one shipper.
 #[derive(Debug)]
-struct Line<T> {
+struct CallerLine<T> {
     /// When the first turn became the first. `None` if it has been put back, and goes before all others.
     since: Option<Instant>,
-    turns: VecDeque<Turn<T>>,
+    turns: VecDeque<QueuedTurn<T>>,
 }
 
 #[derive(Debug)]
-struct Turn<T> {
+struct QueuedTurn<T> {
     number: u64,
     account: Account,
     content: T,
@@ -92,20 +92,21 @@ impl<T> TurnQueue<T> {
     pub(super) fn push(&mut self, account: Account, content: T, now: Instant) {
         let number = self.next;
         self.next += 1;
-        let line = self.waiting.entry(account.shipper).or_insert(Line { since: Some(now), turns: VecDeque::new() });
-        line.turns.push_back(Turn { number, account, content });
+        let line =
+            self.waiting.entry(account.shipper).or_insert(CallerLine { since: Some(now), turns: VecDeque::new() });
+        line.turns.push_back(QueuedTurn { number, account, content });
     }
 
     /// Puts a turn back that the engine has not begun. It is the next.
     pub(super) fn put_back(&mut self, account: Account, content: T) {
-        let line = self.waiting.entry(account.shipper).or_insert(Line { since: None, turns: VecDeque::new() });
+        let line = self.waiting.entry(account.shipper).or_insert(CallerLine { since: None, turns: VecDeque::new() });
         line.since = None;
-        line.turns.push_front(Turn { number: 0, account, content });
+        line.turns.push_front(QueuedTurn { number: 0, account, content });
     }
 
     /// Takes the next turn.
     pub(super) fn pop(&mut self, now: Instant) -> Option<T> {
-        let due = |(shipper, line): (&u64, &Line<T>)| {
+        let due = |(shipper, line): (&u64, &CallerLine<T>)| {
             let first = line.turns.front()?;
             let used: f64 = users(first.account).filter_map(|user| self.used.get(&user)).map(|used| used.at(now)).sum();
             let due = line.since.map(|since| since + Duration::from_nanos(used as u64));

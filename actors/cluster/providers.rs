@@ -120,8 +120,8 @@ pub(crate) fn unlisted_name(unique: &str) -> Text {
     Text::from("@") + unique
 }
 
-/// Whether an actor of this name can be called only by those who have its address, because the node does not say that it has it.
-pub(crate) fn is_unlisted(service: &str) -> bool {
+/// Returns whether this is the generated name of an unnamed actor. Its node does not list it, so only its address reaches it.
+pub(crate) fn is_unnamed(service: &str) -> bool {
     service.starts_with('@')
 }
 

@@ -72,7 +72,7 @@ impl Batch for LetterBatch {
             }
             if !part.indices.is_empty() {
                 self.parts.push_front(part);
-                return Rest::First;
+                return Rest::AtFront;
             }
             part.actor.inlet().leave_queue();
         }

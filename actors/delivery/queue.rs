@@ -201,12 +201,12 @@ impl ThreadQueue {
             }
             let Some(mut batch) = batches.pop_front() else { break };
             let rest = batch.begin(&mut step);
-            if rest == Rest::First {
+            if rest == Rest::AtFront {
                 batches.push_front(batch);
                 continue;
             }
             *finished += 1;
-            if rest == Rest::Last {
+            if rest == Rest::AtBack {
                 let mut arrivals = self.arrivals();
                 arrivals.batches.push_back(batch);
                 arrivals.added += 1;

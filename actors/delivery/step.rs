@@ -25,9 +25,9 @@ pub(crate) trait Batch: Send {
 pub(crate) enum Rest {
     Nothing,
     /// Messages are left, and the batch stays at the front of the queue.
-    First,
+    AtFront,
     /// Messages are left, and the batch moves to the back of the queue.
-    Last,
+    AtBack,
 }
 
 /// Who takes a step.

@@ -51,7 +51,7 @@ use super::{
     rights::{check_rights, may_ship_code},
 };
 use crate::{
-    cluster::providers::{is_offered, is_unlisted, name_in},
+    cluster::providers::{is_offered, is_unnamed, name_in},
     delivery::{Pace, Unattended, charge_of},
     limits::{
         budgets::Budgets,
@@ -198,7 +198,7 @@ impl Accepted {
     /// Returns the one-way messages of a stream. Many posts of one letter can wait, so each is also charged its own size.
     pub(crate) fn of_post(call: Call, letters: Vec<Letter>, causes: Causes, origin: Client, stream: u32) -> Accepted {
         // no common count bounds the messages in the mailboxes of unnamed actors
-        let envelopes = if is_unlisted(&call.service) { letters.len() * charge_of(0) } else { 0 };
+        let envelopes = if is_unnamed(&call.service) { letters.len() * charge_of(0) } else { 0 };
         let more = envelopes + causes.memory_bytes() + size_of::<Accepted>();
         let accepted = Accepted::of_set(call, Some(LetterSet { letters, causes }), origin, stream.into(), None);
         Accepted { bytes: accepted.bytes + more, ..accepted }
@@ -287,7 +287,7 @@ impl Inbox {
     /// sender does not conclude that this node lacks `comm.post`.
     pub(crate) fn check(&self, call: &Call, letters: &[Letter]) -> Result<(), CallError> {
         check_rights(call)?;
-        if is_unlisted(&call.service) {
+        if is_unnamed(&call.service) {
             // The sender closes its address after this error, so a missing method is only counted here.
             let offered = self.pipeline.caller.wiring().offers.find(&call.service);
             let runs = offered.is_some_and(|offered| offered.takes_messages());
@@ -388,7 +388,7 @@ impl Inbox {
         let state = &self.pipeline.state;
         let message = queued.message.clone();
         let mut wait = Duration::ZERO;
-        if message.rumor_of.is_some() && !self.is_for_others(&message) && !is_unlisted(&message.call.service) {
+        if message.rumor_of.is_some() && !self.is_for_others(&message) && !is_unnamed(&message.call.service) {
             match state
                 .budgets
                 .unrouted
@@ -477,7 +477,7 @@ impl Inbox {
     async fn take_turn(&self, InboxItem { message, permits, .. }: &mut InboxItem, client: Client) {
         let Budgets { messages, performing, with_unnamed, .. } = &*self.pipeline.state.budgets;
         let origin = message.origin;
-        if message.rumor_of.is_none() && is_unlisted(&message.call.service) {
+        if message.rumor_of.is_none() && is_unnamed(&message.call.service) {
             with_unnamed.until_room(origin, usize::MAX, |held| held.held_by(origin) < MAX_WITH_UNNAMED).await;
             permits.push(with_unnamed.charge(origin, message.count()));
             return;

@@ -26,7 +26,7 @@ use super::{
 use crate::{
     cluster::{
         offered::Offered,
-        providers::{is_offered, is_unlisted, was_keyed},
+        providers::{is_offered, is_unnamed, was_keyed},
     },
     limits::limiter::Permit,
     request::{
@@ -145,7 +145,7 @@ impl Pipeline {
 
     fn route(&self, call: &Call) -> Result<Routed, CallError> {
         if call.gid.is_local()
-            && is_unlisted(&call.service)
+            && is_unnamed(&call.service)
             && let Some(offered) = self.caller.wiring().offers.find(&call.service)
         {
             if !call.context.rights.has(Rights::CALL) {

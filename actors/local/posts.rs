@@ -29,7 +29,7 @@ use tokio::{
 };
 
 use crate::{
-    cluster::providers::is_unlisted,
+    cluster::providers::is_unnamed,
     dispatch::{
         inbox::{Accepted, Inbox},
         rights::check_rights,
@@ -150,7 +150,7 @@ impl Posts {
         let is_windowed = causes.is_some();
         // a post without letters only asks how far the stream has got
         let is_poll = post.letters.is_empty();
-        let needs_prompt_answer = is_windowed && !is_poll && is_unlisted(&post.actor);
+        let needs_prompt_answer = is_windowed && !is_poll && is_unnamed(&post.actor);
         let mut patience = context.time_left / 2;
         if needs_prompt_answer {
             patience = patience.min(PROMPT_ANSWER);
@@ -306,7 +306,7 @@ impl Posts {
             causes.deepen();
         }
         context.time_left = DEFAULT_DEADLINE;
-        let offered = self.inbox.pipeline.caller.wiring().offers.find(&post.actor).filter(|_| is_unlisted(&post.actor));
+        let offered = self.inbox.pipeline.caller.wiring().offers.find(&post.actor).filter(|_| is_unnamed(&post.actor));
         let shared = || offered.as_ref().map_or(0, |offered| offered.inlet.unattended_bytes());
         self.until_room(origin, due, || self.state.budgets.has_room_for_post(origin, shared())).await?;
         let method = post.letters.first().map(|letter| letter.method.clone()).unwrap_or_default();

@@ -24,7 +24,7 @@ use super::{method::LocalAddress, receiver::RemoteMessage};
 use crate::{
     cluster::{
         offered::Offered,
-        providers::{is_unlisted, name_in, offer_key},
+        providers::{is_unnamed, name_in, offer_key},
     },
     outbound::keys::KeyAddress,
     runtime::{errors::has_stopped, forwarding::wait_for_earlier},
@@ -111,7 +111,7 @@ impl Endpoint {
         let to = Destination::new(Arc::new(target), method, early, None);
         // The node has to know an address to close it when the actor's node stops.
         if let Some(wiring) = caller.as_ref().map(Caller::wiring)
-            && is_unlisted(to.service())
+            && is_unnamed(to.service())
             && !to.target.is_of(&wiring.me)
         {
             to.closing(&wiring.traffic);
@@ -226,7 +226,7 @@ impl Destination {
 
     /// Returns what says whether the actor has ended, unless it has a name, under which another one can be offered.
     pub(super) fn closing(&self, traffic: &PeerTraffic) -> Option<&Closing> {
-        let outbox = is_unlisted(self.service()).then(|| self.target.outbox(&traffic.outboxes))?;
+        let outbox = is_unnamed(self.service()).then(|| self.target.outbox(&traffic.outboxes))?;
         Some(&outbox.ok()?.closing)
     }
 
@@ -258,7 +258,7 @@ impl Destination {
                 Ok(Some(Cow::Owned(local)))
             }
             // it may be a service
-            None if known.is_none() && !is_unlisted(self.service()) => Ok(None),
+            None if known.is_none() && !is_unnamed(self.service()) => Ok(None),
             _ => {
                 self.note_end(&wiring.traffic);
                 Err(has_stopped(self))

@@ -21,7 +21,7 @@ use tokio::{
 };
 
 use crate::{
-    cluster::providers::{is_unlisted, keyed_key, offer_key, program_key},
+    cluster::providers::{is_unnamed, keyed_key, offer_key, program_key},
     runtime::{
         residents::{Dismissal, Residence},
         supervise::Observer,
@@ -51,7 +51,7 @@ pub(super) async fn withdraw(wiring: &Arc<NodeWiring>, service: Text) -> Result<
         offered.has_stopped.store(!offered.is_connected(), Ordering::Relaxed);
     }
     let why = offered.as_ref().map_or(Down::Withdrawn, |offered| offered.end());
-    if is_unlisted(&service) {
+    if is_unnamed(&service) {
         wiring.traffic.outboxes.close(&Key::of_node(&wiring.me, service.clone()));
         wiring.actors.routes.deliver(RemoveOffer(service.clone())).await?;
         // not before, because a monitor can ask for the actor until it is removed

@@ -28,7 +28,7 @@ use crate::{
         facts::{MemberFacts, endings},
         monitors::Inquiry,
         offered::Offered,
-        providers::{is_unlisted, offer_key},
+        providers::{is_unnamed, offer_key},
     },
     outbound::{
         keys::{KeyAddress, begin_tending, locate},
@@ -222,7 +222,7 @@ impl Watch {
             Some(offered) if to.node().is_same_node(&wiring.me) => Some((offered.clone(), offered.restarts())),
             _ => None,
         };
-        let registers = is_unlisted(to.service()) && !to.target.is_of(&wiring.me);
+        let registers = is_unnamed(to.service()) && !to.target.is_of(&wiring.me);
         let (interest, notice) = registers.then(|| Interest::new(wiring.clone(), to.target.clone())).unzip();
         let mut watch = Watch { caller, to, here, seen: None, was_listed: false, interest, notice };
         let (is_listed, endings) = watch.read_facts();

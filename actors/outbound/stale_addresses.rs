@@ -14,7 +14,7 @@ use chinwag_protocol::{
 use futures_util::{StreamExt as _, stream};
 
 use crate::{
-    cluster::providers::is_unlisted,
+    cluster::providers::is_unnamed,
     runtime::task::spawn,
     wiring::{caller::Caller, node_wiring::NodeWiring, outboxes::Outbox},
 };
@@ -33,7 +33,7 @@ pub(crate) enum Hint {
 pub(crate) fn review(wiring: &Arc<NodeWiring>, node: &NodeAddr, hint: Hint) {
     let mut open = wiring.traffic.outboxes.of_node(node);
     // beside an address, only the table and this list hold an outbox
-    open.retain(|(actor, outbox)| is_unlisted(actor) && !outbox.closing.is_closed() && Arc::strong_count(outbox) > 2);
+    open.retain(|(actor, outbox)| is_unnamed(actor) && !outbox.closing.is_closed() && Arc::strong_count(outbox) > 2);
     if open.is_empty() {
         return;
     }

@@ -9,13 +9,13 @@ use chinwag_protocol::{
 use futures_util::{FutureExt as _, future::LocalBoxFuture};
 
 /// The addresses that a function has found, or why it does not know them.
-type Finding = LocalBoxFuture<'static, Result<Vec<String>, String>>;
+type FoundSeeds = LocalBoxFuture<'static, Result<Vec<String>, String>>;
 
 /// A function of a seed, which gets a host. Two are equal if one is a clone of the other.
 #[derive(Clone)]
 struct Finder(Arc<AssertUnwindSafe<Box<Find>>>);
 
-type Find = dyn Fn(&str) -> Finding + Send + Sync;
+type Find = dyn Fn(&str) -> FoundSeeds + Send + Sync;
 
 impl Finder {
     fn new<F, I, E>(find: impl Fn(&str) -> F + Send + Sync + 'static) -> Finder

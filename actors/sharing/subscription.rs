@@ -55,7 +55,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The subscription of an actor to a topic. It ends when this is dropped, or when a message finds that the actor has stopped.
 #[must_use = "the subscription ends when this is dropped"]
-pub struct Subscription(Arc<Subscriber>);
+pub struct Subscription(Arc<SubscribedActor>);
 
 impl fmt::Debug for Subscription {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -87,14 +87,14 @@ impl Subscription {
         let place = messages.subscriber.place.clone();
         // this starts the loop of the node's thread, and fails if the node has ended
         place.caller.wiring().post(Box::pin(std::future::ready(())))?;
-        let source = Source {
+        let source = Forwarding {
             messages: messages.untyped(),
             taken: VecDeque::new(),
             to: Box::new(to),
             on_gap,
             progressed: Instant::now(),
         };
-        let subscriber = Arc::new_cyclic(|this| Subscriber {
+        let subscriber = Arc::new_cyclic(|this| SubscribedActor {
             place,
             inlet: Inlet::default(),
             subscribing: Thread::current(),
@@ -115,21 +115,21 @@ impl Subscription {
 }
 
 /// An actor that has subscribed. Waking it puts the subscription into the queue of its thread.
-struct Subscriber {
+struct SubscribedActor {
     place: Arc<NameInGroup<Topics>>,
     inlet: Inlet,
     /// The thread that has subscribed, and so probably the actor's.
     subscribing: Thread,
     /// `None` once the subscription has ended. Whichever thread takes messages holds this lock, which keeps their order.
-    source: Mutex<Option<Source>>,
+    source: Mutex<Option<Forwarding>>,
     credit: Mutex<Credit>,
     is_queued: AtomicBool,
     gaps: AtomicU64,
-    this: Weak<Subscriber>,
+    this: Weak<SubscribedActor>,
 }
 
 /// Where the messages come from, and where they go.
-struct Source {
+struct Forwarding {
     messages: Messages<()>,
     /// What has left the subscriber's queue, and is not in the mailbox yet.
     taken: VecDeque<Delivery>,
@@ -218,7 +218,7 @@ enum Halt {
     Ended,
 }
 
-impl Subscriber {
+impl SubscribedActor {
     fn wiring(&self) -> &NodeWiring {
         self.place.caller.wiring()
     }
@@ -230,7 +230,7 @@ impl Subscriber {
     }
 
     /// Gives a step the next messages and gaps.
-    fn forward(self: &Arc<Subscriber>, source: &mut Source, step: &mut Step<'_>) -> Halt {
+    fn forward(self: &Arc<SubscribedActor>, source: &mut Forwarding, step: &mut Step<'_>) -> Halt {
         let mut credit = locked(&self.credit);
         let has_answered = std::mem::take(&mut credit.has_answered);
         let unanswered = credit.unanswered;
@@ -266,8 +266,8 @@ impl Subscriber {
     }
 
     fn forward_one(
-        self: &Arc<Subscriber>,
-        Source { messages, taken, to, on_gap, .. }: &mut Source,
+        self: &Arc<SubscribedActor>,
+        Forwarding { messages, taken, to, on_gap, .. }: &mut Forwarding,
         step: &mut Step<'_>,
         completion: &Arc<dyn Completion>,
     ) -> Result<(), Halt> {
@@ -315,12 +315,12 @@ impl Subscriber {
     }
 }
 
-impl Wake for Subscriber {
-    fn wake(self: Arc<Subscriber>) {
+impl Wake for SubscribedActor {
+    fn wake(self: Arc<SubscribedActor>) {
         self.wake_by_ref();
     }
 
-    fn wake_by_ref(self: &Arc<Subscriber>) {
+    fn wake_by_ref(self: &Arc<SubscribedActor>) {
         if !self.is_queued.swap(true, Ordering::AcqRel) {
             let turn = Box::new(SubscriberTurn(Some(self.clone())));
             self.wiring().queues.add_stream(&self.inlet, &self.subscribing, turn);
@@ -328,7 +328,7 @@ impl Wake for Subscriber {
     }
 }
 
-impl Addressee for Subscriber {
+impl Addressee for SubscribedActor {
     fn inlet(&self) -> &Inlet {
         &self.inlet
     }
@@ -338,7 +338,7 @@ impl Addressee for Subscriber {
     }
 }
 
-impl Completion for Subscriber {
+impl Completion for SubscribedActor {
     fn end(&self, note: &Note, outcome: Outcome) -> Option<Waker> {
         if let Err(why) = outcome
             && !self.wiring().stage.has_ended()
@@ -363,7 +363,7 @@ impl Completion for Subscriber {
 }
 
 /// The place of a subscription in a queue. It is empty once it has left.
-struct SubscriberTurn(Option<Arc<Subscriber>>);
+struct SubscriberTurn(Option<Arc<SubscribedActor>>);
 
 impl Batch for SubscriberTurn {
     fn begin(&mut self, step: &mut Step<'_>) -> Rest {
@@ -379,7 +379,7 @@ impl Batch for SubscriberTurn {
             Halt::NextStep if is_misplaced => subscriber.wake_by_ref(),
             Halt::NextStep if !subscriber.is_queued.swap(true, Ordering::AcqRel) => {
                 self.0 = Some(subscriber);
-                return Rest::Last;
+                return Rest::AtBack;
             }
             Halt::NextStep | Halt::Waiting => {}
             Halt::Ended => subscriber.close(),

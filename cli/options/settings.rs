@@ -113,7 +113,7 @@ impl Given {
         let is_program = place == 1;
         let shared = declaration.get_arguments().filter(|option| !is_program && option.is_global_set()).cloned();
         let command = &command.clone().args(shared);
-        let typed = Typed(arguments.get(place..).unwrap_or_default());
+        let typed = TypedArguments(arguments.get(place..).unwrap_or_default());
         let is_node = command.get_arguments().any(|option| option.get_long() == Some("config-file"));
         let file = match typed
             .values(&["config-file"])
@@ -199,9 +199,9 @@ fn called<'a>(declaration: &'a Command, arguments: &[OsString]) -> (&'a Command,
 }
 
 /// What was typed on the command line.
-struct Typed<'a>(&'a [OsString]);
+struct TypedArguments<'a>(&'a [OsString]);
 
-impl Typed<'_> {
+impl TypedArguments<'_> {
     /// The values of an option with one of these names; `true` if it stands alone.
     fn values(&self, names: &[&str]) -> Option<Vec<OsString>> {
         let mut values = Vec::new();
@@ -517,7 +517,7 @@ mod tests {
     /// Where a setting can come from, in the order of precedence.
     #[derive(Clone, Copy, Debug, PartialEq)]
     enum Source {
-        Typed,
+        TypedArguments,
         Config,
         FedConfig,
         Variable,
@@ -533,7 +533,7 @@ mod tests {
         for (source, name, value) in options {
             let key = IN_CONFIG.iter().find(|(option, _)| option == name).map_or("", |(_, key)| key);
             match (source, value.split_once('=')) {
-                (Source::Typed, _) => typed += &format!(" --{name}={value}"),
+                (Source::TypedArguments, _) => typed += &format!(" --{name}={value}"),
                 (Source::Variable, _) => variables.push((format!("{PREFIX}{}", variable(name)), *value)),
                 (Source::File, _) => toml += &format!("{name} = '{value}'\n"),
                 (_, Some((tag, value))) => json.push(format!("{key}:{{{tag}:'{value}'}}")),
@@ -553,7 +553,7 @@ mod tests {
     #[test]
     #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
     fn each_setting_holds_beside_any_other_source_and_yields_to_those_above_its_own() {
-        use Source::{Config, FedConfig, File, Typed, Variable};
+        use Source::{Config, FedConfig, File, TypedArguments, Variable};
         let table = [
             ("ip", "127.0.0.2", "127.0.0.3"),
             ("port", "1", "2"),
@@ -569,7 +569,7 @@ mod tests {
             ("min-members", "2", "3"),
         ];
         assert!(IN_CONFIG.iter().all(|(option, _)| table.iter().any(|(name, ..)| name == option)));
-        let sources = [Typed, Config, FedConfig, Variable, File];
+        let sources = [TypedArguments, Config, FedConfig, Variable, File];
         let pairs =
             (0..sources.len()).flat_map(|one| sources[one + 1..].iter().map(move |lower| (sources[one], *lower)));
         for (upper, lower) in pairs.filter(|pair| *pair != (Config, FedConfig)) {
@@ -580,14 +580,20 @@ mod tests {
                 let (beside, its_value) = if name == "port" { ("cluster", "a") } else { ("port", "1") };
                 for (own, further) in [(upper, lower), (lower, upper)].into_iter().filter(|(own, _)| can_set(*own)) {
                     let both = configured_by(&[(own, name, value), (further, beside, its_value)]);
-                    let typed = configured_by(&[(Typed, name, value), (Typed, beside, its_value)]);
+                    let typed = configured_by(&[(TypedArguments, name, value), (TypedArguments, beside, its_value)]);
                     assert_eq!(both, typed, "{name} from {own:?} beside {further:?}");
                 }
                 // flags add to the seeds and the groups of a configuration
-                let adds = upper == Typed && [Config, FedConfig].contains(&lower) && ["join", "group"].contains(&name);
+                let adds = upper == TypedArguments
+                    && [Config, FedConfig].contains(&lower)
+                    && ["join", "group"].contains(&name);
                 if can_set(upper) && can_set(lower) && !adds {
                     let both = configured_by(&[(upper, name, value), (lower, name, other)]);
-                    assert_eq!(both, configured_by(&[(Typed, name, value)]), "{name} from {upper:?} and {lower:?}");
+                    assert_eq!(
+                        both,
+                        configured_by(&[(TypedArguments, name, value)]),
+                        "{name} from {upper:?} and {lower:?}"
+                    );
                 }
             }
         }

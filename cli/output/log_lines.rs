@@ -62,7 +62,7 @@ pub(crate) fn fields(record: &Record<'_>) -> Fields {
     reader.0
 }
 
-struct Line {
+struct LogLine {
     /// Rises with each line, and also from one life of a node to the next.
     number: u64,
     time: SystemTime,
@@ -72,11 +72,11 @@ struct Line {
     fields: Fields,
 }
 
-impl Line {
+impl LogLine {
     /// About how much memory the line takes.
     fn bytes(&self) -> usize {
         let fields = self.fields.iter().map(|(name, value)| 2 * size_of::<String>() + name.len() + value.len());
-        size_of::<Line>() + self.message.len() + fields.sum::<usize>()
+        size_of::<LogLine>() + self.message.len() + fields.sum::<usize>()
     }
 }
 
@@ -103,14 +103,14 @@ struct State {
 /// The latest lines, as many as fit.
 #[derive(Default)]
 struct Latest {
-    lines: VecDeque<Line>,
+    lines: VecDeque<LogLine>,
     bytes: usize,
     /// The number of the last line that was dropped.
     gone: u64,
 }
 
 impl Latest {
-    fn add(&mut self, line: Line) {
+    fn add(&mut self, line: LogLine) {
         self.bytes += line.bytes();
         self.lines.push_back(line);
         while self.bytes > MOST
@@ -122,7 +122,7 @@ impl Latest {
     }
 
     /// The lines after this one, up to this level.
-    fn after(&self, number: u64, level: Level) -> impl Iterator<Item = &Line> {
+    fn after(&self, number: u64, level: Level) -> impl Iterator<Item = &LogLine> {
         let first = self.lines.partition_point(|line| line.number <= number);
         self.lines.range(first..).filter(move |line| line.level <= level)
     }
@@ -194,7 +194,7 @@ impl Lines {
         let time = SystemTime::now();
         let level = record.level();
         let subsystem = subsystem.to_owned();
-        let line = Line { number, time, level, subsystem, message, fields };
+        let line = LogLine { number, time, level, subsystem, message, fields };
         if is_written {
             state.written.add(line)
         } else {
@@ -216,12 +216,13 @@ impl Lines {
     }
 
     /// The lines after this one up to this level, or up to that of the lines that the program writes.
-    fn after(&self, number: u64, level: Option<Level>) -> Page {
+    fn after(&self, number: u64, level: Option<Level>) -> LogPage {
         let state = self.state();
         let level = level.or(state.own.to_level()).unwrap_or(Level::Error);
-        let mut lines: Vec<&Line> = state.written.after(number, level).chain(state.read.after(number, level)).collect();
+        let mut lines: Vec<&LogLine> =
+            state.written.after(number, level).chain(state.read.after(number, level)).collect();
         lines.sort_unstable_by_key(|line| line.number);
-        let shown = |line: &Line| Shown {
+        let shown = |line: &LogLine| Shown {
             time: line.time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64() * 1_000.0,
             level: line.level.as_str(),
             subsystem: line.subsystem.clone(),
@@ -230,7 +231,7 @@ impl Lines {
         };
         let gone = if level > state.own { state.written.gone.max(state.read.gone) } else { state.written.gone };
         let lines = lines.into_iter().map(shown).collect();
-        Page { lines, last: state.number, missing: number > 0 && gone > number }
+        LogPage { lines, last: state.number, missing: number > 0 && gone > number }
     }
 
     /// The service by which callers read the lines.
@@ -254,7 +255,7 @@ struct Asked {
 
 /// What a reader gets.
 #[derive(Debug, Serialize)]
-struct Page {
+struct LogPage {
     lines: Vec<Shown>,
     /// The number of the last line, after which the next call reads on.
     last: u64,
@@ -273,7 +274,7 @@ struct Shown {
     fields: Fields,
 }
 
-async fn read(lines: Lines, scope: Scope, asked: Asked) -> Result<Page, CallError> {
+async fn read(lines: Lines, scope: Scope, asked: Asked) -> Result<LogPage, CallError> {
     let level = asked.level.map(|level| level.parse::<Level>()).transpose();
     let level = level.map_err(|_| {
         CallError::new(ErrorKind::BadArgument, "the level of a line is error, warn, info, debug or trace")
@@ -304,7 +305,7 @@ mod tests {
         lines.add(&record.args(format_args!("{message}")).build(), "members", is_written);
     }
 
-    fn shown(answer: &Page) -> Vec<&str> {
+    fn shown(answer: &LogPage) -> Vec<&str> {
         answer.lines.iter().map(|line| line.message.as_str()).collect()
     }
 

@@ -86,7 +86,7 @@ impl LogArgs {
 
 /// A line of the log as JSON.
 #[derive(Serialize)]
-struct Line<'a> {
+struct JsonLine<'a> {
     time: String,
     /// When and where a simulation has written the line.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -195,7 +195,7 @@ fn writing(out: Output, filter: &str, format: LogFormat) -> env_logger::Logger {
                     let message = record.args().to_string();
                     let virtual_ms = moment.map(|now| now.at.as_millis());
                     let node = moment.and_then(|now| now.node);
-                    let line = Line {
+                    let line = JsonLine {
                         time,
                         virtual_ms,
                         node,

@@ -106,7 +106,7 @@ fn command(text: &str) -> Result<Handler, String> {
 }
 
 /// A method that runs.
-struct Method {
+struct RunningMethod {
     handler: Handler,
     places: Semaphore,
 }
@@ -126,7 +126,7 @@ pub(crate) fn offers(methods: &[Outside], max_message: Option<usize>) -> Result<
     }
     let offer = |(name, methods): (&str, Vec<&Outside>)| {
         let running = |of: &&Outside| {
-            (of.method.clone(), Method { handler: of.handler.clone(), places: Semaphore::new(AT_ONCE) })
+            (of.method.clone(), RunningMethod { handler: of.handler.clone(), places: Semaphore::new(AT_ONCE) })
         };
         let service = Arc::new(methods.iter().map(running).collect::<BTreeMap<_, _>>());
         let guardian = guardian.clone();

@@ -23,7 +23,7 @@ use crate::{
 
 /// What `--json` prints.
 #[derive(Serialize)]
-struct Report<'a> {
+struct DrillReport<'a> {
     incident: Incident,
     nodes: usize,
     seed: u64,
@@ -50,7 +50,7 @@ pub(super) fn measure(args: &SimulateArgs, incident: Incident) -> Result<ExitCod
         *seconds = now.as_secs();
         steps.advance(u64::from(*seconds < usual_seconds(incident)));
     })?;
-    let report = Report {
+    let report = DrillReport {
         incident,
         nodes: drill.nodes,
         seed: drill.seed,
@@ -77,7 +77,7 @@ fn usual_seconds(incident: Incident) -> u64 {
     }
 }
 
-fn table(report: &Report<'_>) -> String {
+fn table(report: &DrillReport<'_>) -> String {
     let recovery = report.recovery;
     let since = if recovery.began_seconds > 0.0 { "its end" } else { "the incident" };
     let time = |time: Option<f64>| time.map_or_else(|| "-".to_owned(), |time| format!("{time:.0}"));
@@ -120,7 +120,7 @@ fn table(report: &Report<'_>) -> String {
 }
 
 /// A plot of how the views recover.
-fn plot_of(report: &Report<'_>) -> Plot {
+fn plot_of(report: &DrillReport<'_>) -> Plot {
     let curve = &report.recovery.curve;
     let line = |share: fn(&Views) -> f64| curve.iter().map(|views| (views.seconds, share(views))).collect();
     let thick = BLACK.stroke_width(2);

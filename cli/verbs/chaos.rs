@@ -55,7 +55,7 @@ It works on nodes that were started with --chaos. Those of `chinwag up` are, and
 nodes are named by their SIDs.")]
 pub(crate) struct ChaosArgs {
     #[command(subcommand)]
-    verb: Verb,
+    verb: ChaosVerb,
 }
 
 #[derive(Debug, Args)]
@@ -68,7 +68,7 @@ struct Common {
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum ChaosVerb {
     /// Divide the network; nodes that are not named form one more side
     #[command(after_help = "Examples:\n  chinwag chaos partition 0,1/2,3")]
     Partition {
@@ -143,26 +143,30 @@ fn share(text: &str) -> Result<f64, String> {
 pub(super) async fn run(args: ChaosArgs) -> Result<(), Failure> {
     let now = |what| vec![Step { at: Duration::ZERO, what }];
     match args.verb {
-        Verb::Partition { sides, common } => {
+        ChaosVerb::Partition { sides, common } => {
             let cluster = Cluster::find(common).await?;
             let side = |names: &str| names.split(',').map(|name| cluster.place(name.trim())).collect();
             let sides = sides.split('/').map(side).collect::<Result<Vec<Vec<usize>>, Failure>>()?;
-            cluster.experiment(now(Fault::Partition(sides))).await
+            cluster.experiment(now(ChaosFault::Partition(sides))).await
         }
-        Verb::Loss { share, common } => Cluster::find(common).await?.experiment(now(Fault::Loss(share))).await,
-        Verb::Delay { delay, common } => Cluster::find(common).await?.experiment(now(Fault::Delay(delay))).await,
-        Verb::Pause { node, length, common } => {
+        ChaosVerb::Loss { share, common } => {
+            Cluster::find(common).await?.experiment(now(ChaosFault::Loss(share))).await
+        }
+        ChaosVerb::Delay { delay, common } => {
+            Cluster::find(common).await?.experiment(now(ChaosFault::Delay(delay))).await
+        }
+        ChaosVerb::Pause { node, length, common } => {
             let cluster = Cluster::find(common).await?;
             let node = cluster.place(&node)?;
-            cluster.experiment(now(Fault::Pause(node, length))).await
+            cluster.experiment(now(ChaosFault::Pause(node, length))).await
         }
-        Verb::Kill { node, common } => {
+        ChaosVerb::Kill { node, common } => {
             let cluster = Cluster::find(common).await?;
             let node = cluster.place(&node)?;
-            cluster.experiment(now(Fault::Kill(node))).await
+            cluster.experiment(now(ChaosFault::Kill(node))).await
         }
-        Verb::Heal { common } => Cluster::find(common).await?.experiment(now(Fault::Heal)).await,
-        Verb::Run { file, common } => {
+        ChaosVerb::Heal { common } => Cluster::find(common).await?.experiment(now(ChaosFault::Heal)).await,
+        ChaosVerb::Run { file, common } => {
             let misuse = |why: &dyn std::fmt::Display| Failure::Misuse(format!("{}: {why}", file.display()));
             let scenario = files::scenario(&file).map_err(Failure::Misuse)?;
             scenario.check().map_err(|why| misuse(&why))?;
@@ -189,7 +193,7 @@ pub(super) async fn run(args: ChaosArgs) -> Result<(), Failure> {
 
 /// What happens to real nodes. They are named by their places in [`Cluster::nodes`], or in a scenario by their numbers.
 #[derive(Clone, Debug, PartialEq)]
-enum Fault {
+enum ChaosFault {
     Partition(Vec<Vec<usize>>),
     Cut(usize, usize),
     Loss(f64),
@@ -202,20 +206,20 @@ enum Fault {
     Heal,
 }
 
-impl Fault {
+impl ChaosFault {
     /// Replaces the numbers of nodes by their places.
-    fn placed(self, place: impl Fn(usize) -> Result<usize, Failure> + Copy) -> Result<Fault, Failure> {
+    fn placed(self, place: impl Fn(usize) -> Result<usize, Failure> + Copy) -> Result<ChaosFault, Failure> {
         Ok(match self {
-            Fault::Partition(sides) => {
+            ChaosFault::Partition(sides) => {
                 let side = |side: Vec<usize>| side.into_iter().map(place).collect();
-                Fault::Partition(sides.into_iter().map(side).collect::<Result<_, _>>()?)
+                ChaosFault::Partition(sides.into_iter().map(side).collect::<Result<_, _>>()?)
             }
-            Fault::Cut(from, to) => Fault::Cut(place(from)?, place(to)?),
-            Fault::Pause(node, length) => Fault::Pause(place(node)?, length),
-            Fault::Kill(node) => Fault::Kill(place(node)?),
-            Fault::Stop(node) => Fault::Stop(place(node)?),
-            Fault::Tell(node) => Fault::Tell(place(node)?),
-            Fault::Loss(_) | Fault::Delay(_) | Fault::Heal => self,
+            ChaosFault::Cut(from, to) => ChaosFault::Cut(place(from)?, place(to)?),
+            ChaosFault::Pause(node, length) => ChaosFault::Pause(place(node)?, length),
+            ChaosFault::Kill(node) => ChaosFault::Kill(place(node)?),
+            ChaosFault::Stop(node) => ChaosFault::Stop(place(node)?),
+            ChaosFault::Tell(node) => ChaosFault::Tell(place(node)?),
+            ChaosFault::Loss(_) | ChaosFault::Delay(_) | ChaosFault::Heal => self,
         })
     }
 }
@@ -224,37 +228,37 @@ impl Fault {
 #[derive(Clone, Debug, PartialEq)]
 struct Step {
     at: Duration,
-    what: Fault,
+    what: ChaosFault,
 }
 
 /// The steps of a scenario, or why real nodes cannot carry it out.
 fn steps(scenario: &Scenario) -> Result<Vec<Step>, String> {
-    let delay = |latency: Latency| Fault::Delay(Duration::from_secs_f64(latency.mean() / 1_000.0));
+    let delay = |latency: Latency| ChaosFault::Delay(Duration::from_secs_f64(latency.mean() / 1_000.0));
     let mut steps = Vec::new();
     // one latency is what a real network has without any fault
     if scenario.latency.mean() > 1.0 {
         steps.push(Step { at: Duration::ZERO, what: delay(scenario.latency) });
     }
     if scenario.loss > 0.0 {
-        steps.push(Step { at: Duration::ZERO, what: Fault::Loss(scenario.loss) });
+        steps.push(Step { at: Duration::ZERO, what: ChaosFault::Loss(scenario.loss) });
     }
     for (index, ScenarioEvent { at, what, .. }) in scenario.events.iter().enumerate() {
         let what = match what {
-            Action::Tell { node, bytes: 0 } => Fault::Tell(*node),
-            Action::Crash { node } | Action::Vanish { node } => Fault::Kill(*node),
-            Action::Stop { node } => Fault::Stop(*node),
+            Action::Tell { node, bytes: 0 } => ChaosFault::Tell(*node),
+            Action::Crash { node } | Action::Vanish { node } => ChaosFault::Kill(*node),
+            Action::Stop { node } => ChaosFault::Stop(*node),
             Action::Pause { node } => {
                 let resumes = |event: &&ScenarioEvent| event.what == Action::Resume { node: *node };
                 let resumed = scenario.events.iter().skip(index).find(resumes);
                 let length = resumed.map_or(PAUSE, |event| Duration::from_millis(event.at.saturating_sub(*at)));
-                Fault::Pause(*node, length)
+                ChaosFault::Pause(*node, length)
             }
             // the pause has its length
             Action::Resume { .. } => continue,
-            Action::Partition { sides } => Fault::Partition(sides.clone()),
-            Action::Cut { from, to } | Action::Break { from, to } => Fault::Cut(*from, *to),
-            Action::Heal {} => Fault::Heal,
-            Action::Loss { share } => Fault::Loss(*share),
+            Action::Partition { sides } => ChaosFault::Partition(sides.clone()),
+            Action::Cut { from, to } | Action::Break { from, to } => ChaosFault::Cut(*from, *to),
+            Action::Heal {} => ChaosFault::Heal,
+            Action::Loss { share } => ChaosFault::Loss(*share),
             Action::Latency { latency } => delay(*latency),
             other => return Err(format!("only the simulator can do what happens at {at} ms: {other:?}")),
         };
@@ -378,12 +382,12 @@ impl Cluster {
     }
 
     /// Causes a fault, and returns what was done, for people.
-    async fn cause(&mut self, fault: Fault) -> Result<String, Failure> {
+    async fn cause(&mut self, fault: ChaosFault) -> Result<String, Failure> {
         let name = |nodes: &[Participant], number: usize| {
             nodes.get(number).map_or_else(String::new, |node| format!("node {}", node.name()))
         };
         match fault {
-            Fault::Partition(sides) => {
+            ChaosFault::Partition(sides) => {
                 let side = |number: usize| sides.iter().position(|side| side.contains(&number));
                 let addresses: Vec<NodeAddr> = self.nodes.iter().map(|node| node.client.node.clone()).collect();
                 for (number, node) in self.nodes.iter_mut().enumerate() {
@@ -393,7 +397,7 @@ impl Cluster {
                 self.set(|node| vec![("cut", cut(node))]).await?;
                 Ok("the network is divided".to_owned())
             }
-            Fault::Cut(from, to) => {
+            ChaosFault::Cut(from, to) => {
                 let target = self.nodes.get(to).map(|node| node.client.node.clone());
                 let described = format!("{} does not reach {}", name(&self.nodes, from), name(&self.nodes, to));
                 if let Some(node) = self.nodes.get_mut(from) {
@@ -402,36 +406,36 @@ impl Cluster {
                 self.set(|node| vec![("cut", cut(node))]).await?;
                 Ok(described)
             }
-            Fault::Loss(share) => {
+            ChaosFault::Loss(share) => {
                 self.set(|_| vec![("loss", share.into())]).await?;
                 Ok(format!("{:.0}% of the messages are lost", share * 100.0))
             }
-            Fault::Delay(delay) => {
+            ChaosFault::Delay(delay) => {
                 let millis = u32::try_from(delay.as_millis()).unwrap_or(u32::MAX);
                 self.set(|_| vec![("delay", millis.into())]).await?;
                 Ok(format!("each message takes {millis} ms longer"))
             }
-            Fault::Heal => {
+            ChaosFault::Heal => {
                 for node in &mut self.nodes {
                     node.cut.clear();
                 }
                 self.set(|node| vec![("cut", cut(node)), ("loss", 0.into()), ("delay", 0.into())]).await?;
                 Ok("the network is as it was".to_owned())
             }
-            Fault::Pause(number, length) => {
+            ChaosFault::Pause(number, length) => {
                 let millis = u32::try_from(length.as_millis()).unwrap_or(u32::MAX);
                 self.ask(number, "chaos", "pause", vec![millis.into()]).await?;
                 Ok(format!("{} pauses for {}", name(&self.nodes, number), humantime::format_duration(length)))
             }
-            Fault::Kill(number) => {
+            ChaosFault::Kill(number) => {
                 self.ask(number, "chaos", "kill", Vec::new()).await?;
                 Ok(format!("{} is killed", name(&self.nodes, number)))
             }
-            Fault::Stop(number) => {
+            ChaosFault::Stop(number) => {
                 self.ask(number, "status", "stop", Vec::new()).await?;
                 Ok(format!("{} stops", name(&self.nodes, number)))
             }
-            Fault::Tell(number) => {
+            ChaosFault::Tell(number) => {
                 let remote = chinwag::Remote::new("status", "get").to_value();
                 let message = Call::new(Gid::all(), "gossip", "send", vec![vec![Value::from("sid")].into(), remote]);
                 if let Some(client) = self.nodes.get(number).map(|node| node.client.of(node.client.node.clone())) {
@@ -521,13 +525,13 @@ fn cut(node: &Participant) -> Value {
 }
 
 /// What a node has said of itself.
-struct Report {
+struct NodeReport {
     node: Participant,
     others: Vec<Member>,
 }
 
 /// Asks a node whether it takes part, and whom it knows.
-async fn participant(client: Client) -> Option<Report> {
+async fn participant(client: Client) -> Option<NodeReport> {
     let mut quick = client.of(client.node.clone());
     quick.timeout = quick.timeout.min(ANSWER_TIMEOUT);
     let call = Call::new(Gid::local(), "chaos", "get", Vec::new());
@@ -540,7 +544,7 @@ async fn participant(client: Client) -> Option<Report> {
     let cut = cut.filter_map(|cut| NodeAddr::from_value(cut).ok()).collect();
     let number = me.tags.get(NUMBER).and_then(Value::as_f64).map(|number| number as u64);
     let others = others.into_iter().filter(|member| member.status != "left").collect();
-    Some(Report { node: Participant { sid: me.sid, number, client, cut }, others })
+    Some(NodeReport { node: Participant { sid: me.sid, number, client, cut }, others })
 }
 
 #[cfg(test)]
@@ -560,9 +564,9 @@ mod tests {
         ));
         let step = |at, what| Step { at: Duration::from_millis(at), what };
         let wanted = [
-            step(10, Fault::Pause(2, Duration::from_millis(1_500))),
-            step(20, Fault::Partition(vec![vec![0, 1]])),
-            step(1_600, Fault::Kill(3)),
+            step(10, ChaosFault::Pause(2, Duration::from_millis(1_500))),
+            step(20, ChaosFault::Partition(vec![vec![0, 1]])),
+            step(1_600, ChaosFault::Kill(3)),
         ];
         assert_eq!(found.unwrap(), wanted);
     }

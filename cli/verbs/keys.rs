@@ -119,7 +119,7 @@ fn generate(file: Option<&Path>) -> Result<(), String> {
 }
 
 /// A cluster, and the key with which this program signs.
-struct Cluster {
+struct SignedCluster {
     client: Client,
     ring: Keyring,
     json: bool,
@@ -127,8 +127,8 @@ struct Cluster {
     down: Vec<Member>,
 }
 
-impl Cluster {
-    async fn new(args: ConnectArgs) -> Result<Cluster, Failure> {
+impl SignedCluster {
+    async fn new(args: ConnectArgs) -> Result<SignedCluster, Failure> {
         let json = args.json;
         let mut client = Client::new(args)?;
         // only a client with the nodes' secret can change keys
@@ -149,7 +149,7 @@ impl Cluster {
                 listed(&left)
             ));
         }
-        Ok(Cluster { client, ring, json, down })
+        Ok(SignedCluster { client, ring, json, down })
     }
 
     /// Calls a method of every member's key ring.
@@ -195,7 +195,7 @@ fn report(reply: &GroupReply) {
 }
 
 /// Prints how many members have changed their keys. Returns whether all have that were asked.
-fn changed(reply: &GroupReply, what: &str, Cluster { json, down, .. }: &Cluster) -> Result<bool, Failure> {
+fn changed(reply: &GroupReply, what: &str, SignedCluster { json, down, .. }: &SignedCluster) -> Result<bool, Failure> {
     let done = reply.values.len();
     let all = reply.values.len() + reply.errors.len() + down.len();
     let unsaved = reply.values.values().filter(|answer| answer.get("saved") != Some(&Value::Boolean(true))).count();
@@ -237,7 +237,7 @@ fn id_of(key: &str) -> Result<KeyId, String> {
 
 async fn install(file: &Path, args: ConnectArgs) -> Result<bool, Failure> {
     let new = key_of(file)?;
-    let cluster = Cluster::new(args).await?;
+    let cluster = SignedCluster::new(args).await?;
     let key = new.signing().ok_or_else(|| "there is no secret".to_owned())?;
     let sealed = cluster.ring.seal(key, rand::random()).map_err(|why| why.to_string())?;
     let reply = cluster.ask("install", vec![sealed.into()]).await?;
@@ -246,7 +246,7 @@ async fn install(file: &Path, args: ConnectArgs) -> Result<bool, Failure> {
 
 async fn change(method: &str, what: &str, key: &str, force: bool, args: ConnectArgs) -> Result<bool, Failure> {
     let id = id_of(key)?;
-    let cluster = Cluster::new(args).await?;
+    let cluster = SignedCluster::new(args).await?;
     if !cluster.down.is_empty() && !force {
         return Err(Failure::Refused(format!(
             "members that are down could be shut out when they return: {}; start them and repeat `chinwag keys install`, or add --force \
@@ -277,7 +277,7 @@ async fn change(method: &str, what: &str, key: &str, force: bool, args: ConnectA
 }
 
 async fn list(args: ConnectArgs) -> Result<bool, Failure> {
-    let cluster = Cluster::new(args).await?;
+    let cluster = SignedCluster::new(args).await?;
     let (keys, all) = cluster.keys().await?;
     let all = all + cluster.down.len();
     for (id, (accepts, uses)) in keys {

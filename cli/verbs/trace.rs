@@ -101,7 +101,7 @@ async fn trace(client: &Client, mid: &str, json: bool) -> Result<(), Failure> {
 type Way = BTreeMap<String, Value>;
 
 /// How a message came to one node.
-struct Step<'a> {
+struct TracedHop<'a> {
     sid: &'a str,
     rumor: &'a Value,
     hop: u64,
@@ -113,7 +113,7 @@ struct Step<'a> {
 ///
 /// The times are those of the dashboard (`timed` in `actors/page/ring.js`). Clocks differ, so a node has the message no sooner than the
 /// one that told it, and no sooner than the age of the message says. If the origin is no member, the first node stands in for it.
-fn steps(way: &Way) -> Vec<Step<'_>> {
+fn steps(way: &Way) -> Vec<TracedHop<'_>> {
     let sender = |rumor: &Value| rumor.get("from").and_then(Value::as_str).map(str::to_owned);
     let first = way.values().min_by(|one, other| number(one, "at").total_cmp(&number(other, "at")));
     let Some(origin) = way.values().find(|rumor| sender(rumor).is_none()).or(first) else { return Vec::new() };
@@ -125,14 +125,14 @@ fn steps(way: &Way) -> Vec<Step<'_>> {
             .take_while(|told| !std::ptr::eq(*told, origin))
             .map(|told| (number(told, "at") - number(origin, "at")).max(number(told, "age")));
         let after = (times.fold(0.0, f64::max) * 1_000.0).round() / 1_000.0;
-        steps.push(Step { sid, rumor, hop: number(rumor, "hop") as u64, after });
+        steps.push(TracedHop { sid, rumor, hop: number(rumor, "hop") as u64, after });
     }
     steps.sort_by(|one, other| one.hop.cmp(&other.hop).then(one.after.total_cmp(&other.after)));
     steps
 }
 
 fn print_steps(way: &Way) -> Result<(), Failure> {
-    for Step { sid, rumor, hop, after } in steps(way) {
+    for TracedHop { sid, rumor, hop, after } in steps(way) {
         let [gid, from] = ["gid", "from"].map(|key| rumor.get(key).and_then(Value::as_str));
         let [age, again] = ["age", "again"].map(|key| number(rumor, key));
         print_json(
@@ -144,7 +144,7 @@ fn print_steps(way: &Way) -> Result<(), Failure> {
 
 fn table(way: &Way) -> Listing {
     let mut listing = Listing::new(&[("HOP", 0), ("SID", 0), ("FROM", 0), ("AFTER", 0), ("AGAIN", 1)]);
-    for Step { sid, rumor, hop, after } in steps(way) {
+    for TracedHop { sid, rumor, hop, after } in steps(way) {
         let again = number(rumor, "again").to_string();
         listing.row(Tone::Plain, [hop.to_string(), sid.to_owned(), text(rumor, "from"), millis(after), again]);
     }

@@ -19,12 +19,12 @@ type Answer = Result<String, CallError>;
 
 #[derive(Default)]
 pub(super) struct Answers {
-    keys: RefCell<BTreeMap<String, OfKey>>,
+    keys: RefCell<BTreeMap<String, AnswersOfKey>>,
     bytes: Cell<usize>,
 }
 
 /// The answers for the last state of a key that was observed.
-struct OfKey {
+struct AnswersOfKey {
     state: u64,
     bytes: usize,
     /// By method and message.
@@ -45,7 +45,7 @@ impl Answers {
         let name = [call.method.clone(), call.body.clone()];
         let cell = {
             let mut keys = self.keys.borrow_mut();
-            let empty = OfKey { state, bytes: 0, answers: BTreeMap::new() };
+            let empty = AnswersOfKey { state, bytes: 0, answers: BTreeMap::new() };
             keys.entry(call.key.clone()).or_insert(empty).answers.entry(name.clone()).or_default().clone()
         };
         let first = async || {

@@ -1,14 +1,14 @@
-//! The task of a [lane](super::lanes), which sends its messages and tells the sender's row what has become of them.
+//! The task of a [channel](super::channels), which sends its messages and tells the sender's row what has become of them.
 
 use std::{rc::Rc, time::Duration};
 
 use chinwag::{CallError, ErrorKind, actors::backoff::Backoff};
 use tokio::time::{Instant, sleep};
 
-use super::{job::Job, lanes::Lane, state::Host, stuck::STUCK_TIME};
+use super::{channels::Channel, job::Job, state::Host, stuck::STUCK_TIME};
 use crate::{
     answer::is_refusal,
-    outbox::{LaneProgress, Letter},
+    outbox::{ChannelProgress, Letter},
     quota::Priority,
     sender::Sender,
     turns::in_turn,
@@ -18,34 +18,34 @@ use crate::{
 /// The first and the longest pause before a busy receiver is asked again. They are guesses.
 const PAUSES: [Duration; 2] = [Duration::from_millis(50), Duration::from_secs(2)];
 
-/// Sends until the lane is empty or has failed. `report` gets the jobs for the sender.
-pub(super) async fn carry(host: &Host, lane: Rc<Lane>, report: impl Fn(Job)) {
+/// Sends until the channel is empty or has failed. `report` gets the jobs for the sender.
+pub(super) async fn carry(host: &Host, channel: Rc<Channel>, report: impl Fn(Job)) {
     loop {
-        let _turn = lane.turn().await;
-        // the box keeps the task of a lane small while it waits
-        let Some(outcome) = Box::pin(deliver(host, &lane)).await else { return };
-        let goes_on = matches!(outcome, LaneProgress::Arrived(_));
-        report(Job::Sent(outcome, lane.clone()));
+        let _turn = channel.turn().await;
+        // the box keeps the task of a channel small while it waits
+        let Some(outcome) = Box::pin(deliver(host, &channel)).await else { return };
+        let goes_on = matches!(outcome, ChannelProgress::Arrived(_));
+        report(Job::Sent(outcome, channel.clone()));
         if !goes_on {
             return;
         }
     }
 }
 
-/// Sends the first messages of a lane, for as long as their receiver is busy. Returns `None` if there are none, or the node stops.
-async fn deliver(host: &Host, lane: &Lane) -> Option<LaneProgress> {
+/// Sends the first messages of a channel, for as long as their receiver is busy. Returns `None` if there are none, or the node stops.
+async fn deliver(host: &Host, channel: &Channel) -> Option<ChannelProgress> {
     let own = &host.setup.sender;
-    let (from, (kind, key)) = &lane.route;
+    let (from, (kind, key)) = &channel.route;
     let began = Instant::now();
     let mut pauses = Backoff::new(PAUSES[0], PAUSES[1]);
     loop {
-        let mut batch = lane.next_batch();
+        let mut batch = channel.next_batch();
         let first = batch.first().cloned()?;
         if own.node.is_stopping() {
             return None;
         }
         let what = || format!("the message {} from the {} {from:?} to the {kind} {key:?}", first.method, own.kind);
-        let count = match in_turn(&host.lanes.turns, send(host, lane, &batch)).await {
+        let count = match in_turn(&host.channels.turns, send(host, channel, &batch)).await {
             Ok(Reply::Posted(Posted::Arrived(count))) => count,
             Ok(Reply::Posted(Posted::Later)) => {
                 if began.elapsed() >= STUCK_TIME {
@@ -59,7 +59,7 @@ async fn deliver(host: &Host, lane: &Lane) -> Option<LaneProgress> {
                 continue;
             }
             Ok(Reply::Posted(Posted::TooOld(horizon))) => {
-                return Some(LaneProgress::TooOld { letter: first, horizon, epoch: host.token() as u64 });
+                return Some(ChannelProgress::TooOld { letter: first, horizon, epoch: host.token() as u64 });
             }
             // the receiver has taken the first message by its id
             Ok(reply) => {
@@ -73,17 +73,17 @@ async fn deliver(host: &Host, lane: &Lane) -> Option<LaneProgress> {
             // it has run, and only its answer is gone
             Err(why) if why.kind == ErrorKind::BadAnswer => 1,
             Err(_) if own.node.is_stopping() => return None,
-            Err(why) => return Some(LaneProgress::Failed(first, brief(why))),
+            Err(why) => return Some(ChannelProgress::Failed(first, brief(why))),
         };
         batch.truncate(count.max(1));
-        lane.note_arrived(&batch);
-        return Some(LaneProgress::Arrived(batch));
+        channel.note_arrived(&batch);
+        return Some(ChannelProgress::Arrived(batch));
     }
 }
 
-async fn send(host: &Host, lane: &Lane, batch: &[Rc<Letter>]) -> Result<Reply, CallError> {
+async fn send(host: &Host, channel: &Channel, batch: &[Rc<Letter>]) -> Result<Reply, CallError> {
     let own = &host.setup.sender;
-    let (from, (kind, _)) = &lane.route;
+    let (from, (kind, _)) = &channel.route;
     let from = format!("{}/{}/{from}", own.gid, own.kind);
     let mut calls = batch.iter().map(|letter| {
         let Letter { key, method, body, number, trace, .. } = Letter::clone(letter);
@@ -93,7 +93,7 @@ async fn send(host: &Host, lane: &Lane, batch: &[Rc<Letter>]) -> Result<Reply, C
             method,
             body,
             trace,
-            priority: if lane.is_jammed.get() { Priority::Freeing } else { Priority::default() },
+            priority: if channel.is_jammed.get() { Priority::Freeing } else { Priority::default() },
             id: Some(letter.call_id()),
             post: Some(Box::new(post)),
             ..Envelope::default()

@@ -5,16 +5,16 @@ use std::{fmt::Display, rc::Rc};
 use chinwag::{CallError, ErrorKind, Performed};
 use tokio::{sync::oneshot, time::Instant};
 
-use super::{lanes::Lane, status::Room};
+use super::{channels::Channel, status::Room};
 use crate::{
-    outbox::LaneProgress,
+    outbox::ChannelProgress,
     wire::{Envelope, Number, Reply},
 };
 
 pub(super) enum Job {
     Call(Call),
-    /// What has become of one-way messages. Their lane is open until the job ends.
-    Sent(LaneProgress, #[expect(dead_code, reason = "it is only held")] Rc<Lane>),
+    /// What has become of one-way messages. Their channel is open until the job ends.
+    Sent(ChannelProgress, #[expect(dead_code, reason = "it is only held")] Rc<Channel>),
     /// The watermarks that their senders have confirmed.
     Confirmed(Vec<(String, Number)>),
 }

@@ -6,7 +6,7 @@
 //! turn.rs          a task for each key that has calls: takes them in turns, and lets their answers leave after the commit
 //! handling.rs      what one call does to the record of its key
 //! batches.rs       joins the loads, checks and commits of all keys
-//! lanes.rs         the one-way messages that are being sent, which courier.rs sends and posts.rs takes
+//! channels.rs      the one-way messages that are being sent, which courier.rs sends and posts.rs takes
 //! confirmation.rs  finds out which watermarks a receiver may forget
 //! stuck.rs         the one-way messages that keep failing, for operators
 //! publishing.rs    the publications of committed handlers
@@ -19,12 +19,12 @@
 mod actor;
 mod answers;
 mod batches;
+mod channels;
 mod confirmation;
 mod courier;
 mod handling;
 mod job;
 mod keys;
-mod lanes;
 mod posts;
 mod publishing;
 mod queries;

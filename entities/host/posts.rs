@@ -26,10 +26,10 @@ const MAX_SENDERS: usize = 1_024;
 
 /// The messages in the queues of a host, by the keys of their receivers.
 #[derive(Default)]
-pub(super) struct Posts(RefCell<BTreeMap<String, OfKey>>);
+pub(super) struct Posts(RefCell<BTreeMap<String, PostsOfKey>>);
 
 #[derive(Default)]
-struct OfKey {
+struct PostsOfKey {
     /// Each sender, with the answer that it has missed once there is one.
     senders: BTreeMap<String, Option<Missed>>,
     /// Whether the last sender has waited in vain.
@@ -37,18 +37,18 @@ struct OfKey {
 }
 
 /// The id and the number of a message.
-type Name = (Option<String>, Option<Number>);
+type MessageName = (Option<String>, Option<Number>);
 
 /// An answer that came too late for its sender.
 struct Missed {
-    about: Vec<Name>,
+    about: Vec<MessageName>,
     reply: Reply,
     kept_until: Instant,
 }
 
 impl Missed {
     /// Returns what it says of these messages. The row of the sender may have changed since, also behind its first message.
-    fn reply_to(self, names: &[Name]) -> Option<Reply> {
+    fn reply_to(self, names: &[MessageName]) -> Option<Reply> {
         let same = self.about.iter().zip(names).take_while(|(earlier, name)| earlier == name).count();
         (same > 0).then(|| match self.reply {
             Reply::Posted(Posted::Arrived(count)) => Reply::Posted(Posted::Arrived(count.min(same))),
@@ -60,7 +60,7 @@ impl Missed {
 type Enqueue<'a> = &'a dyn Fn(Envelope) -> Result<LocalBoxFuture<'static, Reply>, CallError>;
 
 impl Posts {
-    fn change<T>(&self, key: &str, change: impl FnOnce(&mut OfKey) -> T) -> T {
+    fn change<T>(&self, key: &str, change: impl FnOnce(&mut PostsOfKey) -> T) -> T {
         let mut keys = self.0.borrow_mut();
         let of_key = keys.entry(key.to_owned()).or_default();
         let result = change(of_key);
@@ -83,7 +83,7 @@ impl Posts {
         let key = first.key.clone();
         let from = post.from.clone();
         let others = post.more.iter().map(|next| (next.id.clone(), next.post.as_ref().and_then(|post| post.number)));
-        let names: Vec<Name> = std::iter::once((first.id.clone(), post.number)).chain(others).collect();
+        let names: Vec<MessageName> = std::iter::once((first.id.clone(), post.number)).chain(others).collect();
         // messages for a few busy keys must leave some room of the host to calls and to other keys
         let most_senders = if host.setup.status.is_below(3) { MAX_SENDERS } else { 1 };
         let (at_once, is_busy) = self.change(&key, |of_key| {

@@ -30,17 +30,17 @@ const SHOWN_MESSAGES: usize = 2_048;
 const SHOWN_BYTES: usize = 1 << 10;
 
 /// The reply to a query that has no answer.
-struct Fault(Reply);
+struct FailedQuery(Reply);
 
-impl From<CallError> for Fault {
-    fn from(why: CallError) -> Fault {
-        Fault(Reply::Failed(why))
+impl From<CallError> for FailedQuery {
+    fn from(why: CallError) -> FailedQuery {
+        FailedQuery(Reply::Failed(why))
     }
 }
 
-impl From<StoreError> for Fault {
-    fn from(why: StoreError) -> Fault {
-        Fault(Reply::unserved(why))
+impl From<StoreError> for FailedQuery {
+    fn from(why: StoreError) -> FailedQuery {
+        FailedQuery(Reply::unserved(why))
     }
 }
 
@@ -54,11 +54,11 @@ pub(super) async fn answer(host: Rc<Host>, call: Envelope) -> Reply {
     };
     match answer {
         Ok(answer) => Reply::Answer(answer),
-        Err(Fault(reply)) => reply,
+        Err(FailedQuery(reply)) => reply,
     }
 }
 
-fn write(answer: Result<impl Serialize, Fault>) -> Result<String, Fault> {
+fn write(answer: Result<impl Serialize, FailedQuery>) -> Result<String, FailedQuery> {
     Ok(serde_json::to_string(&answer?).map_err(|why| CallError::new(ErrorKind::BadAnswer, brief(why)))?)
 }
 
@@ -70,13 +70,13 @@ fn outbox_of<'a>(host: &Host, key: &str, snapshot: &'a Snapshot) -> Result<&'a O
     snapshot.outbox().map_err(|why| unreadable(&host.setup.sender.kind, key, why))
 }
 
-async fn waiting(host: &Host, call: &Envelope) -> Result<impl Serialize, Fault> {
+async fn waiting(host: &Host, call: &Envelope) -> Result<impl Serialize, FailedQuery> {
     let receiver = call.message()?;
     let snapshot = read(host, &call.key).await?;
     Ok(lowest_counts(outbox_of(host, &call.key, &snapshot)?, &receiver))
 }
 
-async fn list_keys(host: &Host, call: &Envelope) -> Result<Page, Fault> {
+async fn list_keys(host: &Host, call: &Envelope) -> Result<Page, FailedQuery> {
     let setup = &host.setup;
     let kind = &host.setup.sender.kind;
     let ListKeys { prefix, after, most } = call.message()?;
@@ -142,7 +142,7 @@ impl Shown {
 }
 
 /// Returns `None` for a key that has no state, no alarm and no messages.
-async fn inspect(host: &Host, key: &str) -> Result<Option<Inspection>, Fault> {
+async fn inspect(host: &Host, key: &str) -> Result<Option<Inspection>, FailedQuery> {
     let snapshot = read(host, key).await?;
     let row = snapshot.row.as_ref().filter(|row| row.state.is_some() || row.alarm.is_some() || row.outbox.is_some());
     let Some(row) = row else { return Ok(None) };
@@ -175,7 +175,7 @@ async fn inspect(host: &Host, key: &str) -> Result<Option<Inspection>, Fault> {
     }))
 }
 
-async fn observe(host: &Host, call: Envelope) -> Result<Observed, Fault> {
+async fn observe(host: &Host, call: Envelope) -> Result<Observed, FailedQuery> {
     let Observe { watcher, method, body } = call.message()?;
     check_name_of_type(&method)?;
     host.setup.check_public(&method)?;
@@ -185,7 +185,7 @@ async fn observe(host: &Host, call: Envelope) -> Result<Observed, Fault> {
     let state = State::of(snapshot.row.as_ref()).map_err(|why| unreadable(&host.setup.sender.kind, &call.key, &why))?;
     let may_have_run = false;
     if let Some(reply) = host.setup.refer(&call.key, state.as_ref(), may_have_run) {
-        return Err(Fault(reply));
+        return Err(FailedQuery(reply));
     }
     let call = Rc::new(Envelope { key: call.key, method, body, is_cached: true, ..Envelope::default() });
     let run = || {
@@ -200,7 +200,7 @@ async fn observe(host: &Host, call: Envelope) -> Result<Observed, Fault> {
     Ok(Observed { token, state, answer: Ok(host.answers.find_or_run(&call, state, run).await?) })
 }
 
-async fn renew(host: &Host, call: &Envelope) -> Result<Vec<Option<i64>>, Fault> {
+async fn renew(host: &Host, call: &Envelope) -> Result<Vec<Option<i64>>, FailedQuery> {
     let setup = &host.setup;
     let Renew { watcher, keys } = call.message()?;
     keys.iter().try_for_each(|key| check_name("key", key))?;

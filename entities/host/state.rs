@@ -19,7 +19,7 @@ use tokio::{
 };
 
 use super::{
-    answers::Answers, batches::Batches, keys::Keys, lanes::Lanes, publishing::Publishing, setup::Setup,
+    answers::Answers, batches::Batches, channels::Channels, keys::Keys, publishing::Publishing, setup::Setup,
     snapshot::Snapshot, status::count, tasks::Tasks, watchers::Watchers,
 };
 use crate::{
@@ -55,7 +55,7 @@ pub(super) struct Host {
     /// The keys whose rows the store has found locked or has refused. That takes it time, so their commits have batches of their own.
     pub hindered: RefCell<BTreeSet<Arc<str>>>,
     pub hindered_commits: Batches<Write, Written>,
-    pub lanes: Rc<Lanes>,
+    pub channels: Rc<Channels>,
     /// The keys whose senders are being asked to confirm their watermarks.
     pub confirming: RefCell<BTreeSet<Arc<str>>>,
     last_number: Cell<Number>,
@@ -94,7 +94,7 @@ impl Host {
             publishing: Publishing::new(tasks.clone(), setup.status.clone()),
             hindered: RefCell::default(),
             hindered_commits: Batches::new(),
-            lanes: Lanes::new(),
+            channels: Channels::new(),
             confirming: RefCell::default(),
             last_number: Cell::new([unique(&setup.sender.node), 0]),
             last_token: Cell::new(unique(&setup.sender.node)),

@@ -20,11 +20,11 @@ const MAX_NAMED: usize = 3;
 /// The message of each key that has failed for the longest time.
 #[derive(Default)]
 pub(super) struct Stuck {
-    keys: BTreeMap<Arc<str>, Failure>,
+    keys: BTreeMap<Arc<str>, StuckCause>,
     described: usize,
 }
 
-struct Failure {
+struct StuckCause {
     /// The message and its error.
     description: Option<[String; 2]>,
     /// For how long it had failed when it was noted.
@@ -53,7 +53,7 @@ impl Stuck {
             let description = (self.described < MAX_DESCRIBED).then_some([message, error]);
             self.described += usize::from(description.is_some());
             let age = Duration::from_millis(now.saturating_sub(failing.since).try_into().unwrap_or(0));
-            self.keys.insert(key.clone(), Failure { description, age, noted: Instant::now() });
+            self.keys.insert(key.clone(), StuckCause { description, age, noted: Instant::now() });
         }
     }
 
@@ -67,7 +67,7 @@ impl Stuck {
         let now = Instant::now();
         let aged = self.keys.values().map(|failure| (failure, failure.age.saturating_add(now - failure.noted)));
         let stuck = aged.filter(|(_, age)| *age >= STUCK_TIME);
-        let describe = |(failure, age): (&Failure, Duration)| {
+        let describe = |(failure, age): (&StuckCause, Duration)| {
             let [message, error] = failure.description.as_ref()?;
             Some(format!("{message} has failed for {} s: {error}", age.as_secs()))
         };

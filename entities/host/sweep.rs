@@ -4,8 +4,8 @@
 //! rate. The answers also tell the time of the store, and whether it works.
 //!
 //! The rate is for alarms and delayed messages. A row can also be due because its messages wait or have failed. A wake-up pays its share in
-//! advance, and gets it back if it finds no timer. That of a row with open lanes rarely finds one, so it pays afterwards. The host goes on to
-//! further rows in the same period for as long as wake-ups turn out to be free.
+//! advance, and gets it back if it finds no timer. That of a row with open channels rarely finds one, so it pays afterwards. The host goes
+//! on to further rows in the same period for as long as wake-ups turn out to be free.
 //!
 //! Some rows stay due because no host can serve them, such as states of a later version after a rollback. There can be any number of them.
 //! While there are any, the host makes two [passes](Pass) over the rows, so that the others do not wait behind them.
@@ -123,7 +123,7 @@ impl Waking {
             let is_last_page = rows.len() < page;
             for row in rows {
                 if setup.sender.is_host_of(&row.key) || now.saturating_sub(row.due) >= OVERDUE {
-                    let advance = f64::from(host.lanes.of_sender(&row.key.as_str().into()).is_empty());
+                    let advance = f64::from(host.channels.of_sender(&row.key.as_str().into()).is_empty());
                     while !self.has_room(advance) {
                         if !is_refunded().await {
                             return last;

@@ -5,7 +5,7 @@ use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
 use chinwag::actors::watch;
 use futures_util::future::LocalBoxFuture;
 
-/// Starts tasks that end with the actor of the host. The channel closes then.
+/// Starts tasks that end with the actor of the host. Their receiver closes then.
 #[derive(Clone)]
 pub(super) struct Tasks(pub watch::Receiver<()>);
 

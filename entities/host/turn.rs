@@ -44,7 +44,7 @@ use super::{
 };
 use crate::{
     effects::Wanted,
-    outbox::{LaneProgress, contents},
+    outbox::{ChannelProgress, contents},
     record::Record,
     store::{Change, Write, Written},
     wire::{Reply, brief, unreadable},
@@ -84,7 +84,7 @@ pub(super) struct Activation {
     pub has_new_state: bool,
     /// Whether the store has confirmed the record in an operation that began in this turn.
     is_confirmed: bool,
-    /// Whether the lanes and the operators get the outbox after the next commit or check.
+    /// Whether the channels and the operators get the outbox after the next commit or check.
     pub should_deliver: bool,
     /// Whether the senders are then asked to confirm the watermarks.
     should_confirm: bool,
@@ -266,7 +266,7 @@ impl Activation {
         self.settle().await;
     }
 
-    fn note_sent(&mut self, outcome: &LaneProgress) {
+    fn note_sent(&mut self, outcome: &ChannelProgress) {
         let now = self.now();
         self.is_changed |= self.record.outbox.apply(outcome, now);
         self.should_deliver = true;
@@ -440,11 +440,12 @@ impl Activation {
     /// Sends the one-way messages of the record, which has to be a committed one.
     fn deliver(&self) {
         let outbox = &self.record.outbox;
-        for lane in self.host.lanes.fill(&self.key, outbox, self.host.setup.quota.is_jammed(contents(outbox.letters())))
+        for channel in
+            self.host.channels.fill(&self.key, outbox, self.host.setup.quota.is_jammed(contents(outbox.letters())))
         {
             let host = self.host.clone();
             let key = self.key.clone();
-            self.host.tasks.spawn(async move { courier::carry(&host, lane, |job| enqueue(&host, &key, job)).await });
+            self.host.tasks.spawn(async move { courier::carry(&host, channel, |job| enqueue(&host, &key, job)).await });
         }
     }
 

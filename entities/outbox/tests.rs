@@ -15,11 +15,11 @@ fn letter(key: &str, body: u64, number: Number) -> Letter {
     Letter { number: Some(number), ..Letter::new("list", key.to_owned(), "append".to_owned(), body.to_string()) }
 }
 
-/// Delivers a lane as a host does, and may fail at any message.
-fn deliver(lane: &[Rc<Letter>], marks: &mut Watermarks, ran: &mut Vec<u64>, now: i64, draw: u64) -> LaneProgress {
+/// Delivers a channel as a host does, and may fail at any message.
+fn deliver(channel: &[Rc<Letter>], marks: &mut Watermarks, ran: &mut Vec<u64>, now: i64, draw: u64) -> ChannelProgress {
     let (mut arrived, most) = (Vec::new(), (draw % 4) as usize);
     let from = FROM[(draw >> 2) as usize % 2];
-    for letter in lane.iter().take(most) {
+    for letter in channel.iter().take(most) {
         let number = letter.number.unwrap();
         match marks.find(from, number, now) {
             Arrival::New => {
@@ -28,16 +28,16 @@ fn deliver(lane: &[Rc<Letter>], marks: &mut Watermarks, ran: &mut Vec<u64>, now:
             }
             Arrival::Done => {}
             Arrival::TooOld(horizon) if arrived.is_empty() => {
-                return LaneProgress::TooOld { letter: letter.clone(), horizon, epoch: mix(draw) };
+                return ChannelProgress::TooOld { letter: letter.clone(), horizon, epoch: mix(draw) };
             }
             Arrival::TooOld(_) | Arrival::Full => break,
         }
         arrived.push(letter.clone());
     }
     if arrived.is_empty() {
-        LaneProgress::Failed(lane[0].clone(), String::new())
+        ChannelProgress::Failed(channel[0].clone(), String::new())
     } else {
-        LaneProgress::Arrived(arrived)
+        ChannelProgress::Arrived(arrived)
     }
 }
 
@@ -59,14 +59,14 @@ fn messages_run_once_and_in_order_whichever_version_of_the_row_is_sent_and_whene
                     told += 1;
                     outbox.add(letter("bob", told, [host, (now as u64 - 500 * host) * 1_000 + told]), now);
                 }
-                1 => versions.extend(outbox.lanes().map(|lane| lane.into_iter().cloned().collect::<Vec<_>>())),
+                1 => versions.extend(outbox.channels().map(|channel| channel.into_iter().cloned().collect::<Vec<_>>())),
                 2 | 3 if !versions.is_empty() => {
                     outcomes.push(deliver(&versions[pick(versions.len())], &mut marks, &mut ran, now, draw >> 8));
                 }
                 4 if !outcomes.is_empty() => {
                     let outcome = &outcomes[pick(outcomes.len())];
                     renumbered +=
-                        usize::from(outbox.apply(outcome, now) && matches!(outcome, LaneProgress::TooOld { .. }));
+                        usize::from(outbox.apply(outcome, now) && matches!(outcome, ChannelProgress::TooOld { .. }));
                     outbox = Outbox::read(outbox.write().as_deref()).unwrap();
                 }
                 5 => {
@@ -92,18 +92,18 @@ fn messages_run_once_and_in_order_whichever_version_of_the_row_is_sent_and_whene
 }
 
 #[test]
-fn a_lane_that_fails_pauses_ever_longer_and_holds_up_no_other() {
+fn a_channel_that_fails_pauses_ever_longer_and_holds_up_no_other() {
     let mut outbox = Outbox::default();
     ["bob", "bob", "cleo"].into_iter().zip(1..).for_each(|(key, count)| outbox.add(letter(key, count, [1, count]), 0));
     let [failing, other] = [0, 2].map(|index| outbox.queued[index].clone());
-    outbox.apply(&LaneProgress::Failed(failing.clone(), String::new()), 0);
-    assert_eq!(Vec::from_iter(outbox.lanes().map(|lane| lane[0].key.as_str())), ["cleo"]);
-    outbox.apply(&LaneProgress::Arrived(vec![other]), 0);
+    outbox.apply(&ChannelProgress::Failed(failing.clone(), String::new()), 0);
+    assert_eq!(Vec::from_iter(outbox.channels().map(|channel| channel[0].key.as_str())), ["cleo"]);
+    outbox.apply(&ChannelProgress::Arrived(vec![other]), 0);
     let pauses = [0; 7].map(|now| {
-        outbox.apply(&LaneProgress::Failed(failing.clone(), String::new()), now).then(|| outbox.due().unwrap())
+        outbox.apply(&ChannelProgress::Failed(failing.clone(), String::new()), now).then(|| outbox.due().unwrap())
     });
     assert_eq!(pauses.map(Option::unwrap), [1_000, 2_000, 4_000, 8_000, 16_000, 30_000, 30_000]);
-    assert!(!outbox.wake(29_999) && outbox.wake(30_000) && outbox.lanes().count() == 1);
+    assert!(!outbox.wake(29_999) && outbox.wake(30_000) && outbox.channels().count() == 1);
 }
 
 #[test]

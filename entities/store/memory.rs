@@ -35,13 +35,13 @@ struct Memory {
     latency: Duration,
     is_away: bool,
     doubt: f64,
-    kinds: BTreeMap<String, BTreeMap<Arc<str>, Stored>>,
+    kinds: BTreeMap<String, BTreeMap<Arc<str>, RowWithEntries>>,
     /// The commits that have failed and still take effect.
     late: Vec<(Instant, String, Vec<Write>)>,
 }
 
 /// A row and its entries.
-type Stored = (Arc<Row>, BTreeMap<i64, String>);
+type RowWithEntries = (Arc<Row>, BTreeMap<i64, String>);
 
 impl MemoryStore {
     /// Creates an empty store that answers at once. Stores with different seeds count as different stores.
@@ -120,7 +120,7 @@ impl Memory {
         BEGINNING + (self.created.elapsed() + self.ahead).as_millis() as i64
     }
 
-    fn rows(&mut self, kind: &str) -> &mut BTreeMap<Arc<str>, Stored> {
+    fn rows(&mut self, kind: &str) -> &mut BTreeMap<Arc<str>, RowWithEntries> {
         self.kinds.entry(kind.to_owned()).or_default()
     }
 
@@ -201,7 +201,7 @@ impl Backend for MemoryStore {
     fn due<'a>(&'a self, kind: &'a str, after: Option<&'a DueRow>, most: usize) -> Pending<'a, DueRows> {
         self.perform(move |memory| {
             let now = memory.now();
-            let due = |(key, (row, _)): (&Arc<str>, &Stored)| {
+            let due = |(key, (row, _)): (&Arc<str>, &RowWithEntries)| {
                 Some(DueRow { due: row.due.filter(|due| *due <= now)?, key: key.to_string() })
             };
             let mut rows: Vec<DueRow> =

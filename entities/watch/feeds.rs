@@ -35,11 +35,11 @@ const MAX_STARTING_OBSERVATIONS: usize = 64;
 const PAUSE: Duration = Duration::from_millis(15);
 
 /// The key, the method and the message of a feed.
-type Name = [String; 3];
+type FeedName = [String; 3];
 
 pub(super) struct Feeds {
     sender: Arc<Sender>,
-    open: Mutex<BTreeMap<Name, Arc<Feed>>>,
+    open: Mutex<BTreeMap<FeedName, Arc<Feed>>>,
     turns: Semaphore,
     /// Has a permit for each byte that the answers may still take.
     memory: Arc<Semaphore>,
@@ -71,7 +71,7 @@ impl Feeds {
         all.entry((sender.gid.clone(), sender.kind.clone())).or_insert_with(start).clone()
     }
 
-    fn open(&self) -> MutexGuard<'_, BTreeMap<Name, Arc<Feed>>> {
+    fn open(&self) -> MutexGuard<'_, BTreeMap<FeedName, Arc<Feed>>> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -102,7 +102,7 @@ impl Feeds {
     }
 
     /// Observes whenever the feed is stale, until it has no watchers or the node stops.
-    async fn follow(self: Arc<Feeds>, name: Name, closing: Closing) {
+    async fn follow(self: Arc<Feeds>, name: FeedName, closing: Closing) {
         let feed = &closing.0;
         let node = &self.sender.node;
         let [key, method, body] = name.clone();

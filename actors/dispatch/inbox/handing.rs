@@ -23,7 +23,7 @@ use tokio::time::Instant;
 
 use super::{Absence, Accepted, Inbox, InboxItem, METHOD_WAIT};
 use crate::{
-    cluster::providers::is_unlisted,
+    cluster::providers::is_unnamed,
     delivery::Pace,
     persistence::backlog::{Receipt, RunningMessage},
     request::{
@@ -256,7 +256,7 @@ impl Inbox {
             let should_retry = match &reply {
                 Err(why) if why.is_refused_as(&ErrorKind::Busy) => self.running_time_since(began) < RETRY_TIME,
                 // no other actor ever gets such a name
-                Err(_) if is_unlisted(&message.call.service) => false,
+                Err(_) if is_unnamed(&message.call.service) => false,
                 Err(why) if is_missing(why) && !self.has_ended() && self.may_come_back(message, why) => {
                     let since = absence.get().unwrap_or_else(|| self.pipeline.state.now());
                     absence.set(Some(since));

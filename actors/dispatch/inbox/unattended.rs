@@ -20,7 +20,7 @@ use chinwag_protocol::{
 
 use super::{Accepted, Inbox};
 use crate::{
-    cluster::{offered::Offered, providers::is_unlisted},
+    cluster::{offered::Offered, providers::is_unnamed},
     delivery::{LetterPart, Unattended, UnattendedLetters, charge_of},
     dispatch::rights::{check_rights_of_packed, may_ship_code},
     limits::limiter::client_of,
@@ -112,7 +112,7 @@ impl Inbox {
         let mut verdict = Verdict::default();
         let mut sorted = SortedPost::default();
         for (part, name, indices) in post.parts() {
-            match wiring.offers.find(name).filter(|offered| is_unlisted(name) && offered.takes_messages()) {
+            match wiring.offers.find(name).filter(|offered| is_unnamed(name) && offered.takes_messages()) {
                 Some(offered) => {
                     if offered.inlet.unattended_bytes() > most_bytes {
                         verdict.behind.push(part);

@@ -14,7 +14,7 @@ use super::functions::Functions;
 use crate::{
     cluster::{
         offers::Offers,
-        providers::{is_unlisted, name_in, offer_key, offered_in},
+        providers::{is_unnamed, name_in, offer_key, offered_in},
     },
     dispatch::{
         pipeline::Pipeline,
@@ -185,7 +185,7 @@ impl RouteMethods {
                 // this is how a monitor of an earlier release asks for an actor that has only an address
                 let wiring = self.caller.wiring();
                 if let Some(offered) = wiring.offers.find(&name)
-                    && is_unlisted(&name)
+                    && is_unnamed(&name)
                     && gid.is_local()
                 {
                     if !offered.is_monitored.swap(true, Ordering::Relaxed) {
@@ -327,7 +327,7 @@ impl RouteMethods {
 
     /// Checks that a name is neither that of a built-in service of the group nor that of an actor.
     pub(super) fn check_free(&self, gid: &Gid, name: &str) -> Result<(), CallError> {
-        if gid.is_local() && is_unlisted(name) && self.offers.find(name).is_some() {
+        if gid.is_local() && is_unnamed(name) && self.offers.find(name).is_some() {
             return Err(CallError::new(ErrorKind::Reserved, format!("{name} is the address of an actor of this node")));
         }
         self.table.borrow().check_free(gid, name)

@@ -7,7 +7,7 @@ use chinwag_protocol::{call::CallError, identity::Gid};
 
 use super::{Routes, methods::RouteMethods};
 use crate::{
-    cluster::providers::is_unlisted,
+    cluster::providers::is_unnamed,
     dispatch::{offered::OfferedService, route::Kind},
     request::Invoke,
     wiring::messages::{AddGroup, AddOffer, Close, Install, RemoveGroup, RemoveOffer},
@@ -63,7 +63,7 @@ impl Handler<AddOffer> for Routes {
     fn handle(&mut self, AddOffer(start): AddOffer, _: &mut Context<Routes>) -> Self::Result {
         let (offered, close) = start();
         let mut table = self.routes.table.borrow_mut();
-        if is_unlisted(&offered.name) {
+        if is_unnamed(&offered.name) {
             table.add_address(&offered, self.routes.offers.find(&offered.name).is_some())?;
         } else {
             let service = OfferedService { offered: offered.clone(), wiring: self.routes.caller.wiring().clone() };
@@ -84,7 +84,7 @@ impl Handler<RemoveOffer> for Routes {
         self.routes.table.borrow_mut().withdraw(&name);
         if let Some(offered) = self.routes.offers.find(&name) {
             let wiring = self.routes.caller.wiring();
-            if is_unlisted(&name) {
+            if is_unnamed(&name) {
                 self.routes.table.borrow_mut().remove_address(&name);
             }
             wiring.queues.flush(&offered.inlet);

@@ -58,7 +58,7 @@ pub(super) struct Plan {
 }
 
 /// What instances and the host's other tasks tell it. Each instance, question and member has a few under way at the most.
-enum Event {
+enum HostEvent {
     /// An instance has an address, which may be a further one.
     Opened(Text, Term, Result<Text, String>),
     WantsToClose(Text, Term, Closing),
@@ -76,7 +76,7 @@ struct Shared {
     plan: Rc<Plan>,
     number: u64,
     machine: RefCell<Host>,
-    events: mpsc::UnboundedSender<Event>,
+    events: mpsc::UnboundedSender<HostEvent>,
 }
 
 impl Shared {
@@ -84,7 +84,7 @@ impl Shared {
         Time { now: self.wiring.time.now(), of_day: Duration::from_micros(self.wiring.time.time_of_day()) }
     }
 
-    fn tell(&self, event: Event) {
+    fn tell(&self, event: HostEvent) {
         // an error means that the hosting has ended
         let _ = self.events.send(event);
     }
@@ -104,7 +104,7 @@ impl Shared {
                 Err(_) => Answer::Later,
             };
             if self.machine.borrow_mut().note_answer(self.time(), token, answer) {
-                return self.tell(Event::Answered);
+                return self.tell(HostEvent::Answered);
             }
             wiring.time.clock.sleep(pauses.pause()).await;
         }
@@ -170,7 +170,7 @@ fn wish_of(wiring: &NodeWiring, gid: &Gid, hosting: &Hosting) -> Wish {
 struct HostTask {
     shared: Rc<Shared>,
     hosting: Arc<Hosting>,
-    events: mpsc::UnboundedReceiver<Event>,
+    events: mpsc::UnboundedReceiver<HostEvent>,
     hosts: Hosts,
     /// The strongest wish so far. A host that has begun to drain never turns back.
     wish: Option<Wish>,
@@ -330,23 +330,23 @@ impl HostTask {
         }
     }
 
-    fn take(&mut self, event: Event) {
+    fn take(&mut self, event: HostEvent) {
         let shared = self.shared.clone();
         let is_current = |key: &Text, term: Term| self.instances.get(key).is_some_and(|(current, _)| *current == term);
         match event {
-            Event::Opened(key, term, _) | Event::WantsToClose(key, term, _) if !is_current(&key, term) => {}
-            Event::Opened(key, _, Ok(address)) => shared.machine.borrow_mut().note_start(&key, address),
-            Event::Opened(key, _, Err(why)) => self.note_failure(&key, why),
-            Event::WantsToClose(_, _, Closing::Idle) if !self.has_quorum => {}
-            Event::WantsToClose(key, _, closing) => shared.machine.borrow_mut().close(&key, closing),
-            Event::Ended(key, ending) => self.note_end(key, ending),
-            Event::Parted(states) => {
+            HostEvent::Opened(key, term, _) | HostEvent::WantsToClose(key, term, _) if !is_current(&key, term) => {}
+            HostEvent::Opened(key, _, Ok(address)) => shared.machine.borrow_mut().note_start(&key, address),
+            HostEvent::Opened(key, _, Err(why)) => self.note_failure(&key, why),
+            HostEvent::WantsToClose(_, _, Closing::Idle) if !self.has_quorum => {}
+            HostEvent::WantsToClose(key, _, closing) => shared.machine.borrow_mut().close(&key, closing),
+            HostEvent::Ended(key, ending) => self.note_end(key, ending),
+            HostEvent::Parted(states) => {
                 for (key, state) in states {
                     shared.machine.borrow_mut().note_end(shared.time(), &key, Remains::State(state));
                 }
             }
-            Event::Answered => {}
-            Event::Present(member, asked) => {
+            HostEvent::Answered => {}
+            HostEvent::Present(member, asked) => {
                 self.roll_call.answered(member, asked);
                 self.call_roll();
             }
@@ -447,7 +447,7 @@ impl HostTask {
             backlog: self.backlogs.remove(&key),
             started,
             ask_to_close: Box::new(move |closing| {
-                drop(events.send(Event::WantsToClose(own_key.clone(), term, closing)))
+                drop(events.send(HostEvent::WantsToClose(own_key.clone(), term, closing)))
             }),
             order: ordered,
         });
@@ -457,7 +457,7 @@ impl HostTask {
         spawn(async move {
             match starting.await.unwrap_or_else(|_| Err("its thread has ended".to_owned())) {
                 Ok(()) => open(&shared, key, term, &kept).await,
-                Err(why) => shared.tell(Event::Opened(key, term, Err(why))),
+                Err(why) => shared.tell(HostEvent::Opened(key, term, Err(why))),
             }
         });
     }
@@ -470,7 +470,7 @@ impl HostTask {
         let shared = self.shared.clone();
         spawn(async move {
             let ending = kept.close(&shared.wiring, closing).await;
-            shared.tell(Event::Ended(key, ending));
+            shared.tell(HostEvent::Ended(key, ending));
         });
     }
 
@@ -502,13 +502,13 @@ impl HostTask {
 
 async fn open(shared: &Shared, key: Text, term: Term, kept: &Kept) {
     let address = kept.open(&shared.wiring, shared.plan.methods.clone()).await;
-    shared.tell(Event::Opened(key, term, address.map_err(|why| why.message)));
+    shared.tell(HostEvent::Opened(key, term, address.map_err(|why| why.message)));
 }
 
 async fn ask_for_presence(shared: Rc<Shared>, member: Nid, node: NodeAddr, now: Duration) {
     let call = Call::new(Gid::local(), "status", "get", vec!["sid".into()]).within(CallContext::new(PRESENT));
     if Caller::new(shared.wiring.clone()).send(&node, call).await.is_ok() {
-        shared.tell(Event::Present(member, now));
+        shared.tell(HostEvent::Present(member, now));
     }
 }
 
@@ -518,5 +518,5 @@ async fn part(shared: Rc<Shared>, states: Vec<(Text, Packed)>) {
     let is_own = |name: &KeyName| name.name == plan.name && name.gid == plan.gid && machine.borrow().holds(&name.key);
     // the messages for a key of this host wait for its state in turn
     until_heard(wiring, is_own).await;
-    shared.tell(Event::Parted(states));
+    shared.tell(HostEvent::Parted(states));
 }

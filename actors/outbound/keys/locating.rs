@@ -12,7 +12,7 @@ use chinwag_protocol::{
 
 use super::asking::ask;
 use crate::{
-    cluster::providers::is_unlisted,
+    cluster::providers::is_unnamed,
     runtime::backoff::Backoff,
     wiring::{
         caller::Caller,
@@ -117,7 +117,7 @@ pub(crate) async fn locate(
         match answer {
             Ok(Answer::Here { address, birth }) => {
                 let view = &hosts_of(wiring, &name.gid, &name.name).view;
-                if is_unlisted(&address) && view.takes_messages(&asked) {
+                if is_unnamed(&address) && view.takes_messages(&asked) {
                     let drains = view.hosts().next().is_none();
                     return located(wiring, Target::new(node.clone(), address), birth, drains).map(Some);
                 }

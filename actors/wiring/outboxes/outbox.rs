@@ -9,7 +9,7 @@ use super::{
     items::Draft,
     queue::{CallBounds, Pacing, Queue},
 };
-use crate::{cluster::providers::is_unlisted, platform::transport::Tidy, wiring::closing::Closing};
+use crate::{cluster::providers::is_unnamed, platform::transport::Tidy, wiring::closing::Closing};
 
 /// The index of the queue that the node's thread empties.
 pub(crate) const NODE_QUEUE: usize = 0;
@@ -35,7 +35,7 @@ pub(crate) struct Appended {
 impl Outbox {
     pub(super) fn new(actor: Text, bounds: CallBounds) -> Outbox {
         Outbox {
-            is_of_unnamed: is_unlisted(&actor),
+            is_of_unnamed: is_unnamed(&actor),
             actor,
             queues: Mutex::default(),
             bounds,

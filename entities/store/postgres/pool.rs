@@ -65,13 +65,13 @@ impl Access {
 }
 
 pub(super) struct Pool {
-    shared: Arc<Shared>,
+    shared: Arc<PoolState>,
     runtime: Handle,
     /// The thread ends with this.
     _alive: oneshot::Receiver<()>,
 }
 
-struct Shared {
+struct PoolState {
     servers: Vec<Server>,
     tls: Tls,
     listings: Semaphore,
@@ -135,7 +135,7 @@ impl Server {
 
 /// A connection in use, which returns to its server when this is dropped.
 struct Lease {
-    shared: Arc<Shared>,
+    shared: Arc<PoolState>,
     server: usize,
     counted: Option<Counted>,
     _permits: Vec<OwnedSemaphorePermit>,
@@ -174,7 +174,7 @@ impl Pool {
         let servers = targets.into_iter().map(server).collect();
         let current = Default::default();
         let home = Mutex::default();
-        let shared = Arc::new(Shared { servers, tls, listings: Semaphore::new(2), current, home });
+        let shared = Arc::new(PoolState { servers, tls, listings: Semaphore::new(2), current, home });
         let (mut running, _alive) = oneshot::channel();
         let (say, started) = oneshot::channel();
         let own = shared.clone();
@@ -228,7 +228,7 @@ impl Pool {
     }
 }
 
-impl Shared {
+impl PoolState {
     fn close_idle(&self, time: Duration) {
         for server in &self.servers {
             lock(&server.idle).retain(|(_, since)| since.elapsed() < time);
@@ -241,7 +241,7 @@ impl Shared {
         self.current.send_if_modified(|current| *current == server && std::mem::replace(current, next) != next);
     }
 
-    async fn lease(self: &Arc<Shared>, access: Access) -> Result<Lease, StoreError> {
+    async fn lease(self: &Arc<PoolState>, access: Access) -> Result<Lease, StoreError> {
         let mut current = self.current.subscribe();
         let mut failures = Vec::new();
         while failures.len() < self.servers.len() {
@@ -262,7 +262,7 @@ impl Shared {
         Err(StoreError::new(failures.join("; ")))
     }
 
-    async fn lease_at(self: &Arc<Shared>, server: usize, access: Access) -> Result<Lease, StoreError> {
+    async fn lease_at(self: &Arc<PoolState>, server: usize, access: Access) -> Result<Lease, StoreError> {
         let Server { writers, purges, .. } = &self.servers[server];
         let mut _permits = Vec::new();
         for (bound, applies) in [(purges, access == Access::Purge), (writers, access.writes())] {
@@ -273,7 +273,7 @@ impl Shared {
         Ok(Lease { shared: self.clone(), server, counted: Some(self.wait_in_line(server).await?), _permits })
     }
 
-    async fn wait_in_line(self: &Arc<Shared>, server: usize) -> Result<Counted, StoreError> {
+    async fn wait_in_line(self: &Arc<PoolState>, server: usize) -> Result<Counted, StoreError> {
         let Server { target, slots, freed, line, .. } = &self.servers[server];
         let Openings { tasks, began } = &mut *line.lock().await;
         // a failure that nobody has waited for may be long over
@@ -322,7 +322,7 @@ impl Shared {
     }
 
     /// Adds an idle connection.
-    async fn open(self: Arc<Shared>, server: usize, slot: OwnedSemaphorePermit) -> Result<(), Fault> {
+    async fn open(self: Arc<PoolState>, server: usize, slot: OwnedSemaphorePermit) -> Result<(), Fault> {
         let Server { target, answered, .. } = &self.servers[server];
         let began = Instant::now();
         let mut opening = pin!(timeout(target.connect_time, Connection::open(target, &self.tls)));
@@ -368,7 +368,7 @@ impl Shared {
     }
 
     /// Ends once the server says that a query for the locks of a write has no row.
-    async fn until_not_working(self: &Arc<Shared>, server: usize, locks: &str) {
+    async fn until_not_working(self: &Arc<PoolState>, server: usize, locks: &str) {
         let is_working = async || {
             let mut lease = self.lease_at(server, Access::Read).await.ok()?;
             timeout(SILENCE, lease.counted.as_mut()?.0.has_row(locks)).await.ok()?.ok()

@@ -75,12 +75,12 @@ pub(super) struct Sqlite {
     version: AtomicU32,
     file: Arc<File>,
     /// With a write-ahead log, reads do not wait for a commit.
-    reader: Shared,
-    writer: Shared,
+    reader: SharedConnection,
+    writer: SharedConnection,
 }
 
 /// A connection, which is `None` while it is closed.
-type Shared = Arc<Mutex<Option<Connection>>>;
+type SharedConnection = Arc<Mutex<Option<Connection>>>;
 
 struct File {
     path: PathBuf,
@@ -214,7 +214,7 @@ impl Sqlite {
     /// all other kinds.
     fn on_thread<T: Send + 'static>(
         &self,
-        connection: &Shared,
+        connection: &SharedConnection,
         operation: impl FnOnce(&mut Connection) -> rusqlite::Result<T> + Send + 'static,
     ) -> Pending<'static, T> {
         let connection = connection.clone();
