@@ -27,7 +27,7 @@
 //! | `data_dir` | none | the folder in which the node keeps its state over restarts; only the node's owner can set it, not a text |
 //! | `store` | none | the folder in which `local.store` keeps values; only the node's owner can set it, not a text |
 //!
-//! `docs/limits.md` lists each limit with its default, its error and its test. The crate that enforces a limit defines it.
+//! `docs/limits.md` lists each limit with its default and its error. The crate that enforces a limit defines it.
 //!
 //! The text is in one of two forms: the typed values of the wire, or JSON. (The program also takes JSON as people type it, with
 //! bare keys and single quotes.)

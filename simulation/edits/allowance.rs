@@ -9,7 +9,7 @@ pub(crate) enum Allowance {
     Overlap,
     /// No node has confirmed the call, but one may have run it.
     ///
-    /// `docs/semantics.md`: "A call is performed at most once"
+    /// `docs/semantics.md`: "A call runs at most once"
     Unanswered,
     /// Each node that certainly had the edit has lost its state, or is down.
     ///

@@ -3,5 +3,6 @@
 
 mod exemptions;
 mod layers;
+mod links;
 mod properties;
 mod surface;
