@@ -575,8 +575,8 @@
     if (length <= 76 && !parts.some((part) => part.includes('\n'))) return `${before}${left} ${parts.join(', ')} ${right}`;
     return `${before}${left}\n${parts.map((part) => '  ' + part.replaceAll('\n', '\n  ')).join(',\n')}\n${right}`;
   };
-  const inspect = (value) => {
-    const text = show(value, 0, [], 2);
+  const inspect = (value, deepest = 2) => {
+    const text = show(value, 0, [], deepest);
     return typeof value === 'object' && text.includes('[Circular *1]') ? `<ref *1> ${text}` : text;
   };
   // shows what nobody caught, with the place of the call if it is the error of a reply
@@ -662,7 +662,7 @@
   const console = {
     log: print(0), info: print(0), debug: print(1), warn: print(2), error: print(3), trace: print(3), dirxml: print(0),
     assert: (condition, ...args) => { if (!condition) console.error('Assertion failed', ...args); },
-    dir: (value) => write(0, inspect(value)),
+    dir: (value, options) => write(0, inspect(value, options?.depth === null ? Infinity : options?.depth)),
     table,
     group: (...args) => indent(...args),
     groupCollapsed: (...args) => indent(...args),

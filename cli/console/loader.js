@@ -80,7 +80,7 @@
       try {
         return builtIn(name);
       } catch (/** @type {any} */ error) {
-        if (error?.code === 'MODULE_NOT_FOUND') error.message += ', and files that exist and whose path is written out';
+        if (error?.code === 'MODULE_NOT_FOUND') error.message += ', and files that exist and whose path is a string literal';
         throw error;
       }
     };

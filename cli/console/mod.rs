@@ -18,6 +18,7 @@ mod keyboard;
 mod modules;
 mod names;
 mod piped;
+mod printing;
 mod prompt;
 mod spawned;
 mod terminal;
@@ -31,6 +32,7 @@ use clap::Args;
 
 use self::{
     errors::{READER_TIMEOUT, ended_with_its_node, uncaught},
+    printing::ScriptPrinter,
     prompt::Prompt,
     spawned::SpawnedNodes,
 };
@@ -169,13 +171,8 @@ pub(super) async fn run(mut args: RunArgs, settings: &[Setting], outputs: &Outpu
     if let Err(why) = node::read_config(&mut args.node, node::ConfigInput::Whole) {
         return fail(&why).into();
     }
-    let out = outputs.out.clone();
-    let err = outputs.err.clone();
-    // This runs on the engine's thread, which may wait: the output of the script is what the user wants.
-    let console = move |level: ConsoleLevel, line: &str| {
-        let output = if matches!(level, ConsoleLevel::Error | ConsoleLevel::Warn) { &err } else { &out };
-        output.wait_and_push(format!("{line}\n"), READER_TIMEOUT);
-    };
+    let printer = ScriptPrinter::new(outputs, READER_TIMEOUT);
+    let console = move |level: ConsoleLevel, line: &str| printer.print(level, line);
     args.arguments.insert(0, args.file.display().to_string());
     let names = names::for_script(args.connect.as_ref(), &args.arguments);
     let spawned = SpawnedNodes::new(&args.node.access);

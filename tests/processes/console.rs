@@ -390,6 +390,30 @@ fn the_console_times_counts_groups_and_prints_tables_as_that_of_nodejs() {
 }
 
 #[test]
+fn lines_and_errors_of_a_script_reach_one_terminal_in_their_order() {
+    let (terminal, writer) = std::io::pipe().unwrap();
+    let mut command = Command::new(PROGRAM);
+    command.args(["run", "-", "--port", "0"]).stdin(Stdio::piped()).stdout(writer.try_clone().unwrap()).stderr(writer);
+    let mut child = command.spawn().unwrap();
+    // the command holds the pipe open
+    drop(command);
+    let script = "for (let i = 0; i < 300; i++) console[['log', 'error', 'warn'][i % 3]](i)";
+    child.stdin.take().unwrap().write_all(script.as_bytes()).unwrap();
+    let shown = std::io::read_to_string(terminal).unwrap();
+    assert!(child.wait().unwrap().success(), "{shown}");
+    let numbers = Vec::from_iter(shown.lines().filter_map(|line| line.parse::<u32>().ok()));
+    assert_eq!(numbers, Vec::from_iter(0..300));
+}
+
+#[test]
+fn console_dir_shows_as_many_levels_as_it_is_asked_for() {
+    let script =
+        "const a = {b: {c: {d: {e: 1}}}}; console.dir(a); console.dir(a, {depth: 0}); console.dir(a, {depth: null})";
+    let expected = "{ b: { c: { d: [Object] } } }\n{ b: [Object] }\n{ b: { c: { d: { e: 1 } } } }\n";
+    assert_eq!(text(&run_script(script).stdout), expected);
+}
+
+#[test]
 fn an_error_names_the_function_or_the_service_that_is_missing() {
     let put = "await new Promise((done) => distribution.all.routes.put({double: (x) => 2 * x}, 'math', done));";
     for (script, says) in [
