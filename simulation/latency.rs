@@ -118,14 +118,13 @@ impl TryFrom<String> for Latency {
 impl FromStr for Latency {
     type Err = LatencyError;
 
-    /// Parses the form that [`Display`](fmt::Display) writes. A time may end in `ms`, and such a time alone is a constant latency.
+    /// Parses the form that [`Display`](fmt::Display) writes. A time may end in `ms`, and a time alone is a constant latency.
     ///
     /// # Errors
     /// A [`LatencyError`] that quotes the invalid part.
     fn from_str(text: &str) -> Result<Latency, LatencyError> {
         let unknown = || LatencyError::Unknown(text.chars().take(64).collect());
-        let (kind, rest) =
-            text.split_once(':').or(text.ends_with("ms").then_some(("constant", text))).ok_or_else(unknown)?;
+        let (kind, rest) = text.split_once(':').unwrap_or(("constant", text));
         let number = |text: &str| text.strip_suffix("ms").unwrap_or(text).trim().parse::<u32>().map_err(|_| unknown());
         let latency = match kind {
             "constant" => Latency::Constant(number(rest)?),
@@ -209,6 +208,7 @@ mod tests {
     #[test]
     fn a_time_may_have_its_unit() {
         assert_eq!("50ms".parse(), Ok(Latency::Constant(50)));
+        assert_eq!("50".parse(), Ok(Latency::Constant(50)));
         assert_eq!("uniform:1ms..5 ms".parse(), Ok(Latency::Uniform(1, 5)));
     }
 }

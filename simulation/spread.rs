@@ -234,7 +234,7 @@ impl Spread {
             return Err(SimulationError::Argument(why));
         }
         if let Some(bandwidth) = self.bandwidth.filter(|bandwidth| *bandwidth < MIN_BANDWIDTH) {
-            let why = format!("a node sends at least {MIN_BANDWIDTH} bytes a second, which is 8kbit, not {bandwidth}");
+            let why = format!("a node sends at least {} bit/s, not {} bit/s", 8 * MIN_BANDWIDTH, 8 * bandwidth);
             return Err(SimulationError::Argument(why));
         }
         if self.bandwidth.is_some() && self.time_limit() > MAX_TIME {

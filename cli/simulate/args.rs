@@ -60,7 +60,7 @@ pub(crate) struct SimulateArgs {
     /// Number of nodes
     #[arg(long, default_value_t = NODES, allow_negative_numbers = true)]
     pub(super) nodes: usize,
-    /// Latency of a message in ms: constant:MS, uniform:MS..MS, lognormal:MEDIAN,SIGMA; with --incident, uniform:1..5 by default
+    /// Latency of a message in ms: MS, constant:MS, uniform:MS..MS, lognormal:MEDIAN,SIGMA; with --incident, uniform:1..5 by default
     #[arg(long, default_value = "constant:1", value_parser = values::word::<Latency>)]
     #[arg(default_value_if("incident", ArgPredicate::IsPresent, "uniform:1..5"))]
     pub(super) latency: Latency,

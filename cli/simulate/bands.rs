@@ -21,7 +21,7 @@ const GREEN: RGBColor = RGBColor(0, 158, 115);
 const YELLOW: RGBColor = RGBColor(240, 228, 66);
 const PURPLE: RGBColor = RGBColor(204, 121, 167);
 const GREY: RGBColor = RGBColor(120, 120, 120);
-const BROWN: RGBColor = RGBColor(170, 68, 34);
+const WINE: RGBColor = RGBColor(136, 34, 85);
 
 /// The lengths of a dash and of the gap after it, for the lines that share a colour with a solid one.
 const DASHES: [(u32, u32); 4] = [(10, 7), (3, 5), (20, 6), (3, 14)];
@@ -48,7 +48,7 @@ impl Pen {
             Protocol::Mongering => (YELLOW, 9),
             Protocol::Plumtree => (GREY, 6),
             Protocol::Flood => (PURPLE, 11),
-            Protocol::Direct => (BROWN, 4),
+            Protocol::Direct => (WINE, 4),
         };
         Pen { colour, width, dashes: None }
     }

@@ -62,6 +62,13 @@ pub(super) fn measure(args: &SimulateArgs, spread: &Spread) -> Result<ExitCode, 
         csv.write(rows(&cases))?;
     }
     if let Some(plot) = plot {
+        if let Some(Sweep(Setting::OriginDies, times)) = args.sweep.first()
+            && times.contains(&f64::INFINITY)
+        {
+            note(
+                "the plot leaves out origin-dies=never, which has no place on its axis; as a second --sweep, it gets a line of its own",
+            );
+        }
         plot.draw(figures::plot(spread, &cases, &args.sweep, &args.figures))?;
     }
     Ok(ExitCode::SUCCESS)
@@ -116,7 +123,7 @@ fn table(cases: &[Case], sweeps: &[Sweep]) -> String {
     format!(
         "{table}\nms and latencies: to the last node, the median of the complete runs; mean: the latencies to the average node\n\
          reached, requests and payloads: means of all runs; the last two for each node, until the last one has the rumor\n\
-         busiest: the most requests, and the most bytes of payload, that one node has sent in that time{crossings}"
+         busiest: the most requests, and the most bytes of payload, that one node has sent or queued in that time{crossings}"
     )
 }
 

@@ -159,11 +159,13 @@ fn series_of(case: &Case, place: usize, cases: &[Case], second: Option<&Sweep>) 
 
 /// Returns the plot of a figure over the values of the first sweep. An origin that never dies has no place on that axis.
 fn by_value(lines: &[Vec<&Case>], setting: Setting, figure: Figure) -> Panel {
+    // the ticks of a bandwidth are round numbers of bits
+    let factor = if setting == Setting::Bandwidth { 8.0 } else { 1.0 };
     let mut bands = Vec::new();
     let mut theories = Vec::new();
     for line in lines {
         let cases = line.iter().filter(|case| case.values[0].is_finite());
-        bands.push(Band::of(cases.clone().map(|case| (case.values[0], figure.measure(case)))));
+        bands.push(Band::of(cases.clone().map(|case| (factor * case.values[0], figure.measure(case)))));
         let expected = cases.filter(|case| has_theory(case));
         theories
             .push(Line::from_iter(expected.filter_map(|case| Some((case.values[0], figure.theory(&case.spread)?)))));
@@ -176,7 +178,7 @@ fn by_value(lines: &[Vec<&Case>], setting: Setting, figure: Figure) -> Panel {
         Setting::Silent => Axis { show: units::percent, ..Axis::linear("silent nodes") },
         Setting::Nodes => Axis::logarithmic("nodes"),
         Setting::PayloadBytes => Axis { show: units::bytes, ..Axis::logarithmic("size of the payload") },
-        Setting::Bandwidth => Axis { show: units::bits_per_second, ..Axis::logarithmic("bandwidth of each node") },
+        Setting::Bandwidth => Axis { show: units::bit_rate, ..Axis::logarithmic("bandwidth of each node") },
         Setting::OriginDies => Axis::logarithmic("time until the origin dies, in ms"),
     };
     Panel { x, y: figure.axis(), bands, theories }

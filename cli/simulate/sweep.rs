@@ -134,9 +134,11 @@ impl Setting {
             Setting::PayloadBytes => values::size(text).map(|bytes| bytes as f64),
             Setting::Bandwidth => units::bandwidth(text).map(|bytes| bytes as f64),
             Setting::OriginDies => Ok(units::lifetime(text)?.0.map_or(f64::INFINITY, |time| time.as_millis() as f64)),
-            Setting::Fanout | Setting::Nodes => {
-                text.trim().parse::<u32>().map(f64::from).map_err(|_| format!("{text:?} is no whole number"))
-            }
+            Setting::Fanout | Setting::Nodes => text
+                .trim()
+                .parse::<u32>()
+                .map(f64::from)
+                .map_err(|_| format!("a sweep of {} takes whole numbers, and not {text:?}", self.name())),
         }
     }
 

@@ -16,6 +16,9 @@ pub(super) fn bandwidth(text: &str) -> Result<u64, String> {
         None if text.parse::<f64>().is_ok() => {
             return Err(format!("the bandwidth needs a unit, such as {text}Mbit or {text}MB"));
         }
+        None if text.ends_with(['k', 'K', 'm', 'M', 'g', 'G']) => {
+            return Err(format!("the bandwidth needs bits or bytes, as in {text}bit or {text}B"));
+        }
         None => values::size(&text),
     };
     bytes.map(|bytes| bytes as u64).map_err(|_| "expected a bandwidth such as 10Mbit or 2MB/s".to_owned())
@@ -60,7 +63,11 @@ pub(super) fn bytes(count: f64) -> String {
 }
 
 pub(super) fn bits_per_second(bytes_per_second: f64) -> String {
-    with_prefix(8.0 * bytes_per_second, "bit/s")
+    bit_rate(8.0 * bytes_per_second)
+}
+
+pub(super) fn bit_rate(bits_per_second: f64) -> String {
+    with_prefix(bits_per_second, "bit/s")
 }
 
 pub(super) fn percent(share: f64) -> String {
@@ -77,6 +84,7 @@ mod tests {
             assert_eq!(bandwidth(text), Ok(1_000_000), "{text}");
         }
         assert!(bandwidth("10").unwrap_err().contains("10Mbit") && bandwidth("fast").is_err());
+        assert!(bandwidth("10M").unwrap_err().contains("10Mbit or 10MB"));
         assert_eq!([bits_per_second(1_250_000.0), bytes(405_504.0), bytes(20.0)], ["10 Mbit/s", "406 kB", "20 B"]);
     }
 }

@@ -169,7 +169,7 @@ fn invalid_arguments_print_one_line() {
         (&["--fanout", "0"], "fan-out"),
         (&["--fanout", "ln"], "\"ln\""),
         (&["--latency", "constant:0"], "not 0"),
-        (&["--latency", "5"], "\"5\""),
+        (&["--latency", "5s"], "\"5s\""),
         (&["--latency", "constant:1001"], "at most 1000 ms on average"),
         (&["--latency", "lognormal:20,3.5"], "not 3.5"),
         (&["--nodes", "-1"], "'-1' for '--nodes"),
