@@ -332,7 +332,8 @@ impl FromStr for NodeAddr {
 
     fn from_str(text: &str) -> Result<NodeAddr, AddrError> {
         let (authority, prefix) = text.split_at(text.find('/').unwrap_or(text.len()));
-        let (host, port) = authority.rsplit_once(':').ok_or(AddrError::Missing("port"))?;
+        let missing = if authority.parse::<u16>().is_ok() { "host before its port" } else { "port" };
+        let (host, port) = authority.rsplit_once(':').ok_or(AddrError::Missing(missing))?;
         let number = match port.parse() {
             Ok(number) if host::is_port(port) => number,
             _ => return Err(AddrError::Port(excerpt(port))),

@@ -159,6 +159,7 @@ fn an_address_is_read_from_a_url_and_with_spaces_around_it() {
     }
     assert_eq!(NodeAddr::parse_lenient("tcp://a:1"), Err(AddrError::Scheme("tcp".to_owned())));
     assert_eq!(NodeAddr::parse_lenient("node.example"), Err(AddrError::Missing("port")));
+    assert_eq!(NodeAddr::parse_lenient("8080"), Err(AddrError::Missing("host before its port")));
 }
 
 #[test]

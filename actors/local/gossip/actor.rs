@@ -171,7 +171,10 @@ impl Gossip {
         let caller = self.caller.clone();
         let gid = gid.clone();
         crate::runtime::task::spawn(async move {
-            if let Err(why) = compute_fanout(&caller, &gid).await {
+            // a node that stops refuses the call, and needs no new fan-out
+            if let Err(why) = compute_fanout(&caller, &gid).await
+                && !caller.wiring().stage.is_stopping()
+            {
                 log::warn!(
                     target: "chinwag::gossip", cause:% = why;
                     "{gid} gossips with its last fan-out or the default: {why}"
