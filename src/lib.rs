@@ -332,4 +332,5 @@ struct Readme;
 #[doc = include_str!("../docs/gossip.md")]
 #[doc = include_str!("../docs/failures.md")]
 #[doc = include_str!("../docs/lifecycle.md")]
+#[doc = include_str!("../docs/semantics.md")]
 struct Guide;
