@@ -66,7 +66,7 @@ pub(super) fn measure(args: &SimulateArgs, spread: &Spread) -> Result<ExitCode, 
             && times.contains(&f64::INFINITY)
         {
             note(
-                "the plot leaves out origin-dies=never, which has no place on its axis; as a second --sweep, it gets a line of its own",
+                &"the plot leaves out origin-dies=never, which has no place on its axis; as a second --sweep, it gets a line of its own",
             );
         }
         plot.draw(figures::plot(spread, &cases, &args.sweep, &args.figures))?;
