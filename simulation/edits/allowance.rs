@@ -29,7 +29,7 @@ pub(crate) enum Allowance {
     Farewell,
     /// The call went through a view that may be narrowed or part of an overlay. It binds only the nodes that answered.
     ///
-    /// `docs/groups.md`: "It changes only the nodes that are called"
+    /// `docs/groups.md`: "A private edit changes only the nodes that are called"
     Narrowed,
     /// The node entered a group that was put locally, and may have copied the view of any member.
     ///

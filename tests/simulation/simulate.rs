@@ -220,7 +220,7 @@ fn invalid_arguments_print_one_line() {
         (&["--loss", "10"], "did you mean 10%?"),
         (&["--trace", "same.out", "--plot", "same.out"], "a file each"),
         (&["--bandwidth", "10"], "needs a unit"),
-        (&["--bandwidth", "0Mbit"], "at least 1000 bytes"),
+        (&["--bandwidth", "0Mbit"], "at least 8000 bit/s"),
         (&["--bandwidth", "8kbit", "--payload-bytes", "8MB"], "more than a day"),
         (&["--bandwidth", "1Gbit", "--payload-bytes", "8MiB"], "1 to 8000000 bytes"),
         (&["--bandwidth", "1Mbit", "--membership"], "--bandwidth"),
