@@ -19,7 +19,7 @@ use chinwag_protocol::{
     call::{CallError, ErrorKind, Remote},
     group::Group,
     identity::{Gid, Nid, NodeAddr, Sid},
-    keys::fact_key,
+    keys::{Statement, fact_key},
     routing::{DRAINING, Filters, is_tagged},
     value::{Text, Value},
     zone::Zone,
@@ -66,6 +66,7 @@ pub(crate) fn has_candidate(known: &KnownFacts, members: &Group, gid: &Gid, name
 }
 
 /// Refuses a message for many members if their offer is keyed. Each of them would bring it to its key, so only an id makes it run once.
+/// An actor for each key remembers no ids.
 pub(crate) fn check_for_many(
     known: &KnownFacts,
     gid: &Gid,
@@ -73,11 +74,20 @@ pub(crate) fn check_for_many(
     message: Option<&Value>,
 ) -> Result<(), CallError> {
     let has = |field| message.and_then(|message| message.get(field)?.as_str()).is_some();
-    if !has("key") || has("id") {
+    if !has("key") {
         return Ok(());
     }
     let gid = if remote.gid.is_local() { gid } else { &remote.gid };
     let name = &remote.service;
+    if is_per_key(known, gid, name) {
+        let why = format!(
+            "{name} of {gid} has an actor for each key, and takes no message for many members; call {name} once"
+        );
+        return Err(CallError::new(ErrorKind::Unsupported, why));
+    }
+    if has("id") {
+        return Ok(());
+    }
     let keys = [keyed_key(name), keyed_key(&name_in(gid, name))];
     if !known.members.values().any(|member| keys.iter().any(|key| member.entries.contains_key(key))) {
         return Ok(());
@@ -217,6 +227,14 @@ pub(crate) fn is_offered(known: &KnownFacts, gid: &Gid, name: &str) -> bool {
 pub(crate) fn is_per_key(known: &KnownFacts, gid: &Gid, name: &str) -> bool {
     let key = fact_key(gid, name);
     known.members.values().any(|member| member.entries.contains_key(&key))
+}
+
+/// Whether any node says that it hosts the keys of this name with this method.
+pub(crate) fn is_method_of_keys(known: &KnownFacts, gid: &Gid, name: &str, method: &str) -> bool {
+    let key = fact_key(gid, name);
+    let mut statements =
+        known.members.values().filter_map(|member| member.entries.get(&key)?.clone().deserialize().ok());
+    statements.any(|Statement { methods, .. }| methods.iter().any(|stated| stated == method))
 }
 
 /// Whether any node has had a [keyed](crate::offer::AnyOffer::keyed) offer of this name, everywhere or in this group.

@@ -292,8 +292,7 @@ impl fmt::Display for Destination {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let dot = if self.method.is_empty() { "" } else { "." };
         if let Some(key) = &self.key {
-            let KeyName { gid, name, key } = &key.name;
-            return write!(f, "{name}[{:?}]{dot}{} of {gid}", key.as_str(), self.method);
+            return write!(f, "{}{dot}{} of {}", key.name.actor(), self.method, key.name.gid);
         }
         write!(f, "{}{dot}{} of {}", self.service(), self.method, self.node())
     }

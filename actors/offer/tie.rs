@@ -144,7 +144,7 @@ impl Side {
             return listener(why);
         }
         fate.listeners.push(Box::new(listener));
-        fate.hold = fate.hold.take().or_else(hold_instance);
+        fate.hold = hold_instance().or_else(|| fate.hold.take());
     }
 
     fn broken(&self) -> impl Future<Output = Down> + Send + use<> {
@@ -210,12 +210,13 @@ impl TieEnd {
     }
 
     /// Creates an end on the node that `other` is bound to. Without such a node, the end is broken.
-    fn new(other: Endpoint) -> TieEnd {
+    /// An end that `has_arrived` has been read, and is not the first of its tie.
+    fn new(other: Endpoint, has_arrived: bool) -> TieEnd {
         let (side, breaker, released) = Side::new();
         if let Ok(caller) = other.caller() {
             let wiring = caller.wiring().clone();
             // a node that has ended drops the breaker
-            let _ = caller.wiring().post(Box::pin(travel(wiring, other.clone(), breaker, released)));
+            let _ = caller.wiring().post(Box::pin(travel(wiring, other.clone(), has_arrived, breaker, released)));
         }
         TieEnd { side, other, is_written: false.into() }
     }
@@ -243,7 +244,8 @@ impl Serialize for TieEnd {
 
 impl<'de> Deserialize<'de> for TieEnd {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<TieEnd, D::Error> {
-        Ok(TieEnd::new(Option::deserialize(deserializer)?.unwrap_or_else(Endpoint::of_nobody)))
+        let has_arrived = true;
+        Ok(TieEnd::new(Option::deserialize(deserializer)?.unwrap_or_else(Endpoint::of_nobody), has_arrived))
     }
 }
 
@@ -268,7 +270,9 @@ impl NodeHandle {
         let (side, breaker, released) = Side::new();
         // a node that has ended drops the breaker
         let _ = wiring.post(Box::pin(stay(wiring.clone(), name.clone(), breaker, released)));
-        (Tie(side), TieEnd::new(Endpoint::new(Some(Caller::new(wiring.clone())), &wiring.me, name, Text::default())))
+        let stays = Endpoint::new(Some(Caller::new(wiring.clone())), &wiring.me, name, Text::default());
+        let has_arrived = false;
+        (Tie(side), TieEnd::new(stays, has_arrived))
     }
 }
 
@@ -333,12 +337,26 @@ fn method(wiring: &Arc<NodeWiring>, name: &str, news: fn(Endpoint) -> News, tell
 }
 
 /// Runs one copy of the end that travels.
-async fn travel(wiring: Arc<NodeWiring>, other: Endpoint, mut breaker: Breaker, mut released: Released) {
-    // most ends leave in a message at once
+async fn travel(
+    wiring: Arc<NodeWiring>,
+    other: Endpoint,
+    has_arrived: bool,
+    mut breaker: Breaker,
+    mut released: Released,
+) {
     let is_given_up = match released.try_recv() {
-        Ok(_) => return,
+        // most new ends leave in a message at once
+        Ok(_) if !has_arrived => return,
+        // The end has travelled on already, and gets its time anew. An error means that the tie is broken.
+        Ok(_work) => {
+            let own = Endpoint::new(None, &wiring.me, wiring.draw_name(), Text::default());
+            let _ = tell(&wiring, &other, "detach", &own).await;
+            return;
+        }
         Err(why) => why == oneshot::error::TryRecvError::Closed,
     };
+    // a drain waits until the other end knows
+    let _work = other.caller().ok().filter(|_| is_given_up).and_then(Caller::delay_drain);
     let name = wiring.draw_name();
     let own = Endpoint::new(None, &wiring.me, name.clone(), Text::default());
     // The other end breaks if it does not find this one.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use chinwag_protocol::{
     call::{Call, CallContext, CallError, ErrorKind},
     identity::Gid,
+    keys::KeyName,
     link::{
         posts::{Causes, Letter, MOST_LETTERS, Post, WINDOWED},
         shared::Verdict,
@@ -195,7 +196,7 @@ impl OwnStream<'_> {
                 reply => {
                     self.with(Queue::drop_letter);
                     if let Err(why) = reply {
-                        report_lost(&self.wiring.reports, self.target, 1, &method, &why);
+                        report_lost(&self.wiring.reports, self.target, self.outbox, 1, &method, &why);
                     }
                 }
             }
@@ -206,12 +207,15 @@ impl OwnStream<'_> {
 /// Reports letters for an actor as lost, unless they can go to the next instance of their key.
 pub(super) fn give_up(wiring: &NodeWiring, target: &Target, outbox: &Outbox, letters: Vec<Outgoing>, why: &CallError) {
     for Outgoing { letters, .. } in wiring.keys.take_back(outbox, letters, why) {
-        report_lost(&wiring.reports, target, letters.count(), &letters.first().method, why);
+        report_lost(&wiring.reports, target, outbox, letters.count(), &letters.first().method, why);
     }
 }
 
-fn report_lost(reports: &Reports, Target { key, node, .. }: &Target, count: usize, method: &str, why: &CallError) {
-    reports.messages_failed(count, MessageKind::OneWay, &format_args!("{}.{method} of {node}", key.actor), why);
+fn report_lost(reports: &Reports, target: &Target, outbox: &Outbox, count: usize, method: &str, why: &CallError) {
+    // the instances of all keys of a name count as one actor
+    let of_key = outbox.line.get().and_then(|service| KeyName::of_service(service));
+    let actor = of_key.as_ref().map_or(&target.key.actor, |(key, _)| &key.name);
+    reports.messages_failed(count, MessageKind::OneWay, &format_args!("{actor}.{method} of {}", target.node), why);
 }
 
 /// Returns what ends once a queue has the letters for a batch that its window lets leave. Returns `None` if only an answer helps.

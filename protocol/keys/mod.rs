@@ -39,7 +39,7 @@ mod view;
 mod wire;
 
 pub use self::{
-    host::{Closing, Config, Host, Origin, Output, Remains, Time},
+    host::{Closing, Config, Failure, Host, NO_HEIR, Origin, Output, Remains, Time},
     names::{KeyName, MAX_KEY_BYTES, fact_key, hash_of, text_of},
     view::{Standing, Statement, View},
     wire::{Answer, MAX_STATE_BYTES, Question, Request, Term},

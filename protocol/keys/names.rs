@@ -59,6 +59,11 @@ impl KeyName {
         Some((KeyName { gid: Gid::new(gid).ok()?, name: name.into(), key: key.into() }, may_start))
     }
 
+    /// Returns how the key's actor is named in front of a method: `rooms["lobby"]`.
+    pub fn actor(&self) -> String {
+        format!("{}[{:?}]", self.name, self.key.as_str())
+    }
+
     /// Checks the length of a key.
     ///
     /// # Errors

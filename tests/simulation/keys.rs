@@ -5,15 +5,15 @@ use std::{
     collections::BTreeMap,
     sync::{
         Arc, Mutex, MutexGuard,
-        atomic::{AtomicU32, Ordering::SeqCst},
+        atomic::{AtomicBool, AtomicU32, Ordering::SeqCst},
     },
     time::Duration,
 };
 
 use actix::{Actor, ActorContext as _, AsyncContext as _, Context, Handler, Message, ResponseFuture};
 use chinwag::{
-    CallError, Down, Draining, ErrorKind, Gid, GroupAddr, NodeHandle, Part, PerKey, Performed, Progress, RemoteAddr,
-    Settings, Term, Tie, TieEnd, Value, takes,
+    CallError, Down, Draining, ErrorKind, Gid, GroupAddr, NodeHandle, Part, PerKey, Performed, Progress, Remote,
+    RemoteAddr, Settings, Term, Tie, TieEnd, Value, takes,
 };
 use chinwag_simulation::{Latency, Net, Simulation};
 use futures_util::{
@@ -74,6 +74,8 @@ struct RoomState {
     count: u32,
     members: Vec<(RemoteAddr<Session>, TieEnd)>,
     ballast: String,
+    /// It can be written only while it is empty.
+    pixels: BTreeMap<(u8, u8), u8>,
 }
 
 struct Room {
@@ -133,6 +135,7 @@ enum Order {
     Stop,
     Panic,
     Grow(usize),
+    Paint,
 }
 
 impl Handler<Order> for Room {
@@ -143,6 +146,7 @@ impl Handler<Order> for Room {
             Order::Count => {}
             Order::Stop => context.stop(),
             Order::Panic => panic!("on purpose"),
+            Order::Paint => drop(self.state.pixels.insert((0, 0), 0)),
             Order::Grow(bytes) => self.state.ballast = "x".repeat(bytes),
         }
         self.state.members.len()
@@ -341,6 +345,15 @@ fn all_members_reach_one_instance_of_each_key_by_any_kind_of_address() {
         assert_eq!(plain, 6);
         let without_key = all.call::<u32>("rooms", "say", (json!([0, 2]),)).await.unwrap_err();
         assert!(without_key.message.contains("an actor for each key"), "{without_key}");
+        let misspelt = json!({"key": "new", "message": [0, 0], "strat": false});
+        assert_eq!(all.call::<u32>("rooms", "say", (misspelt,)).await.unwrap_err().kind, ErrorKind::BadArgument);
+        let for_new = (json!({"key": "new", "message": [0, 0]}),);
+        assert_eq!(all.call::<u32>("rooms", "sya", for_new.clone()).await.unwrap_err().kind, ErrorKind::UnknownMethod);
+        let rumor = all.gossip().send(for_new, &Remote::new("rooms", "say")).await.unwrap_err();
+        assert_eq!((rumor.kind, journal.lock().starts), (ErrorKind::Unsupported, 12));
+        let unreadable =
+            all.call::<u32>("rooms", "say", (json!({"key": "room 0", "message": "?"}),)).await.unwrap_err();
+        assert!(unreadable.message.contains(r#"rooms["room 0"].say"#), "{unreadable}");
         let for_any = all.addr::<Room>("rooms").any().send(Say(0, 0)).await.unwrap_err();
         assert_eq!((for_any.performed(), for_any.kind), (Performed::No, ErrorKind::Unsupported));
 
@@ -363,6 +376,7 @@ fn a_message_for_a_running_key_starts_none_and_bad_names_fail_at_once() {
             room(&net, 0, "a").do_send(Say(0, 0)).unwrap();
             assert_eq!(room(&net, 0, "a").if_running().send(Say(0, 1)).await, Ok(2));
             assert_eq!(room(&net, 0, &"x".repeat(513)).do_send(Say(0, 0)).unwrap_err().kind, ErrorKind::BadArgument);
+            assert_eq!(room(&net, 0, &"x".repeat(513)).monitor().await, Down::Absent);
             let unhosted = net.node(0).group("all").addr::<Room>("halls").key("a");
             assert_eq!(unhosted.do_send(Say(0, 0)).unwrap_err().kind, ErrorKind::NoOffer);
             let answers = join_all(keys(30).iter().map(|key| room(&net, 0, key).send(Say(0, 0)))).await;
@@ -568,6 +582,137 @@ fn keys_return_to_their_owners_after_a_rolling_restart() {
             assert!(held * 3 * 10 <= keys.len() * 12, "node {host} has {held}");
         }
         say(2).await;
+    });
+}
+
+/// Starts each key with one line while node 1 is the only host, and then lets the others host again.
+async fn start_strays(net: &Net, journal: &Journal, keys: &[String]) {
+    for host in [2, 3] {
+        net.drain(host);
+        assert!(net.until_ended(host, 10 * SECOND).await);
+    }
+    for key in keys {
+        assert_eq!(room(net, 0, key).send(Say(0, 0)).await, Ok(1));
+        assert_eq!(journal.hosts_of(net, key), [1]);
+    }
+    for host in [2, 3] {
+        net.restart(host);
+    }
+}
+
+async fn troubles(net: &Net, node: usize) -> String {
+    let metrics: chinwag::actors::metrics::Metrics =
+        net.node(node).status().get("metrics").await.unwrap().deserialize().unwrap();
+    metrics.troubles.into_values().collect()
+}
+
+/// Returns rooms whose states cannot be restored while a flag is set.
+fn rooms_with_database(is_down: Arc<AtomicBool>) -> impl Fn(&NodeHandle, &Journal) -> PerKey<Room> {
+    move |node, journal| {
+        let (is_down, of_next) = (is_down.clone(), journal.clone());
+        let restore = move |key, term, state| {
+            let room = Room { key, term, journal: of_next.clone(), state };
+            std::future::ready(if is_down.load(SeqCst) { Err("the database is down") } else { Ok(room) })
+        };
+        rooms(node, journal).moves_state_async(|room| std::mem::take(&mut room.state), restore)
+    }
+}
+
+#[test]
+fn a_key_that_fails_to_return_keeps_its_state_and_its_ties_until_its_constructor_succeeds() {
+    let is_down = Arc::new(AtomicBool::new(true));
+    run(cluster(1), rooms_with_database(is_down.clone()), async |net, journal| {
+        let keys = keys(6);
+        start_strays(&net, &journal, &keys).await;
+        let sessions = join_all(keys.iter().map(|key| Session::join(&net, 0, key, SECOND))).await;
+        let monitors = Vec::from_iter(keys.iter().map(|key| room(&net, 0, key).monitor()));
+        net.advance(80 * SECOND).await;
+        let trouble = troubles(&net, 1).await;
+        assert!(trouble.contains("has been starting for over 10 s: the database is down"), "{trouble}");
+        let waiting = join_all(keys.iter().map(|key| room(&net, 0, key).with_deadline(10 * SECOND).send(Say(0, 1))));
+        let (answers, ()) = join(waiting, async { is_down.store(false, SeqCst) }).await;
+        assert_eq!(answers, vec![Ok(2); keys.len()]);
+        assert!(sessions.iter().all(|(_, tie)| !tie.is_broken()));
+        assert!(monitors.into_iter().all(|monitor| monitor.now_or_never().is_none()));
+        assert_eq!(troubles(&net, 1).await, "");
+    });
+}
+
+#[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
+fn a_state_that_its_constructor_always_refuses_is_given_up_after_ten_minutes() {
+    run(cluster(1), rooms_with_database(Arc::new(true.into())), async |net, journal| {
+        let keys = keys(6);
+        start_strays(&net, &journal, &keys).await;
+        net.advance(600 * SECOND).await;
+        let stuck = Vec::from_iter(keys.iter().filter(|key| journal.hosts_of(&net, key).is_empty()));
+        assert!(!stuck.is_empty());
+        net.advance(45 * SECOND).await;
+        for key in stuck {
+            assert_eq!(room(&net, 0, key).send(Say(0, 1)).await, Ok(1));
+        }
+    });
+}
+
+#[test]
+fn a_state_that_cannot_be_written_stays_where_it_is_and_is_reported_in_a_drain() {
+    run(cluster(1), moving_rooms, async |net, journal| {
+        let keys = keys(6);
+        start_strays(&net, &journal, &keys).await;
+        for key in &keys {
+            room(&net, 0, key).send(Order::Paint).await.unwrap();
+        }
+        net.advance(40 * SECOND).await;
+        assert!(journal.lock().starts > keys.len());
+        for key in &keys {
+            assert_eq!((room(&net, 0, key).send(Say(0, 1)).await, journal.hosts_of(&net, key)), (Ok(2), vec![1]));
+        }
+        let leaver = net.node(1);
+        net.drain(1);
+        assert!(net.until_ended(1, 10 * SECOND).await);
+        let kept = leaver.not_handed_over();
+        assert!(kept["keys.all.rooms"].contains("it cannot be written"), "{kept:?}");
+    });
+}
+
+#[test]
+fn a_key_returns_to_its_owner_only_once_it_has_given_its_answers() {
+    run(cluster(1), moving_rooms, async |net, journal| {
+        let keys = keys(6);
+        start_strays(&net, &journal, &keys).await;
+        let slow = keys.iter().map(|key| room(&net, 0, key).with_deadline(60 * SECOND).send(Linger(40 * SECOND)));
+        assert_eq!(join_all(slow).await, vec![Ok(()); keys.len()]);
+        assert_eq!(journal.lock().starts, keys.len());
+        assert!(net.until(10 * SECOND, |_| journal.lock().starts > keys.len()).await);
+    });
+}
+
+#[test]
+fn the_last_host_reports_the_states_that_it_loses() {
+    run(cluster(1), moving_rooms, async |net, journal| {
+        room(&net, 0, "a").send(Say(0, 0)).await.unwrap();
+        for is_last in [false, false, true] {
+            let host = journal.hosts_of(&net, "a")[0];
+            let leaver = net.node(host);
+            net.drain(host);
+            assert!(net.until_ended(host, 10 * SECOND).await);
+            let kept = leaver.not_handed_over();
+            assert_eq!(
+                kept.get("keys.all.rooms").is_some_and(|why| why.contains("no other host")),
+                is_last,
+                "{kept:?}"
+            );
+        }
+    });
+}
+
+#[test]
+fn the_ties_of_a_state_that_is_lost_in_a_drain_break_at_once() {
+    run(cluster(1), moving_rooms, async |net, journal| {
+        let (session, tie) = Session::join(&net, 0, "a", SECOND).await;
+        session.room.send(Order::Grow(600 << 10)).await.unwrap();
+        net.drain(journal.hosts_of(&net, "a")[0]);
+        assert!(net.until(5 * SECOND, |_| tie.is_broken()).await);
     });
 }
 

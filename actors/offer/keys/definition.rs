@@ -15,7 +15,7 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
     host::{Plan, keep_hosting},
-    instance::{KeyInstance, Recipe},
+    instance::{KeyInstance, Moving, Recipe, State, Unwritten},
     status::{Hostings, resume},
     threads::Threads,
 };
@@ -116,6 +116,20 @@ impl Group {
     ///
     /// Messages wait for the constructor. If it fails, they fail as not performed, with [`ErrorKind::NoOffer`] and the text of its error. A
     /// later message tries again, half a second after the failure at the earliest.
+    ///
+    /// An `async` block has to name the type of its error:
+    ///
+    /// ```
+    /// # use chinwag_actors::example::*;
+    /// # async fn count_in_database(_: &str) -> std::io::Result<u32> { Ok(0) }
+    /// # run(async |node, shop| {
+    /// let shelves = shop.per_key_async("shelves", |key, _term| async move {
+    ///     let count = count_in_database(&key).await?;
+    ///     Ok::<_, std::io::Error>(Inventory(count))
+    /// });
+    /// shelves.handles::<Total>("total").start().await?;
+    /// # Ok(()) });
+    /// ```
     pub fn per_key_async<A, E, F>(
         &self,
         name: impl Into<Text>,
@@ -197,11 +211,12 @@ impl<A: Actor<Context = Context<A>>> PerKey<A> {
     /// `save` runs after the instance's last message, and just before its `stopped`. `restore` then constructs the next instance, before
     /// its `started`. Either can leave a note in the actor that tells these two of the move. Timers and other futures of the context end.
     ///
-    /// Addresses in the state work on the next host. A state may have 512 KiB. In a drain, one that is larger or cannot be read is lost, and
-    /// is reported with its key.
+    /// Addresses in the state work on the next host. A state may have 512 KiB. In a drain, one that is larger, or cannot be written or read,
+    /// is lost, and is reported with its key. So are the states of the last host, unless it has [`before_stop`](PerKey::before_stop), and a
+    /// state whose `save` panics. As in a message, the keys of a map have to be strings or numbers.
     ///
-    /// Keys whose states move also return to their owners, once the hosts have stayed the same for 30 s. If that fails, the key goes on where
-    /// it was.
+    /// Keys whose states move also return to their owners, once the hosts have stayed the same for 30 s. An instance that owes answers
+    /// stays until it has given them. If the move fails, `restore` starts the key again where it was.
     ///
     /// ```
     /// # use chinwag_actors::example::*;
@@ -210,7 +225,7 @@ impl<A: Actor<Context = Context<A>>> PerKey<A> {
     /// shelves.moves_state(|shelf| shelf.0, |_key, _term, count| Inventory(count)).start().await?;
     /// # Ok(()) });
     /// ```
-    pub fn moves_state<S: Serialize + DeserializeOwned>(
+    pub fn moves_state<S: Serialize + DeserializeOwned + Send + 'static>(
         self,
         save: impl Fn(&mut A) -> S + Send + Sync + 'static,
         restore: impl Fn(String, Term, S) -> A + Send + Sync + 'static,
@@ -218,28 +233,57 @@ impl<A: Actor<Context = Context<A>>> PerKey<A> {
         self.moves_state_async(save, move |key, term, state| ready(Ok::<A, String>(restore(key, term, state))))
     }
 
-    /// The same as [`moves_state`](PerKey::moves_state), with a constructor that can wait and fail. A drain tries it three times.
+    /// The same as [`moves_state`](PerKey::moves_state), with a constructor that can wait and fail.
+    ///
+    /// A drain tries it three times. After a key has failed to return to its owner, its host tries it for ten minutes, while messages wait
+    /// and no further key returns. Then the state is lost, and is reported with its key.
     pub fn moves_state_async<S, E, F>(
         mut self,
         save: impl Fn(&mut A) -> S + Send + Sync + 'static,
         restore: impl Fn(String, Term, S) -> F + Send + Sync + 'static,
     ) -> PerKey<A>
     where
-        S: Serialize + DeserializeOwned,
+        S: Serialize + DeserializeOwned + Send + 'static,
         E: fmt::Display + 'static,
         F: Future<Output = Result<A, E>> + 'static,
     {
-        let save = move |actor: &mut A| Packed::new(&save(actor)).map_err(|why| format!("it cannot be written: {why}"));
-        let restore = move |key, term, state: &Packed| match state.read() {
-            Ok(state) => restore(key, term, state).map(as_text).boxed_local(),
-            Err(why) => ready(Err(format!("its state cannot be read: {why}"))).boxed_local(),
+        let save = move |actor: &mut A| {
+            let state = save(actor);
+            Packed::new(&state)
+                .map_err(|why| Unwritten { state: Box::new(state), why: format!("it cannot be written: {why}") })
         };
-        self.recipe.moving = Some((Box::new(save), Box::new(restore)));
+        let restore = move |key, term, state| {
+            let state = match state {
+                State::Written(state) => state.read().map_err(|why| format!("its state cannot be read: {why}"))?,
+                State::Unwritten(state) => *state.downcast().map_err(|_| "its state has another type")?,
+            };
+            Ok(restore(key, term, state).map(as_text).boxed_local())
+        };
+        let discard = |state: &Packed| drop(state.read::<S>());
+        self.recipe.moving = Some(Moving { save: Box::new(save), restore: Box::new(restore), discard });
         self
     }
 
     /// Runs a future before an instance stops because it is idle, drains or moves, for example to save its state in a database. The
-    /// instance has finished its mailbox by then, and the next one starts only afterwards. An error is reported with the key.
+    /// instance has finished its mailbox by then, and the next one starts only afterwards.
+    ///
+    /// After an error, the state counts as lost. If it moves to another host, the error is only logged.
+    ///
+    /// ```
+    /// # use chinwag_actors::example::*;
+    /// # async fn write_to_database(_: u32) -> std::io::Result<()> { Ok(()) }
+    /// # run(async |node, shop| {
+    /// let shelves = shop.per_key("shelves", |_key, _term| Inventory(0)).handles::<Total>("total");
+    /// let shelves = shelves.before_stop(|shelf| {
+    ///     let count = shelf.0;
+    ///     async move {
+    ///         write_to_database(count).await?;
+    ///         Ok::<_, std::io::Error>(())
+    ///     }
+    /// });
+    /// shelves.start().await?;
+    /// # Ok(()) });
+    /// ```
     pub fn before_stop<E, F>(mut self, hook: impl Fn(&mut A) -> F + Send + Sync + 'static) -> PerKey<A>
     where
         E: fmt::Display + 'static,

@@ -6,8 +6,8 @@ use chinwag_protocol::{
     call::{Call, CallContext},
     identity::{Gid, Nid, NodeAddr},
     keys::{
-        Answer, Closing, Config, Host, KeyName, Origin, Output, Question, Remains, Request, Standing, Statement, Term,
-        Time, fact_key, hash_of,
+        Answer, Closing, Config, Failure, Host, KeyName, Origin, Output, Question, Remains, Request, Standing,
+        Statement, Term, Time, fact_key, hash_of,
     },
     packed::Packed,
     singleton::{PRESENT, RollCall},
@@ -19,8 +19,9 @@ use tokio::{
 };
 
 use super::{
-    instance::{AnyRecipe, Backlog, Ending, Launch, Prepared},
+    instance::{AnyRecipe, Backlog, Ending, Launch, Prepared, State, Unwritten},
     keeping::Kept,
+    pending::PendingKeys,
     status::{Hosting, Hostings, Wish},
     threads::Threads,
 };
@@ -60,7 +61,7 @@ pub(super) struct Plan {
 /// What instances and the host's other tasks tell it. Each instance, question and member has a few under way at the most.
 enum HostEvent {
     /// An instance has an address, which may be a further one.
-    Opened(Text, Term, Result<Text, String>),
+    Opened(Text, Term, Result<Text, Failure>),
     WantsToClose(Text, Term, Closing),
     Ended(Text, Ending),
     /// The receivers have what this node had sent when these instances stopped.
@@ -176,6 +177,9 @@ struct HostTask {
     wish: Option<Wish>,
     instances: BTreeMap<Text, (Term, Rc<Kept>)>,
     backlogs: BTreeMap<Text, Backlog>,
+    /// The states that cannot be written, until the machine has said what becomes of them.
+    unwritten: BTreeMap<Text, State>,
+    pending: PendingKeys,
     /// The questions that have no answer yet, by their keys.
     waiting: BTreeMap<Option<Text>, Vec<Asked>>,
     /// The states of stopped instances that have yet to wait for the node's earlier messages.
@@ -201,6 +205,8 @@ impl HostTask {
             wish: None,
             instances: BTreeMap::new(),
             backlogs: BTreeMap::new(),
+            unwritten: BTreeMap::new(),
+            pending: PendingKeys::default(),
             waiting: BTreeMap::new(),
             parting: Vec::new(),
             has_quorum,
@@ -286,7 +292,11 @@ impl HostTask {
         if !self.parting.is_empty() {
             spawn(part(self.shared.clone(), std::mem::take(&mut self.parting)));
         }
-        let is_busy = self.shared.machine.borrow_mut().tick(self.shared.time());
+        let mut machine = self.shared.machine.borrow_mut();
+        let time = self.shared.time();
+        self.pending.review(time.now, |key| machine.holds(key) && !machine.is_open(key));
+        let is_answering = |key: &Text| self.instances.get(key).is_some_and(|(_, kept)| kept.is_answering());
+        let is_busy = machine.tick(time, is_answering);
         is_busy || !self.has_quorum
     }
 
@@ -335,8 +345,11 @@ impl HostTask {
         let is_current = |key: &Text, term: Term| self.instances.get(key).is_some_and(|(current, _)| *current == term);
         match event {
             HostEvent::Opened(key, term, _) | HostEvent::WantsToClose(key, term, _) if !is_current(&key, term) => {}
-            HostEvent::Opened(key, _, Ok(address)) => shared.machine.borrow_mut().note_start(&key, address),
-            HostEvent::Opened(key, _, Err(why)) => self.note_failure(&key, why),
+            HostEvent::Opened(key, _, Ok(address)) => {
+                self.pending.remove(&key);
+                shared.machine.borrow_mut().note_start(&key, address);
+            }
+            HostEvent::Opened(key, _, Err(failure)) => self.note_failure(&key, &failure),
             HostEvent::WantsToClose(_, _, Closing::Idle) if !self.has_quorum => {}
             HostEvent::WantsToClose(key, _, closing) => shared.machine.borrow_mut().close(&key, closing),
             HostEvent::Ended(key, ending) => self.note_end(key, ending),
@@ -357,7 +370,17 @@ impl HostTask {
         self.instances.remove(&key);
         let remains = match ending {
             Ending::State(state) => return self.parting.push((key, state)),
-            Ending::Stillborn => return self.note_failure(&key, "it has stopped before its first message".to_owned()),
+            Ending::Unwritten(Unwritten { state, why }) => {
+                if !self.shared.machine.borrow().is_draining() {
+                    log::warn!(target: "chinwag::keys", "the state of {} stays here, and a drain would lose it: {why}", self.name_of(&key));
+                }
+                self.unwritten.insert(key.clone(), State::Unwritten(state));
+                Remains::Unwritten(why)
+            }
+            Ending::Stillborn => {
+                let failure = Failure::Constructor("it has stopped before its first message".to_owned());
+                return self.note_failure(&key, &failure);
+            }
             Ending::Nothing => Remains::Nothing,
             Ending::Lost(why) => {
                 self.report_loss(&key, &why);
@@ -371,15 +394,20 @@ impl HostTask {
         self.shared.machine.borrow_mut().note_end(self.shared.time(), &key, remains);
     }
 
-    /// Fails the messages that have waited for an instance.
-    fn note_failure(&mut self, key: &Text, why: String) {
+    /// Fails the messages that have waited for an instance, unless the host tries again with its state.
+    fn note_failure(&mut self, key: &Text, failure: &Failure) {
+        let why = failure.why();
         self.instances.remove(key);
         log::info!(target: "chinwag::keys", "{} has not started: {why}", self.name_of(key));
         self.hosting.figures.send_modify(|figures| figures.failed_starts += 1);
-        self.shared.machine.borrow_mut().note_failure(self.shared.time(), key, why.clone());
+        self.shared.machine.borrow_mut().note_failure(self.shared.time(), key, failure);
+        if self.shared.machine.borrow().holds(key) {
+            return self.pending.note_failure(key, why);
+        }
+        self.pending.remove(key);
         for asked in self.waiting.remove(&Some(key.clone())).unwrap_or_default() {
             match asked.request.question {
-                Question::Locate { may_start: true, .. } => drop(asked.answer.send(Answer::Failed(why.clone()))),
+                Question::Locate { may_start: true, .. } => drop(asked.answer.send(Answer::Failed(why.to_owned()))),
                 _ => self.answer(asked),
             }
         }
@@ -423,7 +451,13 @@ impl HostTask {
                         self.answer(asked);
                     }
                 }
-                Output::Lost(key, why) => self.report_loss(&key, &why),
+                Output::Lost(key, why, state) => {
+                    self.report_loss(&key, &why);
+                    self.unwritten.remove(&key);
+                    if let Some(state) = state {
+                        shared.plan.recipe.discard(&shared.wiring, &state);
+                    }
+                }
             }
         }
         self.publish_figures();
@@ -435,11 +469,16 @@ impl HostTask {
         let (order, ordered) = oneshot::channel();
         let events = shared.events.clone();
         let own_key = key.clone();
-        let state = if let Origin::State(state) = origin { Some(state) } else { None };
+        let state = match origin {
+            Origin::State(state) => Some(State::Written(state)),
+            Origin::Unwritten => self.unwritten.remove(&key),
+            Origin::Fresh | Origin::Backlog => None,
+        };
+        self.pending.add(shared.wiring.time.now(), &key, "starting");
         self.hosting
             .figures
             .send_modify(|figures| if state.is_some() { figures.moves += 1 } else { figures.starts += 1 });
-        let Prepared { address, task } = shared.plan.recipe.clone().prepare(Launch {
+        let Prepared { address, work, task } = shared.plan.recipe.clone().prepare(Launch {
             wiring: shared.wiring.clone(),
             key: key.clone(),
             term,
@@ -452,24 +491,26 @@ impl HostTask {
             order: ordered,
         });
         shared.plan.threads.spawn(hash_of(&key), task);
-        let kept = Rc::new(Kept::new(address, order));
+        let kept = Rc::new(Kept::new(address, work, order));
         self.instances.insert(key.clone(), (term, kept.clone()));
         spawn(async move {
-            match starting.await.unwrap_or_else(|_| Err("its thread has ended".to_owned())) {
+            match starting.await.unwrap_or_else(|_| Err(Failure::Constructor("its thread has ended".to_owned()))) {
                 Ok(()) => open(&shared, key, term, &kept).await,
                 Err(why) => shared.tell(HostEvent::Opened(key, term, Err(why))),
             }
         });
     }
 
-    fn close(&self, key: Text, closing: Closing) {
+    fn close(&mut self, key: Text, closing: Closing) {
         let Some((_, kept)) = self.instances.get(&key).cloned() else { return };
+        let name = self.name_of(&key);
         if closing == Closing::Outranked {
-            log::warn!(target: "chinwag::keys", "{} has also run in a higher term, so its instance here stops", self.name_of(&key));
+            log::warn!(target: "chinwag::keys", "{name} has also run in a higher term, so its instance here stops");
         }
         let shared = self.shared.clone();
+        self.pending.add(shared.wiring.time.now(), &key, "stopping");
         spawn(async move {
-            let ending = kept.close(&shared.wiring, closing).await;
+            let ending = kept.close(&shared.wiring, name, closing).await;
             shared.tell(HostEvent::Ended(key, ending));
         });
     }
@@ -485,8 +526,11 @@ impl HostTask {
                 Some(member) => format!("it starts no key until {member} has said which keys it holds"),
                 None => format!("it needs {} members, and fewer answer this node", plan.min_members),
             });
+        let trouble = trouble.or_else(|| self.pending.trouble());
+        let slowest = self.pending.oldest();
         self.hosting.figures.send_if_modified(|figures| {
             let is_same = figures.is_stated
+                && figures.slowest.as_ref() == slowest
                 && figures.held == machine.held()
                 && figures.unmet == unmet
                 && figures.trouble == trouble;
@@ -495,6 +539,7 @@ impl HostTask {
             figures.held = machine.held();
             figures.unmet = unmet;
             figures.trouble = trouble;
+            figures.slowest = slowest.cloned();
             !is_same
         });
     }
@@ -502,7 +547,7 @@ impl HostTask {
 
 async fn open(shared: &Shared, key: Text, term: Term, kept: &Kept) {
     let address = kept.open(&shared.wiring, shared.plan.methods.clone()).await;
-    shared.tell(HostEvent::Opened(key, term, address.map_err(|why| why.message)));
+    shared.tell(HostEvent::Opened(key, term, address.map_err(|why| Failure::Constructor(why.message))));
 }
 
 async fn ask_for_presence(shared: Rc<Shared>, member: Nid, node: NodeAddr, now: Duration) {

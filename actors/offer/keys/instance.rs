@@ -20,7 +20,7 @@ use actix::{
     fut::wrap_future,
 };
 use chinwag_protocol::{
-    keys::{Closing, Term},
+    keys::{Closing, Failure, KeyName, NO_HEIR, Term},
     packed::Packed,
     value::Text,
 };
@@ -112,12 +112,30 @@ where
 pub(super) type Constructing<A> = LocalBoxFuture<'static, Result<A, String>>;
 
 type Construct<A> = dyn Fn(String, Term) -> Constructing<A> + Send + Sync;
-type Save<A> = dyn Fn(&mut A) -> Result<Packed, String> + Send + Sync;
-type Restore<A> = dyn Fn(String, Term, &Packed) -> Constructing<A> + Send + Sync;
+type Save<A> = dyn Fn(&mut A) -> Result<Packed, Unwritten> + Send + Sync;
+type Restore<A> = dyn Fn(String, Term, State) -> Result<Constructing<A>, String> + Send + Sync;
 type Hook<A> = dyn Fn(&mut A) -> LocalBoxFuture<'static, Result<(), String>> + Send + Sync;
 
 /// How a state leaves one instance, and enters the next.
-pub(super) type Moving<A> = (Box<Save<A>>, Box<Restore<A>>);
+pub(super) struct Moving<A> {
+    pub save: Box<Save<A>>,
+    /// An error means that the state cannot be read.
+    pub restore: Box<Restore<A>>,
+    /// Reads a state, and drops it.
+    pub discard: fn(&Packed),
+}
+
+/// What `save` has returned.
+pub(super) enum State {
+    Written(Packed),
+    Unwritten(Box<dyn Any + Send>),
+}
+
+/// A state that cannot be written, and so can only start an instance on the same host.
+pub(super) struct Unwritten {
+    pub state: Box<dyn Any + Send>,
+    pub why: String,
+}
 
 /// What the program has given for the instances of a name.
 pub(super) struct Recipe<A> {
@@ -130,6 +148,9 @@ pub(super) struct Recipe<A> {
 /// A recipe without the type of its actor.
 pub(super) trait AnyRecipe: Send + Sync {
     fn prepare(self: Arc<Self>, launch: Launch) -> Prepared;
+
+    /// Breaks the ties in a state that is lost, whose other ends would wait for it to arrive.
+    fn discard(&self, wiring: &Arc<NodeWiring>, state: &Packed);
 }
 
 /// What an instance begins with, and how it talks to its host.
@@ -137,10 +158,10 @@ pub(super) struct Launch {
     pub wiring: Arc<NodeWiring>,
     pub key: Text,
     pub term: Term,
-    pub state: Option<Packed>,
+    pub state: Option<State>,
     pub backlog: Option<Backlog>,
     /// Gets the outcome of the constructor, and of `started`.
-    pub started: oneshot::Sender<Result<(), String>>,
+    pub started: oneshot::Sender<Result<(), Failure>>,
     /// Asks the host to close the instance.
     pub ask_to_close: Box<dyn Fn(Closing) + Send>,
     /// Comes once all messages that the node has taken for the instance are in its mailbox.
@@ -148,6 +169,7 @@ pub(super) struct Launch {
 }
 
 pub(super) struct Order {
+    pub name: Box<KeyName>,
     pub closing: Closing,
     pub ended: oneshot::Sender<Ending>,
 }
@@ -156,6 +178,8 @@ pub(super) struct Order {
 pub(super) struct Prepared {
     /// Makes an address for each name under which the node offers it.
     pub address: Box<dyn Fn() -> Box<dyn AnyAddress>>,
+    /// Its messages that have no answer.
+    pub work: Arc<Work>,
     pub task: MakeTask,
 }
 
@@ -171,6 +195,7 @@ pub(super) enum Ending {
     Nothing,
     Backlog(Backlog),
     State(Packed),
+    Unwritten(Unwritten),
     /// Its state should have moved or been saved, and was not.
     Lost(String),
     /// It has stopped before its first message. A further instance would probably do the same.
@@ -183,7 +208,15 @@ impl<A: Actor<Context = Context<A>>> AnyRecipe for Recipe<A> {
         let (address, receiver) = KeyInstance::<A>::new(work.clone());
         Prepared {
             address: Box::new(move || Box::new(Erased(address.clone()))),
+            work: work.clone(),
             task: Box::new(move || Box::pin(live(self, launch, receiver, work))),
+        }
+    }
+
+    fn discard(&self, wiring: &Arc<NodeWiring>, state: &Packed) {
+        if let Some(Moving { discard, .. }) = &self.moving {
+            // the ties in a state that cannot be read break when their time is over
+            let _ = catch_unwind(AssertUnwindSafe(|| reading_as(Caller::new(wiring.clone()), || discard(state))));
         }
     }
 }
@@ -227,7 +260,7 @@ async fn live<A: Actor<Context = Context<A>>>(
     let _ = started.send(Ok(()));
     let (ended, ending) = match life.serve(&wiring, &mut order, &*ask_to_close).await {
         Ok(None) => return,
-        Ok(Some(Order { closing, ended })) => (ended, Box::pin(life.finish(&wiring, closing)).await),
+        Ok(Some(Order { name, closing, ended })) => (ended, Box::pin(life.finish(&wiring, name, closing)).await),
         Err(end) => {
             ask_to_close(Closing::Stopped);
             let Ok(Order { ended, .. }) = order.await else { return };
@@ -247,24 +280,25 @@ async fn construct<A>(
     wiring: &Arc<NodeWiring>,
     key: Text,
     term: Term,
-    state: Option<Packed>,
-) -> Result<A, String> {
-    let constructing = async {
-        let key = key.to_string();
-        match (&state, &recipe.moving) {
-            (Some(state), Some((_, restore))) => {
-                reading_as(Caller::new(wiring.clone()), || restore(key, term, state)).await
-            }
-            (Some(_), None) => Err("this host takes no states, because it lacks `moves_state`".to_owned()),
-            (None, _) => (recipe.construct)(key, term).await,
-        }
-    };
-    let mut constructing = pin!(AssertUnwindSafe(constructing).catch_unwind());
+    state: Option<State>,
+) -> Result<A, Failure> {
     let turn = KeyTurn::default();
     turn.set_moving(state.is_some());
+    let constructing = async {
+        let key = key.to_string();
+        let constructing = match (state, &recipe.moving) {
+            (Some(state), Some(Moving { restore, .. })) => {
+                reading_as(Caller::new(wiring.clone()), || restore(key, term, state))
+            }
+            (Some(_), None) => Err("this host takes no states, because it lacks `moves_state`".to_owned()),
+            (None, _) => Ok((recipe.construct)(key, term)),
+        };
+        constructing.map_err(Failure::Unreadable)?.await.map_err(Failure::Constructor)
+    };
+    let mut constructing = pin!(AssertUnwindSafe(constructing).catch_unwind());
     poll_fn(|task| turn.within(|| constructing.poll_unpin(task)))
         .await
-        .unwrap_or_else(|_| Err("its constructor has panicked".to_owned()))
+        .unwrap_or_else(|_| Err(Failure::Constructor("its constructor has panicked".to_owned())))
 }
 
 impl<A: Actor<Context = Context<A>>> Life<A> {
@@ -333,7 +367,12 @@ impl<A: Actor<Context = Context<A>>> Life<A> {
     }
 
     /// Lets the actor finish its mailbox, takes or saves its state, and stops it.
-    async fn finish(&mut self, wiring: &NodeWiring, closing: Closing) -> Result<Ending, InstanceEnd<A>> {
+    async fn finish(
+        &mut self,
+        wiring: &NodeWiring,
+        name: Box<KeyName>,
+        closing: Closing,
+    ) -> Result<Ending, InstanceEnd<A>> {
         let emptied = self.after_mailbox(|_, _, done| _ = done.send(())).await;
         let _ = self.run_until(emptied).await?;
         let work = self.work.clone();
@@ -343,14 +382,20 @@ impl<A: Actor<Context = Context<A>>> Life<A> {
         if recipe.before_stop.is_some() && closing != Closing::Outranked {
             let recipe = recipe.clone();
             let saved = self.after_mailbox(move |actor, context, done| recipe.run_hook(actor, context, done)).await;
-            if let Ok(Err(why)) = self.run_until(saved).await? {
-                ending = Ending::Lost(format!("`before_stop` has failed: {why}"));
+            match self.run_until(saved).await? {
+                Ok(Err(why)) if closing == Closing::Moving => {
+                    log::warn!(target: "chinwag::keys", cause:% = why; "`before_stop` has failed for {name}, whose state moves: {why}");
+                }
+                Ok(Err(why)) => ending = Ending::Lost(format!("`before_stop` has failed: {why}")),
+                Ok(Ok(())) | Err(_) => {}
             }
+        } else if recipe.moving.is_some() && closing == Closing::Draining {
+            ending = Ending::Lost(NO_HEIR.to_owned());
         }
         self.turn.set_moving(closing == Closing::Moving);
         let last_step = move |actor: &mut A, context: &mut Context<A>, done: oneshot::Sender<_>| {
             let moving = recipe.moving.as_ref().filter(|_| closing == Closing::Moving);
-            let _ = done.send(moving.map(|(save, _)| save(actor)));
+            let _ = done.send(moving.map(|Moving { save, .. }| save(actor)));
             // no timer and no message may change the state from now on
             context.terminate();
         };
@@ -359,7 +404,7 @@ impl<A: Actor<Context = Context<A>>> Life<A> {
         let Err(end) = self.run_until(std::future::pending::<std::convert::Infallible>()).await;
         match state.try_recv() {
             Ok(Some(Ok(state))) => Ok(Ending::State(state)),
-            Ok(Some(Err(why))) => Ok(Ending::Lost(why)),
+            Ok(Some(Err(unwritten))) => Ok(Ending::Unwritten(unwritten)),
             Ok(None) => Ok(ending),
             Err(_) if matches!(end, InstanceEnd::Panicked(_)) => {
                 Ok(Ending::Lost("it has panicked while it stopped".to_owned()))

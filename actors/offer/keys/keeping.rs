@@ -2,12 +2,17 @@
 
 use std::sync::{Arc, atomic::Ordering};
 
-use chinwag_protocol::{call::CallError, keys::Closing, value::Text};
+use chinwag_protocol::{
+    call::CallError,
+    keys::{Closing, KeyName},
+    value::Text,
+};
 use tokio::sync::{Mutex, oneshot};
 
 use super::instance::{Ending, Order};
 use crate::{
     cluster::offered::{AnyAddress, Method, Offered},
+    runtime::work::Work,
     wiring::{
         messages::{AddOffer, RemoveOffer},
         node_wiring::NodeWiring,
@@ -17,6 +22,8 @@ use crate::{
 /// An instance that has been launched.
 pub(super) struct Kept {
     address: Box<dyn Fn() -> Box<dyn AnyAddress>>,
+    /// Its messages that have no answer.
+    work: Arc<Work>,
     /// Its steps take the lock in turn, so they keep their order.
     state: Mutex<KeptState>,
 }
@@ -27,8 +34,16 @@ struct KeptState {
 }
 
 impl Kept {
-    pub(super) fn new(address: Box<dyn Fn() -> Box<dyn AnyAddress>>, order: oneshot::Sender<Order>) -> Kept {
-        Kept { address, state: Mutex::new(KeptState { offered: None, order: Some(order) }) }
+    pub(super) fn new(
+        address: Box<dyn Fn() -> Box<dyn AnyAddress>>,
+        work: Arc<Work>,
+        order: oneshot::Sender<Order>,
+    ) -> Kept {
+        Kept { address, work, state: Mutex::new(KeptState { offered: None, order: Some(order) }) }
+    }
+
+    pub(super) fn is_answering(&self) -> bool {
+        self.work.unfinished() > 0
     }
 
     /// Offers the instance under a new name, and returns that. A name that has refused a message never takes one again.
@@ -56,7 +71,7 @@ impl Kept {
     }
 
     /// Refuses further messages, lets the instance finish, and tells its monitors.
-    pub(super) async fn close(&self, wiring: &NodeWiring, closing: Closing) -> Ending {
+    pub(super) async fn close(&self, wiring: &NodeWiring, name: KeyName, closing: Closing) -> Ending {
         // a drain takes what the instance still sends
         let _work = wiring.stage.residents.work.begin();
         let mut state = self.state.lock().await;
@@ -67,12 +82,12 @@ impl Kept {
         let (ended, ending) = oneshot::channel();
         if let Some(order) = state.order.take() {
             // an error means that the instance's thread has ended
-            let _ = order.send(Order { closing, ended });
+            let _ = order.send(Order { name: Box::new(name), closing, ended });
         }
         let ending = ending.await.unwrap_or_else(|_| Ending::Lost("its thread has ended".to_owned()));
         if let Some(offered) = offered {
             // a monitor that hears of a withdrawal looks for the next instance
-            offered.has_stopped.store(!matches!(ending, Ending::State(_)), Ordering::Relaxed);
+            offered.has_stopped.store(!matches!(ending, Ending::State(_) | Ending::Unwritten(_)), Ordering::Relaxed);
             // an error means that the node has ended
             let _ = wiring.actors.routes.deliver(RemoveOffer(offered.name.clone())).await;
         }

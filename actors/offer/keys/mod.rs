@@ -12,6 +12,7 @@ mod definition;
 mod host;
 mod instance;
 mod keeping;
+mod pending;
 mod status;
 mod threads;
 

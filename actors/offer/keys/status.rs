@@ -52,6 +52,8 @@ pub(super) struct Figures {
     /// A member whose answer it needs before it starts a key.
     pub unmet: Option<String>,
     pub trouble: Option<String>,
+    /// The key that has been starting or stopping for the longest time.
+    pub slowest: Option<Text>,
     pub starts: u64,
     pub failed_starts: u64,
     pub moves: u64,
@@ -171,15 +173,21 @@ impl Part for KeysPart {
             return Ok(());
         }
         let mut figures = hosting.figures.subscribe();
-        while figures.borrow_and_update().held > 0 {
-            progress.waits_for(format!("{} keys to finish their messages, and to move", figures.borrow().held));
+        loop {
+            let Figures { held, slowest, .. } = figures.borrow_and_update().clone();
+            let slowest = slowest.map(|key| format!(", such as {:?}", key.as_str())).unwrap_or_default();
+            match held {
+                0 => break,
+                1 => progress.waits_for(format!("a key to finish its messages and to move{slowest}")),
+                _ => progress.waits_for(format!("{held} keys to finish their messages and to move{slowest}")),
+            }
             if figures.changed().await.is_err() {
                 break;
             }
         }
         let Figures { first_loss, recent_losses, .. } = figures.borrow().clone();
         let more = if recent_losses > 1 {
-            format!("; {} further states are lost, too", recent_losses - 1)
+            format!("; the log names the keys of all {recent_losses} lost states")
         } else {
             String::new()
         };

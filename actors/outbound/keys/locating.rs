@@ -84,13 +84,14 @@ pub(super) async fn until_gone(wiring: &NodeWiring, name: &KeyName, host: Nid) {
 /// Asks the hosts until one has the key. Returns `None` if it runs nowhere, and may not be started. The caller bounds the wait.
 ///
 /// # Errors
-/// [`ErrorKind::NoOffer`] if the name has no host or the constructor fails, [`ErrorKind::Busy`] if the host is full, and
-/// [`ErrorKind::UnknownGroup`].
+/// [`ErrorKind::NoOffer`] if the name has no host or the constructor fails, [`ErrorKind::Busy`] if the host is full,
+/// [`ErrorKind::UnknownGroup`], and [`ErrorKind::BadArgument`] if the key is too long.
 pub(crate) async fn locate(
     wiring: &Arc<NodeWiring>,
     name: &KeyName,
     may_start: bool,
 ) -> Result<Option<Located>, CallError> {
+    KeyName::check_key(&name.key)?;
     if Caller::new(wiring.clone()).is_joining() {
         Box::pin(wiring.stage.until(|lifecycle| lifecycle.phase() != Phase::Starting)).await;
     }

@@ -13,7 +13,7 @@ use chinwag_protocol::{
 };
 
 use super::tending::KeyAddress;
-use crate::wiring::caller::Caller;
+use crate::{cluster::providers::is_method_of_keys, runtime::errors::unknown_method, wiring::caller::Caller};
 
 /// Runs a call on a name whose members host keys. `start: false` keeps it from starting the key.
 pub(crate) async fn call_plainly(caller: &Caller, call: &Call) -> Reply {
@@ -26,6 +26,11 @@ pub(crate) async fn call_plainly(caller: &Caller, call: &Call) -> Reply {
             call.service
         )));
     };
+    if let Value::Object(fields) = argument
+        && let Some(unknown) = fields.keys().find(|field| !["key", "message", "start", "id"].contains(field))
+    {
+        return Err(malformed(&format_args!("unknown field {unknown:?}, expected key, message or start")));
+    }
     let may_start = match argument.get("start") {
         None | Some(Value::Undefined | Value::Boolean(true)) => true,
         Some(Value::Boolean(false)) => false,
@@ -33,6 +38,10 @@ pub(crate) async fn call_plainly(caller: &Caller, call: &Call) -> Reply {
     };
     if argument.get("id").is_some_and(|id| !id.is_nullish()) {
         return Err(malformed(&"only an entity remembers the id of a call"));
+    }
+    // a misspelt method starts no instance
+    if !is_method_of_keys(&caller.wiring().cluster.facts.known(), &call.gid, &call.service, &call.method) {
+        return Err(unknown_method(&call.service, &call.method));
     }
     let message = Packed::new(argument.get("message").unwrap_or(&Value::Null)).map_err(|why| malformed(&why))?;
     let service = KeyName { gid: call.gid.clone(), name: call.service.clone(), key: key.into() }.service(may_start);

@@ -14,7 +14,7 @@ use crate::{
     wiring::{
         keys::{KeyLine, Located, Refused, is_gone},
         node_wiring::NodeWiring,
-        outboxes::{Item, Outgoing, Pacing, Place, QueuedCall},
+        outboxes::{Item, Outgoing, Pacing, Place, QueuedCall, Target},
     },
 };
 
@@ -47,6 +47,7 @@ impl OpenLine<'_> {
         replier.second_chance = Some(Box::new(CallOfLine {
             wiring: wiring.clone(),
             line: line.clone(),
+            instance: instance.target.clone(),
             typed,
             deadline,
             number,
@@ -61,6 +62,7 @@ impl OpenLine<'_> {
 struct CallOfLine {
     wiring: Arc<NodeWiring>,
     line: Arc<KeyLine>,
+    instance: Arc<Target>,
     typed: Typed,
     deadline: Instant,
     number: u64,
@@ -75,11 +77,13 @@ impl fmt::Debug for CallOfLine {
 }
 
 impl SecondChance for CallOfLine {
-    fn take(self: Box<CallOfLine>, replier: Replier, why: CallError) {
+    fn take(self: Box<CallOfLine>, replier: Replier, mut why: CallError) {
+        // the host knows the instance by a name that means nothing to the caller
+        why.message = why.message.replace(self.instance.key.actor.as_str(), &self.line.name.actor());
         if !is_gone(&why) {
             return replier.reply(Err(why));
         }
-        let CallOfLine { wiring, line, typed, deadline, number, _of_line, _on_host } = *self;
+        let CallOfLine { wiring, line, typed, deadline, number, _of_line, _on_host, .. } = *self;
         let item = Item::Call(Box::new(QueuedCall { typed, deadline, replier, waiting: None }));
         match line.note_refusal(Refused { number, item, why }) {
             Some(Refused { item, why, .. }) => fail(&wiring, &line.name, item, &why),

@@ -297,7 +297,7 @@ impl LineTask {
 
     fn too_late(&self) -> CallError {
         let why = format!(
-            "{} has got no instance in time: it is starting or moving, or its host waits for a member; `chinwag doctor` names such hosts",
+            "{} has got no instance in time: it is starting or moving, or its host waits for a member; if that lasts, `chinwag doctor` says why",
             self.line.name
         );
         CallError::new(ErrorKind::Busy, why)

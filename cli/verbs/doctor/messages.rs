@@ -50,7 +50,8 @@ pub(super) fn examine(members: &[(String, Metrics)], findings: &mut Findings) {
                      that an entity has yet to deliver, and `chinwag entities drop GROUP KIND KEY ID` gives one up. \
                      `chinwag entities delete GROUP KIND KEY` deletes a state that cannot be read."
             } else if part.starts_with("keys.") {
-                "Start or reconnect that member, or more members of the group. The host then goes on by itself."
+                "Start or reconnect the members that it waits for. For a key that is stuck, look at its constructor, its handlers and \
+                 `before_stop`. The host then goes on by itself."
             } else if part == "a transfer" {
                 "Give all nodes the same --max-message and --max-values. The transfer then goes on by itself."
             } else if part == "singleton actors" {

@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use self::records::{PeerHost, Returning};
+use self::records::{PeerHost, Restoring, Returning};
 use super::{
     names::hash_of,
     view::{Standing, View},
@@ -26,6 +26,9 @@ const FAILURE_PAUSE: Duration = Duration::from_millis(500);
 
 /// How long the hosts have to stay the same until keys return to their owners. A guess: longer than a step of a rolling restart.
 const CALM_TIME: Duration = Duration::from_secs(30);
+
+/// Why the states of the last host are lost.
+pub const NO_HEIR: &str = "no other host is left to take it";
 
 /// The clocks of a node.
 #[derive(Clone, Copy, Debug)]
@@ -77,6 +80,25 @@ pub enum Origin {
     Backlog,
     /// The state of the last instance.
     State(Packed),
+    /// The state that the last instance on this host could not write.
+    Unwritten,
+}
+
+/// Why an instance has not started.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Failure {
+    /// Its constructor has failed, and may succeed later.
+    Constructor(String),
+    /// Its state cannot be read.
+    Unreadable(String),
+}
+
+impl Failure {
+    /// Returns the cause.
+    pub fn why(&self) -> &str {
+        let (Failure::Constructor(why) | Failure::Unreadable(why)) = self;
+        why
+    }
 }
 
 /// What an instance has left.
@@ -88,6 +110,8 @@ pub enum Remains {
     Backlog,
     /// Its state.
     State(Packed),
+    /// A state that cannot be written for this reason. The driver keeps it.
+    Unwritten(String),
 }
 
 /// What the driver has to do.
@@ -103,8 +127,8 @@ pub enum Output {
     Changed(Text),
     /// So may any question.
     AllChanged,
-    /// The state of a key is lost for this reason.
-    Lost(Text, String),
+    /// The state of a key is lost for this reason. It comes along if it has been written.
+    Lost(Text, String, Option<Packed>),
 }
 
 /// A key that the host holds.
@@ -154,6 +178,8 @@ pub struct Host {
     /// The keys whose constructors have failed, each with the end of its pause.
     pauses: BTreeMap<Text, Duration>,
     returning: Returning,
+    /// The keys that start here again after a move has failed.
+    restoring: BTreeMap<Text, Restoring>,
     questions: BTreeMap<u64, (Nid, Question)>,
     /// Numbers the questions and the sightings.
     last_number: u64,
@@ -178,6 +204,7 @@ impl Host {
             unoffered: BTreeSet::new(),
             pauses: BTreeMap::new(),
             returning: Returning::Done,
+            restoring: BTreeMap::new(),
             questions: BTreeMap::new(),
             last_number: 0,
             highest: 0,
@@ -207,7 +234,7 @@ impl Host {
 
     /// Returns whether a [tick](Host::tick) is due within a fraction of a second.
     pub fn has_timers(&self) -> bool {
-        !self.pauses.is_empty() || !self.unoffered.is_empty()
+        !self.pauses.is_empty() || !self.unoffered.is_empty() || !self.restoring.is_empty()
     }
 
     /// Returns whether it drains.
@@ -231,7 +258,7 @@ impl Host {
             return;
         }
         if !view.hosts().eq(self.view.hosts()) {
-            self.returning = Returning::Pending { due: time.now + CALM_TIME, after: None };
+            self.returning = Returning::pass(time.now + CALM_TIME, self.highest);
         }
         self.is_draining |= matches!(view.0.get(&self.me), Some(Standing::Draining(_)));
         self.view = view;
@@ -255,7 +282,9 @@ impl Host {
     }
 
     /// Does what is due. Returns whether more is due soon, as opposed to within seconds.
-    pub fn tick(&mut self, time: Time) -> bool {
+    ///
+    /// `is_answering` says whether the instance of a key has messages without an answer.
+    pub fn tick(&mut self, time: Time, is_answering: impl Fn(&Text) -> bool) -> bool {
         let over = Vec::from_iter(self.pauses.iter().filter(|(_, end)| **end <= time.now).map(|(key, _)| key.clone()));
         for key in over {
             self.pauses.remove(&key);
@@ -263,7 +292,8 @@ impl Host {
         }
         self.tend_peers(time.now);
         self.offer_states(time);
-        self.return_keys(time.now);
+        self.restore_states(time);
+        self.return_keys(time.now, is_answering);
         self.has_timers() || self.is_returning(time.now)
     }
 
@@ -326,6 +356,7 @@ impl Host {
             InstancePhase::Closed | InstancePhase::Stopped { .. } => return,
         };
         held.phase = InstancePhase::Open { address };
+        self.restoring.remove(key);
         self.conclude_take(giver, key, Answer::Taken);
         self.check_rivals(key);
         self.outputs.push_back(Output::Changed(key.clone()));
@@ -334,11 +365,21 @@ impl Host {
         }
     }
 
-    /// Notes that the constructor of an instance has failed.
-    pub fn note_failure(&mut self, time: Time, key: &Text, why: String) {
-        let Some(HeldKey { phase, .. }) = self.keys.remove(key) else { return };
-        if let InstancePhase::Starting { giver, .. } = phase {
-            self.conclude_take(giver, key, Answer::Failed(why));
+    /// Notes that an instance has not started. The host still [holds](Host::holds) the key if it tries again with its state.
+    pub fn note_failure(&mut self, time: Time, key: &Text, failure: &Failure) {
+        if matches!(failure, Failure::Constructor(_)) && self.restore_later(time.now, key) {
+            return;
+        }
+        let Some(HeldKey { phase, term, birth, .. }) = self.keys.remove(key) else { return };
+        let why = failure.why().to_owned();
+        let state = self.restoring.remove(key).map(|restoring| restoring.state);
+        match phase {
+            // no other host has a copy of this state
+            InstancePhase::Starting { giver: None, .. } if birth != term => {
+                self.outputs.push_back(Output::Lost(key.clone(), why, state));
+            }
+            InstancePhase::Starting { giver, .. } => self.conclude_take(giver, key, Answer::Failed(why)),
+            _ => {}
         }
         self.pauses.insert(key.clone(), time.now + FAILURE_PAUSE);
         self.outputs.push_back(Output::Changed(key.clone()));
@@ -370,6 +411,14 @@ impl Host {
             Remains::State(state) => {
                 held.phase = InstancePhase::Stopped { state, failures: 0 };
                 self.offer_state(time, key);
+            }
+            Remains::Unwritten(why) if self.is_draining => {
+                self.outputs.push_back(Output::Lost(key.clone(), why, None));
+                self.release(key);
+            }
+            Remains::Unwritten(_) => {
+                let birth = held.birth;
+                self.start(time, key, None, Some(birth), Origin::Unwritten);
             }
         }
     }

@@ -3,8 +3,8 @@
 use std::{ops::Bound, time::Duration};
 
 use super::{
-    Closing, HeldKey, Host, InstancePhase, Origin, Output, Time,
-    records::{Offer, Returning},
+    Closing, FAILURE_PAUSE, HeldKey, Host, InstancePhase, NO_HEIR, Origin, Output, Time,
+    records::{Offer, Restoring, Returning},
 };
 use crate::{
     identity::Nid,
@@ -20,6 +20,16 @@ use crate::{
 const MAX_RETURNS: usize = 20;
 const RETURN_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The pause before keys that owed answers are looked at again. A guess: the default deadline of a call.
+const PASS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How long a host tries to start a key again whose move has failed. A guess: longer than most outages of a database. After that, a state
+/// that its constructor always refuses no longer blocks its key.
+const RESTORING_TIME: Duration = Duration::from_secs(600);
+
+/// The longest pause between these attempts. Each reads the state, which keeps the ties in it from breaking.
+const MAX_RESTORING_PAUSE: Duration = Duration::from_secs(5);
+
 /// How many keys a step looks at. A guess: they take a fraction of a millisecond.
 const MAX_SCANNED: usize = 4_096;
 
@@ -29,36 +39,75 @@ const MAX_FAILURES: u32 = 3;
 impl Host {
     /// Returns whether a step of the return is due soon.
     pub(super) fn is_returning(&self, now: Duration) -> bool {
-        matches!(self.returning, Returning::Pending { due, .. } if due <= now + RETURN_INTERVAL)
+        matches!(&self.returning, Returning::Pending(pass) if pass.due <= now + RETURN_INTERVAL)
     }
 
-    /// Closes the next few instances whose keys have other owners.
-    pub(super) fn return_keys(&mut self, now: Duration) {
+    /// Closes the next few instances whose keys have other owners. One that owes answers stays for now, because a move would end them.
+    pub(super) fn return_keys(&mut self, now: Duration, is_answering: impl Fn(&Text) -> bool) {
         if !self.config.moves_state || self.keys.is_empty() {
             self.returning = Returning::Done;
         }
-        let Returning::Pending { due, after } = &self.returning else { return };
-        if now < *due || !self.is_ready() {
+        // While a constructor fails, it would fail for further keys, too.
+        let may_return = self.is_ready() && self.restoring.is_empty();
+        let Returning::Pending(pass) = &mut self.returning else { return };
+        if now < pass.due {
             return;
         }
-        let from = after.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
+        pass.due = now + RETURN_INTERVAL;
+        if !may_return {
+            return;
+        }
+        let from = pass.after.take().map_or(Bound::Unbounded, Bound::Excluded);
         let mut strays = Vec::new();
         let mut last = None;
-        for (key, held) in self.keys.range::<Text, _>((from, Bound::Unbounded)).take(MAX_SCANNED) {
+        for (key, held) in self.keys.range((from, Bound::Unbounded)).take(MAX_SCANNED) {
             last = Some(key);
-            if self.view.owner(held.hash) != Some(self.me) {
-                strays.push(key.clone());
+            if held.term.number > pass.newest || self.view.owner(held.hash) == Some(self.me) {
+                continue;
             }
+            if is_answering(key) {
+                pass.has_skipped = true;
+                continue;
+            }
+            strays.push(key.clone());
             if strays.len() == MAX_RETURNS {
                 break;
             }
         }
-        self.returning = match last {
-            Some(last) => Returning::Pending { due: now + RETURN_INTERVAL, after: Some(last.clone()) },
-            None => Returning::Done,
-        };
+        match last {
+            Some(last) => pass.after = Some(last.clone()),
+            None if pass.has_skipped => self.returning = Returning::pass(now + PASS_INTERVAL, pass.newest),
+            None => self.returning = Returning::Done,
+        }
         for key in strays {
             self.close(&key, Closing::Moving);
+        }
+    }
+
+    /// Plans a further start with the only copy of a state, whose constructor has failed. Returns false if the host has no such state, or
+    /// gives it up.
+    pub(super) fn restore_later(&mut self, now: Duration, key: &Text) -> bool {
+        let (Some(restoring), Some(held)) = (self.restoring.get_mut(key), self.keys.get_mut(key)) else { return false };
+        let failing = now.saturating_sub(restoring.since);
+        if failing >= RESTORING_TIME {
+            return false;
+        }
+        restoring.due = Some(now + (failing / 2).clamp(FAILURE_PAUSE, MAX_RESTORING_PAUSE));
+        held.phase = InstancePhase::Stopped { state: restoring.state.clone(), failures: 0 };
+        true
+    }
+
+    /// Makes the starts that are planned. A host that drains offers these states instead.
+    pub(super) fn restore_states(&mut self, time: Time) {
+        let is_due = |restoring: &Restoring| restoring.due.is_some_and(|due| self.is_draining || due <= time.now);
+        let due = self.restoring.iter().filter(|(_, restoring)| is_due(restoring));
+        for key in Vec::from_iter(due.map(|(key, _)| key.clone())) {
+            if self.is_draining {
+                self.restoring.remove(&key);
+                self.offer_state(time, &key);
+            } else {
+                self.keep(time, &key);
+            }
         }
     }
 
@@ -76,7 +125,7 @@ impl Host {
         };
         let bytes = state.bytes().len();
         match self.view.owner(*hash).filter(|owner| *owner != self.me) {
-            None => self.keep_or_lose(time, key, "no other host is left to take it".to_owned()),
+            None => self.keep_or_lose(time, key, NO_HEIR.to_owned()),
             Some(_) if bytes > MAX_STATE_BYTES => {
                 self.keep_or_lose(time, key, format!("it has {bytes} bytes, and may have {MAX_STATE_BYTES}"));
             }
@@ -92,15 +141,23 @@ impl Host {
 
     /// Starts a key again whose state finds no other host, unless this one drains.
     fn keep_or_lose(&mut self, time: Time, key: &Text, why: String) {
+        if !self.is_draining {
+            return self.keep(time, key);
+        }
+        if let Some(HeldKey { phase: InstancePhase::Stopped { state, .. }, .. }) = self.keys.get(key) {
+            self.outputs.push_back(Output::Lost(key.clone(), why, Some(state.clone())));
+            self.release(key);
+        }
+    }
+
+    /// Starts a stopped key on this host.
+    fn keep(&mut self, time: Time, key: &Text) {
         let Some(HeldKey { birth, phase: InstancePhase::Stopped { state, .. }, .. }) = self.keys.get(key) else {
             return;
         };
-        if self.is_draining {
-            self.outputs.push_back(Output::Lost(key.clone(), why));
-            self.release(key);
-        } else {
-            self.start(time, key, None, Some(*birth), Origin::State(state.clone()));
-        }
+        let since = self.restoring.get(key).map_or(time.now, |restoring| restoring.since);
+        self.restoring.insert(key.clone(), Restoring { state: state.clone(), since, due: None });
+        self.start(time, key, None, Some(*birth), Origin::State(state.clone()));
     }
 
     /// Takes the answer to an offer.

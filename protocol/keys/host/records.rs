@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use crate::{keys::wire::Answer, value::Text};
+use crate::{keys::wire::Answer, packed::Packed, value::Text};
 
 /// How long a host remembers the outcome of an offer after it was last asked for it. A request lives for seconds.
 const OFFER_MEMORY: Duration = Duration::from_secs(120);
@@ -63,5 +63,32 @@ impl Offer {
 #[derive(Debug)]
 pub(super) enum Returning {
     Done,
-    Pending { due: Duration, after: Option<Text> },
+    Pending(Pass),
+}
+
+/// One pass over the keys, in steps.
+#[derive(Debug)]
+pub(super) struct Pass {
+    pub due: Duration,
+    /// The last key of the step before.
+    pub after: Option<Text>,
+    /// The highest number of a term when the hosts changed. An instance with a higher one has had its attempt, or needs none.
+    pub newest: u64,
+    /// Whether it has left a key for a further pass.
+    pub has_skipped: bool,
+}
+
+impl Returning {
+    pub(super) const fn pass(due: Duration, newest: u64) -> Returning {
+        Returning::Pending(Pass { due, after: None, newest, has_skipped: false })
+    }
+}
+
+/// The only copy of a state, until its constructor has succeeded.
+#[derive(Debug)]
+pub(super) struct Restoring {
+    pub state: Packed,
+    pub since: Duration,
+    /// When the constructor is called again. `None` while it runs.
+    pub due: Option<Duration>,
 }

@@ -122,7 +122,7 @@ impl HostWorld {
                 Output::Ask(member, token) => Errand::Repeat { node, member, token },
                 Output::Start(key, _, origin) => Errand::Construct { node, key, origin },
                 Output::Close(key, closing) => Errand::Finish { node, key, closing },
-                Output::Lost(key, why) => {
+                Output::Lost(key, why, _) => {
                     assert!(self.has_verdicts, "{key}: {why}");
                     continue;
                 }
@@ -198,7 +198,7 @@ impl HostWorld {
     }
 
     fn tick(&mut self, node: usize) {
-        self.drive(node, Host::tick);
+        self.drive(node, |host, time| host.tick(time, |_| false));
         let has_drained = self.nodes[node].host.as_ref().is_some_and(|host| host.is_draining() && host.held() == 0);
         if has_drained {
             self.nodes[node].host = None;
@@ -387,7 +387,7 @@ fn a_state_that_is_too_large_stays_on_a_return_and_is_reported_in_a_drain() {
     assert!(
         host.outputs
             .iter()
-            .any(|output| matches!(output, Output::Lost(lost, why) if *lost == key && why.contains("bytes")))
+            .any(|output| matches!(output, Output::Lost(lost, why, _) if *lost == key && why.contains("bytes")))
     );
     assert!(!host.holds(&key));
 }
