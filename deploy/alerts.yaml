@@ -67,10 +67,15 @@ groups:
             or sum by (instance, reason) (
               chinwag_message_failures_total{kind="rumor", reason=~"failed|refused|unknown"} and on (instance) time() - chinwag_start_time_seconds < 300
             ) > 0
+            or sum by (instance, reason) (label_replace(
+              chinwag_load_entries{part="data.skipped"} and on (instance) time() - chinwag_start_time_seconds < 300, "reason", "skipped", "", ""
+            )) > 0
         labels: { severity: warning }
         annotations:
           summary: "A method that {{ $labels.instance }} offers has lost rumors ({{ $labels.reason }})"
-          description: "Its handler has failed, or its program has taken no messages for 30 s. The log of that node names the method."
+          description: >-
+            Its handler has failed, its program has taken no messages for 30 s, or the node has ended while it ran them. The log of that
+            node says which.
       - alert: ChinwagTopicGaps
         expr: increase(chinwag_topic_gaps_total[5m]) > 0 or (chinwag_topic_gaps_total and on (instance) time() - chinwag_start_time_seconds < 300) > 0
         labels: { severity: warning }

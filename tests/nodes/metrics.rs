@@ -159,13 +159,17 @@ impl Part for Host {
 }
 
 /// Each alert, and how the series that contain some text change for it over an hour. `_` is a minute without the series.
-const INCIDENTS: [(&str, &[(&str, &str)]); 23] = [
+const INCIDENTS: [(&str, &[(&str, &str)]); 24] = [
     ("MemberFailed", &[("event=\"failed\",cause=\"silent\"", "0x9 1x50")]),
     ("MembersComeAndGo", &[("event=\"rejoined\"", "0+1x60")]),
     ("ViewsDiffer", &[("chinwag_members{status=\"alive\"", "2x60")]),
     ("ClusterDown", &[("chinwag_members{status=\"alive\"", "1x9 stale")]),
     ("RumorsLost", &[("reason=\"refused\"", "0x9 1x50")]),
     ("RumorsLost", &[("reason=\"failed\"", "_x9 1x50"), ("chinwag_start_time_seconds", "_x9 530x50")]),
+    (
+        "RumorsLost",
+        &[("chinwag_load_entries{part=\"data.skipped\"", "_x9 1x50"), ("chinwag_start_time_seconds", "_x9 530x50")],
+    ),
     ("NotReady", &[("phase=\"starting\"", "1x60")]),
     ("NodeFull", &[("chinwag_load_ratio{part=\"calls\"", "0.9x60")]),
     ("RumorsMissed", &[("reason=\"gap\"", "0x9 1x50")]),
