@@ -28,7 +28,9 @@ pub(crate) fn configuration(text: &str) -> Result<Config, ConfigError> {
     {
         return strict;
     }
-    let value = read_json(text).map_err(|Unreadable { text, why }| ConfigError::Unreadable { text, why })?;
+    let hint = if text.ends_with(".toml") { "; --config-file takes a file of settings" } else { "" };
+    let value =
+        read_json(text).map_err(|Unreadable { text, why }| ConfigError::Unreadable { text, why: why + hint })?;
     Config::from_known_keys(&value)
 }
 
@@ -258,6 +260,7 @@ mod tests {
         assert_eq!(configuration(written).unwrap().port, Some(8080));
         let broken = configuration(r#"{"type":"object","value":{"port":{"type":"numbr","value":"1"}}}"#).unwrap_err();
         assert!(matches!(&broken, ConfigError::Unreadable { why, .. } if why.contains("numbr")), "{broken}");
+        assert!(configuration("node.toml").unwrap_err().to_string().contains("--config-file"));
         let early = configuration("{port: 1").unwrap_err().to_string();
         assert!(early.contains("early at line 1 column 9"), "{early}");
     }

@@ -7,7 +7,7 @@
 //!
 //! The uptime gives each record an age that no wrong clock can raise. A file without it has its failed members among the living ones.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
 use super::entry::{Change, Entries};
 use crate::{
@@ -78,6 +78,14 @@ impl StoredDepartures {
     pub fn last_failed(&self) -> Option<&NodeAddr> {
         let failed = self.gone.values().filter(|gone| !gone.departure.has_left);
         failed.max_by_key(|gone| gone.departure.since).map(|gone| &gone.node)
+    }
+
+    /// Returns the members that have failed or left last, the latest first.
+    #[doc(hidden)]
+    pub fn latest(&self, most: usize) -> impl Iterator<Item = &NodeAddr> {
+        let mut gone = Vec::from_iter(self.gone.values());
+        gone.sort_by_key(|gone| Reverse(gone.departure.since));
+        gone.into_iter().take(most).map(|gone| &gone.node)
     }
 
     /// Gives these members to a membership that has not started.

@@ -133,7 +133,13 @@ impl Joining {
 
     /// Returns the table of seeds, the most serious first. A settled node lists only those that have failed in the last minute.
     pub fn seeds(&self, now: Duration) -> Vec<SeedRow> {
-        self.table.shown(now)
+        self.table.shown(now, |_| true)
+    }
+
+    /// Returns that table without what a settled node has found wrong with seeds that have since become its members.
+    #[doc(hidden)]
+    pub fn seeds_except_members(&self, now: Duration, is_member: impl Fn(&NodeAddr) -> bool) -> Vec<SeedRow> {
+        self.table.shown(now, |lead| !self.is_settled() || !matches!(lead, Lead::Address(node, _) if is_member(node)))
     }
 
     /// Returns the address of the silent seed that the node waits for. A node that joins through this one waits for it, too, and may be
@@ -321,6 +327,9 @@ impl Joining {
         let (state, details, seeds) = match report {
             Err(why) if why.lacks_method() => (SeedState::Settled, String::new(), Vec::new()),
             Err(why) if why.is_refusal() => (SeedState::Refused, ", which refuses the connection".into(), Vec::new()),
+            Err(why) if why.kind == ErrorKind::Unauthorized => {
+                (SeedState::Foreign, format!(", which refuses the request and says: {why}"), Vec::new())
+            }
             Err(why) => (SeedState::of_error(&why), format!(", which does not answer: {why}"), Vec::new()),
             Ok(Report { name, .. }) if name != me.1 => {
                 (SeedState::Foreign, format!(", which is in the cluster {name:?}"), Vec::new())

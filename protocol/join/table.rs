@@ -190,8 +190,8 @@ impl SeedTable {
         crate::release_if_empty(&mut self.0);
     }
 
-    pub(super) fn shown(&self, now: Duration) -> Vec<SeedRow> {
-        let mut rows = Vec::from_iter(self.0.values().filter(|row| now < row.at + ROW_LIFETIME));
+    pub(super) fn shown(&self, now: Duration, matters: impl Fn(&Lead) -> bool) -> Vec<SeedRow> {
+        let mut rows = Vec::from_iter(self.0.values().filter(|row| now < row.at + ROW_LIFETIME && matters(&row.lead)));
         rows.sort_by_key(|row| Reverse(row.state));
         rows.into_iter().take(MAX_SHOWN).map(SeedTableRow::shown).collect()
     }

@@ -89,6 +89,48 @@ fn a_restarted_node_that_its_members_refuse_is_ready_only_once_one_of_them_accep
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
+fn a_node_without_seeds_that_has_stopped_last_is_not_ready_while_its_former_members_refuse_it() {
+    let folder = Folder::new("stopped-last");
+    let addresses = [free(), free()];
+    let start = |index: usize, cluster: &str| {
+        let (port, data) = (addresses[index].port().to_string(), format!("{}/{index}", folder.path()));
+        let seed = addresses[0].to_string();
+        let mut command = node_command(&["--port", &port, "--data-dir", &data, "--cluster", cluster]);
+        Process::up(command.args(["--join", &seed].iter().filter(|_| index > 0)).stderr(Stdio::null()))
+    };
+    let stop = |mut node: Process| {
+        node.signal("-TERM");
+        node.ended();
+    };
+    let [first, second] = [start(0, "town"), start(1, "town")];
+    until_ready(&second);
+    stop(second);
+    stop(first);
+    let second = start(1, "town");
+    until_ready(&second);
+
+    let first = start(0, "typo");
+    wait_for(|| {
+        let lifecycle = call(&first, "local/status/get", json!(["lifecycle"])).to_string();
+        lifecycle.contains("a former member to accept").then_some(()).ok_or(lifecycle)
+    });
+    assert!(!is_ready(&first));
+    let found = typed(&format!("doctor --connect {}", first.node), 200).out;
+    assert!(found.contains(r#"runs, and is in the cluster "town", not "typo""#), "{found}");
+
+    stop(first);
+    let first = start(0, "town");
+    until_ready(&first);
+    wait_for(|| {
+        let members = call(&second, "local/membership/list", json!([])).to_string();
+        (members.matches("alive").count() == 2).then_some(()).ok_or(members)
+    });
+    let found = typed(&format!("doctor --connect {}", second.node), 200).out;
+    assert!(!found.contains("cannot use the seed"), "{found}");
+}
+
+#[test]
 fn a_node_of_another_cluster_takes_no_part_in_a_group_that_lists_it() {
     let [here, there] = ["a", "b"].map(|cluster| Process::start(&["--port", "0", "--cluster", cluster]));
     let edit = typed(&format!("groups put both {} {} --connect {}", here.node, there.node, here.node), 200);

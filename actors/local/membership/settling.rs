@@ -264,11 +264,11 @@ impl Rounds {
         let mut members = Vec::from_iter(asked.iter().map(|member| member.node.clone()));
         self.asked.replace(asked);
         members.extend(membership.joining.welcomed_by().into_iter().chain(membership.joining.refusers()).cloned());
-        // A node that was left alone may have taken those for failed that have refused it.
+        // A node that was left alone may have taken those for failed that have refused it, and those that have left may run again.
         if let Some(returning) = state.returning.as_ref().filter(|_| all.len() <= 1 && !self.has_joined)
             && membership.joining.settling().stage() == Stage::Returning
         {
-            members.extend(returning.departures.last_failed().cloned());
+            members.extend(returning.departures.latest(SAMPLE).cloned());
         }
         drop(membership);
         let seeds = state.seeds.names();

@@ -194,7 +194,10 @@ impl MembershipState {
         let settings = &state.settings.membership;
         // Gossip compares clusters with the sender of each request, even before the membership actor has started.
         swim.expect_to_join(!settings.seeds.is_empty());
-        let remembers = state.returning.as_ref().is_some_and(|returning| !returning.members.is_empty());
+        // A node without seeds that has stopped last learns of a wrong secret only from the members that have left before it.
+        let remembers = state.returning.as_ref().is_some_and(|returning| {
+            !returning.members.is_empty() || settings.seeds.is_empty() && !returning.departures.gone.is_empty()
+        });
         let mut addresses = AddressBook::default();
         if let Some(returning) = &state.returning {
             returning.departures.restore(&mut swim, &mut addresses);
@@ -305,7 +308,7 @@ impl MembershipState {
 
     /// Returns the table of seeds.
     pub(crate) fn seeds(&self, now: Duration) -> Vec<SeedRow> {
-        self.joining.seeds(now)
+        self.joining.seeds_except_members(now, |node| self.swim.status(&node.key()) == Some(Status::Alive))
     }
 
     /// Checks that the sender of a request is a member of this cluster, or a node that may become one.
@@ -545,9 +548,10 @@ impl MembershipState {
     pub(super) fn notify_of_failure(&self, peer: Peer, by: Nid, evidence: Option<Evidence<Nid>>) {
         let (cause, why) = match evidence {
             None => ("reported", format!(", says {}", by.sid())),
-            Some(Evidence::Refused { time }) => {
-                ("refused", format!(": its host has refused connections for {:.1} s", time.as_secs_f64()))
-            }
+            Some(Evidence::Refused { time }) => match self.owned.standing.refusal_of_foreigner(&peer.nid) {
+                Some(refusal) => ("refused", format!(": {}", refusal.message)),
+                None => ("refused", format!(": its host has refused connections for {:.1} s", time.as_secs_f64())),
+            },
             Some(Evidence::Silent { time, probes, confirmed_by }) => {
                 let name = |nid: &Nid| self.address(nid).map_or_else(|| nid.sid(), |node| node.nid().sid()).to_string();
                 let others = match &confirmed_by.iter().map(name).collect::<Vec<_>>()[..] {
