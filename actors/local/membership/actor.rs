@@ -396,6 +396,11 @@ impl Actor for Membership {
             self.begin_joining(created);
         } else if !joins {
             self.membership.borrow_mut().advance(Joining::skip_steps);
+            if !started {
+                // it may have to ask the members that have left
+                let has_joined = false;
+                self.begin_settling(has_joined);
+            }
         }
     }
 }
