@@ -7,7 +7,7 @@
 //!
 //! The uptime gives each record an age that no wrong clock can raise. A file without it has its failed members among the living ones.
 
-use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use super::entry::{Change, Entries};
 use crate::{
@@ -25,6 +25,9 @@ const MAX_UPTIME_LAG: i32 = 60;
 
 /// The age in seconds of a farewell that has no date: no news from before it is under way.
 const UNDATED_AGE: i32 = 600;
+
+/// For how many seconds of uptime a farewell counts as part of a stop of the whole cluster. A guess.
+const LATELY: i32 = 600;
 
 /// A member that had failed or left when the file was written.
 #[derive(Clone, Debug)]
@@ -80,12 +83,11 @@ impl StoredDepartures {
         failed.max_by_key(|gone| gone.departure.since).map(|gone| &gone.node)
     }
 
-    /// Returns the members that have failed or left last, the latest first.
+    /// Iterates over the members that have left shortly before this node ended, as in a stop of the whole cluster.
     #[doc(hidden)]
-    pub fn latest(&self, most: usize) -> impl Iterator<Item = &NodeAddr> {
-        let mut gone = Vec::from_iter(self.gone.values());
-        gone.sort_by_key(|gone| Reverse(gone.departure.since));
-        gone.into_iter().take(most).map(|gone| &gone.node)
+    pub fn left_lately(&self) -> impl Iterator<Item = &NodeAddr> {
+        let lately = self.gone.values().filter(|gone| gone.departure.has_left && gone.departure.since > -LATELY);
+        lately.map(|gone| &gone.node)
     }
 
     /// Gives these members to a membership that has not started.

@@ -268,7 +268,8 @@ impl Rounds {
         if let Some(returning) = state.returning.as_ref().filter(|_| all.len() <= 1 && !self.has_joined)
             && membership.joining.settling().stage() == Stage::Returning
         {
-            members.extend(returning.departures.latest(SAMPLE).cloned());
+            let departures = &returning.departures;
+            members.extend(departures.last_failed().into_iter().chain(departures.left_lately().take(SAMPLE)).cloned());
         }
         drop(membership);
         let seeds = state.seeds.names();
@@ -339,6 +340,13 @@ impl Rounds {
             }
             RoundResult::Report(asked, node, report) => {
                 self.asked.borrow_mut().retain(|member| report.is_ok() || !member.node.is_same_node(&node));
+                let report = report.map(|mut report| {
+                    // Its answer can show a wrong secret or name. To join through it would undo its farewell.
+                    if self.has_left(&asked.1) {
+                        report.stage = Stage::Left;
+                    }
+                    report
+                });
                 let me = (&state.me, state.settings.membership.cluster.as_str());
                 let heard = self.tell(|joining, now| joining.hear(now, &asked.1, report, me));
                 if let Some(member) = self.former_member(&asked.1) {
@@ -361,6 +369,11 @@ impl Rounds {
             }
         }
         None
+    }
+
+    /// Returns whether a lead is a member that has left, and no seed.
+    fn has_left(&self, lead: &Lead) -> bool {
+        matches!(lead, Lead::Member(member) if self.membership.borrow().swim.status(&member.key()) == Some(Status::Left))
     }
 
     /// Returns the member that a lead stands for, if this node remembers one there. A seed can be a member by its address or its name.

@@ -196,7 +196,8 @@ impl MembershipState {
         swim.expect_to_join(!settings.seeds.is_empty());
         // A node without seeds that has stopped last learns of a wrong secret only from the members that have left before it.
         let remembers = state.returning.as_ref().is_some_and(|returning| {
-            !returning.members.is_empty() || settings.seeds.is_empty() && !returning.departures.gone.is_empty()
+            !returning.members.is_empty()
+                || settings.seeds.is_empty() && returning.departures.left_lately().next().is_some()
         });
         let mut addresses = AddressBook::default();
         if let Some(returning) = &state.returning {
