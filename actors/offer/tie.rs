@@ -236,7 +236,10 @@ impl Drop for TieEnd {
 
 impl Serialize for TieEnd {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.is_written.store(true, Ordering::Relaxed);
+        // An end that a moving instance drops stays whole anyway. If the state cannot be written, the end stays here.
+        if !is_moving() {
+            self.is_written.store(true, Ordering::Relaxed);
+        }
         // a broken end must not attach again before the other one has heard of that
         Some(&self.other).filter(|_| !self.is_broken()).serialize(serializer)
     }

@@ -659,6 +659,7 @@ fn a_state_that_cannot_be_written_stays_where_it_is_and_is_reported_in_a_drain()
     run(cluster(1), moving_rooms, async |net, journal| {
         let keys = keys(6);
         start_strays(&net, &journal, &keys).await;
+        let sessions = join_all(keys.iter().map(|key| Session::join(&net, 0, key, SECOND))).await;
         for key in &keys {
             room(&net, 0, key).send(Order::Paint).await.unwrap();
         }
@@ -667,11 +668,13 @@ fn a_state_that_cannot_be_written_stays_where_it_is_and_is_reported_in_a_drain()
         for key in &keys {
             assert_eq!((room(&net, 0, key).send(Say(0, 1)).await, journal.hosts_of(&net, key)), (Ok(2), vec![1]));
         }
+        assert!(sessions.iter().all(|(_, tie)| !tie.is_broken()));
         let leaver = net.node(1);
         net.drain(1);
         assert!(net.until_ended(1, 10 * SECOND).await);
         let kept = leaver.not_handed_over();
         assert!(kept["keys.all.rooms"].contains("it cannot be written"), "{kept:?}");
+        assert!(net.until(5 * SECOND, |_| sessions.iter().all(|(_, tie)| tie.is_broken())).await);
     });
 }
 

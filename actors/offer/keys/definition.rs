@@ -235,8 +235,8 @@ impl<A: Actor<Context = Context<A>>> PerKey<A> {
 
     /// The same as [`moves_state`](PerKey::moves_state), with a constructor that can wait and fail.
     ///
-    /// A drain tries it three times. After a key has failed to return to its owner, its host tries it for ten minutes, while messages wait
-    /// and no further key returns. Then the state is lost, and is reported with its key.
+    /// A drain tries it three times. After a key has failed to return to its owner, its host tries it for ten minutes, or once if the
+    /// state cannot be written. No further key returns meanwhile. Then the state is lost, and is reported with its key.
     pub fn moves_state_async<S, E, F>(
         mut self,
         save: impl Fn(&mut A) -> S + Send + Sync + 'static,

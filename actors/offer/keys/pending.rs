@@ -7,6 +7,9 @@ use chinwag_protocol::value::Text;
 /// After how long a key without an open instance counts as trouble. A guess: calls for it have missed their default deadline twice.
 const STUCK_TIME: Duration = Duration::from_secs(10);
 
+/// How often all pending keys are looked at. In a drain, these are all keys of the host.
+const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
+
 struct PendingKey {
     since: Duration,
     doing: &'static str,
@@ -19,6 +22,7 @@ pub(super) struct PendingKeys {
     keys: BTreeMap<Text, PendingKey>,
     /// The key that had waited longest at the last review, and whether it was stuck then.
     oldest: Option<(Text, bool)>,
+    review_at: Duration,
 }
 
 impl PendingKeys {
@@ -39,6 +43,10 @@ impl PendingKeys {
 
     /// Forgets the keys that have left, and finds the oldest of the others.
     pub(super) fn review(&mut self, now: Duration, is_pending: impl Fn(&Text) -> bool) {
+        if now < self.review_at {
+            return;
+        }
+        self.review_at = now + REVIEW_INTERVAL;
         self.keys.retain(|key, _| is_pending(key));
         let oldest = self.keys.iter().min_by_key(|(_, pending)| pending.since);
         self.oldest = oldest.map(|(key, pending)| (key.clone(), now >= pending.since + STUCK_TIME));

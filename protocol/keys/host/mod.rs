@@ -377,6 +377,8 @@ impl Host {
             // no other host has a copy of this state
             InstancePhase::Starting { giver: None, .. } if birth != term => {
                 self.outputs.push_back(Output::Lost(key.clone(), why, state));
+                // further returns would probably lose their states, too
+                self.returning = Returning::Done;
             }
             InstancePhase::Starting { giver, .. } => self.conclude_take(giver, key, Answer::Failed(why)),
             _ => {}

@@ -20,6 +20,9 @@ use crate::{
 const MAX_RETURNS: usize = 20;
 const RETURN_INTERVAL: Duration = Duration::from_millis(100);
 
+/// How many keys may be on their way back, which bounds those that a hanging constructor stops. A guess: those of one second.
+const MAX_UNDER_WAY: usize = 200;
+
 /// The pause before keys that owed answers are looked at again. A guess: the default deadline of a call.
 const PASS_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -54,7 +57,9 @@ impl Host {
             return;
         }
         pass.due = now + RETURN_INTERVAL;
-        if !may_return {
+        pass.under_way
+            .retain(|key| self.keys.get(key).is_some_and(|held| !matches!(held.phase, InstancePhase::Open { .. })));
+        if !may_return || pass.under_way.len() >= MAX_UNDER_WAY {
             return;
         }
         let from = pass.after.take().map_or(Bound::Unbounded, Bound::Excluded);
@@ -74,6 +79,7 @@ impl Host {
                 break;
             }
         }
+        pass.under_way.extend(strays.iter().cloned());
         match last {
             Some(last) => pass.after = Some(last.clone()),
             None if pass.has_skipped => self.returning = Returning::pass(now + PASS_INTERVAL, pass.newest),

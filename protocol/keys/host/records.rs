@@ -76,11 +76,13 @@ pub(super) struct Pass {
     pub newest: u64,
     /// Whether it has left a key for a further pass.
     pub has_skipped: bool,
+    /// The keys that it has closed, until they have left or run again.
+    pub under_way: Vec<Text>,
 }
 
 impl Returning {
     pub(super) const fn pass(due: Duration, newest: u64) -> Returning {
-        Returning::Pending(Pass { due, after: None, newest, has_skipped: false })
+        Returning::Pending(Pass { due, after: None, newest, has_skipped: false, under_way: Vec::new() })
     }
 }
 

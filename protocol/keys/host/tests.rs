@@ -326,7 +326,10 @@ fn one_instance_of_a_key_remains_after_wrong_verdicts() {
 
 /// Returns a world in which the second of two hosts has joined after the first one has started these keys.
 fn joined_after(keys: &[String]) -> HostWorld {
-    let mut world = HostWorld::new(0, false);
+    with_newcomer(HostWorld::new(0, false), keys)
+}
+
+fn with_newcomer(mut world: HostWorld, keys: &[String]) -> HostWorld {
     for key in keys {
         world.locate(0, key);
     }
@@ -368,6 +371,19 @@ fn keys_return_to_their_owners_at_a_bounded_rate_once_the_hosts_are_calm() {
         world.settle();
     }
     assert!(keys.iter().all(|key| Some(nid(world.find(key))) == world.nodes[0].view.owner(hash_of(key))));
+}
+
+#[test]
+fn few_keys_stop_for_their_return_while_none_arrives() {
+    let keys = Vec::from_iter((0..1_000).map(|number| number.to_string()));
+    let mut world = HostWorld::new(0, false);
+    world.nodes[0].host.as_mut().unwrap().config.max_keys = keys.len();
+    let mut world = with_newcomer(world, &keys);
+    for _ in 0..600 {
+        world.now += Duration::from_millis(100);
+        world.tick(0);
+    }
+    assert_eq!(world.errands.iter().filter(|errand| matches!(errand, Errand::Finish { .. })).count(), 200);
 }
 
 #[test]
