@@ -2,7 +2,7 @@
 //!
 //! | method | answers | error |
 //! |---|---|---|
-//! | `get(key)` | `nid`, `sid`, `ip`, `port`, `counts`, `heapTotal`, `heapUsed`, `load`; `about` (the program), `metrics`, `calls`, `groups`, `services`, `offers` | unknown key |
+//! | `get(key)` | `nid`, `sid`, `ip`, `port`, `counts`, `heapTotal`, `heapUsed`, `load`; `about` (the program, and the name of its cluster), `metrics`, `calls`, `groups`, `services`, `offers` | unknown key |
 //! | `get("rumors"[, mid])` | how the last messages of gossip came to this node, or the one with this id | |
 //! | `get("topics"[, page])`, `get("values"[, page])` | up to 1,000 topics, or maps and counters, by group; `page` is `{gid, after, most}` | the node has not caught up by the deadline |
 //! | `get("load", "calls")` | of the load, only the calls under way, which is cheap | |
@@ -94,7 +94,11 @@ impl Status {
             Some("ip") => value(state.me.ip()),
             Some("port") => value(state.me.port()),
             Some("counts") => value(state.meters.served()),
-            Some("about") => value((state.about)()),
+            Some("about") => {
+                let mut about = (state.about)();
+                about.insert("cluster", state.settings.membership.cluster.as_str());
+                value(about)
+            }
             Some("lifecycle") => value(self.lifecycle()),
             Some("load") if argument.and_then(Value::as_str) == Some("calls") => {
                 overview::written(&Load::from(calls(state).map(|(name, fill)| (name.to_owned(), fill))))

@@ -78,6 +78,8 @@ fn a_restarted_node_that_its_members_refuse_is_ready_only_once_one_of_them_accep
         let members = call(&second, "local/membership/list", json!([])).to_string();
         members.contains("failed").then_some(()).ok_or(members)
     });
+    let found = typed(&format!("doctor --connect {}", second.node), 200).out;
+    assert!(found.contains(r#"runs, and is in the cluster "old", not "new""#), "{found}");
     second.signal("-TERM");
     second.ended();
     let second = start_refused();
@@ -116,8 +118,6 @@ fn a_node_without_seeds_that_has_stopped_last_is_not_ready_while_its_former_memb
         lifecycle.contains("a former member to accept").then_some(()).ok_or(lifecycle)
     });
     assert!(!is_ready(&first));
-    let found = typed(&format!("doctor --connect {}", first.node), 200).out;
-    assert!(found.contains(r#"runs, and is in the cluster "town", not "typo""#), "{found}");
 
     stop(first);
     let first = start(0, "town");

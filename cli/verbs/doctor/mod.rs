@@ -83,7 +83,7 @@ pub(super) async fn run(args: DoctorArgs) -> Result<(), Failure> {
     // both wait for members that do not answer
     let mut later = Findings::default();
     let ((), others) =
-        join(links(&client, &me, &members, &mut findings), shut_out(&client, &me, &members, &mut later)).await;
+        join(links(&client, &me, &members, &mut findings), shut_out(&client, &members, &mut later)).await;
     findings.0.append(&mut later.0);
     // the advice for a member that has failed does not help one that runs
     if others.len() == members.len() || others.iter().any(is_gone) {
@@ -400,24 +400,29 @@ fn is_gone(member: &Member) -> bool {
 }
 
 /// Whether members that count as gone still run, and have only lost their access. Returns all other members.
-async fn shut_out(client: &Client, me: &NodeAddr, members: &[Member], findings: &mut Findings) -> Vec<Member> {
+async fn shut_out(client: &Client, members: &[Member], findings: &mut Findings) -> Vec<Member> {
     // one that has left may have been restarted with other settings
     let left = members.iter().filter(|member| member.status == "left");
     let gone = members.iter().filter(|member| is_gone(member)).chain(left);
     let mut others = members.to_vec();
     let mut quick = client.of(client.node.clone());
     quick.timeout = quick.timeout.min(GONE);
-    // the answer names the node's cluster
-    let remote = Remote::new("gossip", "settled");
+    let remote = Remote::new("status", "get");
+    let arguments = ["about".into()];
     let targets = gone.take(MAX_GONE).map(Member::target).collect();
-    let MemberAnswers { done, failed } = MemberAnswers::of(cluster::ask_each(&quick, targets, &remote, &[])).await;
-    let name_in = |report: &Value| report.get("name").and_then(Value::as_str).unwrap_or_default().to_owned();
-    if !done.is_empty()
-        && let Ok(own) = quick.ask_member(me, &remote, Vec::new()).await.map(|report| name_in(&report))
-    {
-        for (target, report) in done.iter().filter(|(_, report)| name_in(report) != own) {
+    let MemberAnswers { done, failed } =
+        MemberAnswers::of(cluster::ask_each(&quick, targets, &remote, &arguments)).await;
+    let cluster_in = |about: &Value| about.get("cluster").and_then(Value::as_str).map(str::to_owned);
+    let own = quick.ask("status", "get", arguments.to_vec()).await.ok().as_ref().and_then(cluster_in);
+    for (target, about) in &done {
+        // a node that has left may have gone to another cluster on purpose
+        let has_failed = members.iter().any(|member| target.sids.contains(&member.sid) && is_gone(member));
+        if let Some((theirs, own)) = cluster_in(about).zip(own.as_ref())
+            && theirs != *own
+            && has_failed
+        {
             findings.wrong(
-                format!("{} runs, and is in the cluster {:?}, not {own:?}", target.sids.join(", "), name_in(report)),
+                format!("{} runs, and is in the cluster {theirs:?}, not {own:?}", target.sids.join(", ")),
                 "Restart the node whose name is wrong with the right --cluster.",
             );
             others.retain(|member| !target.sids.contains(&member.sid));
