@@ -116,6 +116,22 @@ fn members_to_join(me: &NodeAddr, known: &Groups, departures: &StoredDepartures)
     members
 }
 
+/// Ends the collection of the state when its task is dropped. The collector and the state own each other, so a node whose thread ends
+/// without closing it would never be freed.
+struct Saver(Rc<Saving>);
+
+impl Saver {
+    async fn run(self, noticed: impl AsyncFnMut()) {
+        self.0.run(noticed).await;
+    }
+}
+
+impl Drop for Saver {
+    fn drop(&mut self) {
+        self.0.close();
+    }
+}
+
 /// Saves the node's state from now on, if it remembers it. Returns what ends that.
 pub(super) fn keep_saving(
     state: &Rc<NodeState>,
@@ -157,7 +173,7 @@ pub(super) fn keep_saving(
         gossip.record(recorder, &state);
     });
     let ending = saving.clone();
-    let saver = saving.clone();
+    let saver = Saver(saving);
     let wiring = caller.wiring().clone();
     let running = crate::runtime::task::spawn(async move {
         let noticed = async || {
