@@ -16,13 +16,14 @@ use std::{
 
 use actix::{Actor, Context, Handler, Message};
 use chinwag::{GroupActor, Node, Offer, RemoteRecipient, Topic};
-use chinwag_simulation::{Net, Simulation};
+use chinwag_simulation::{Net, Simulation, scenario::Scenario};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use crate::form::sized;
 
 static ALLOCATIONS: AtomicU64 = AtomicU64::new(0);
+static FREES: AtomicU64 = AtomicU64::new(0);
 static WRITES: AtomicU64 = AtomicU64::new(0);
 static READS: AtomicU64 = AtomicU64::new(0);
 static CONNECTS: AtomicU64 = AtomicU64::new(0);
@@ -38,6 +39,7 @@ unsafe impl GlobalAlloc for Counting {
     }
 
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        FREES.fetch_add(1, Relaxed);
         // SAFETY: the same.
         unsafe { System.dealloc(block, layout) }
     }
@@ -172,7 +174,18 @@ fn messages_and_rumors_take_few_system_calls_and_allocations() {
     for sessions in [500, sized(1_000, 5_000)] {
         Simulation::realistic(1).nodes(2).with_membership().run(async |net| among_many(net, sessions).await).unwrap();
     }
+    swarms_free_their_nodes();
     actix::System::new().block_on(on_real_nodes());
+}
+
+/// A single node that is not freed keeps some hundred blocks.
+fn swarms_free_their_nodes() {
+    let blocks = || ALLOCATIONS.load(Relaxed) - FREES.load(Relaxed);
+    let before = blocks();
+    for seed in 0..sized(8, 24) {
+        drop(Scenario::drawn(seed).run(false).unwrap());
+        assert!(blocks() < before + 100, "{} blocks are left after seed {seed}", blocks() - before);
+    }
 }
 
 /// A message to one of many unnamed actors on another thread costs as much among more of them.
