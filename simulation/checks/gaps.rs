@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use chinwag_protocol::{assumptions::Record, bounds::Bounded, call::DEFAULT_DEADLINE};
+use chinwag_protocol::{assumptions::Record, bounds::Bounded, call::DEFAULT_DEADLINE, identity::Gid};
 
 use super::{assumptions::has_overflowed, future::CheckFuture, reports::use_up, stays::Stays, streams::lacking};
 use crate::{
@@ -123,7 +123,7 @@ impl GapAudit<'_> {
         let GapAudit { net, history, node, began } = *self;
         let timeline = net.timeline();
         if !timeline.lives.contains_key(&(node, net.life(node))) {
-            return net.state::<Chronicle>().has_ended(origin, began);
+            return net.state::<Chronicle>().has_ended(origin, began) || self.lacks_address_of(origin);
         }
         let has_sent_many = counts.total() > net.0.settings.bounds.or(Bounded::Milestones, DATED_RUMORS) as u64;
         gaps.iter().filter(|gap| gap.origin == net.addr(origin).nid()).any(|gap| {
@@ -138,6 +138,14 @@ impl GapAudit<'_> {
             let has_lost_group = !Stays::of(net, history, &gap.group).is_member(origin, &stay);
             has_sent_many || has_ended || is_out_of_reach || has_lost_group
         })
+    }
+
+    /// Whether an origin is out of reach because this node does not know its address. On an overlay without membership, a node knows only
+    /// its neighbours.
+    fn lacks_address_of(&self, origin: usize) -> bool {
+        let GapAudit { net, history, node, .. } = *self;
+        let nid = net.addr(origin).nid();
+        !history.watched && !net.node(node).view(&Gid::all()).unwrap_or_default().contains(&nid)
     }
 
     fn count_by_origin(&self) -> BTreeMap<usize, OriginCounts> {
