@@ -141,6 +141,10 @@ impl flow::Host<Nid, NewRumor, Box<OwnRumor>> for FlowHost<'_> {
         self.liveness.has_left(&node)
     }
 
+    fn has_left_cluster(&self) -> bool {
+        self.liveness.has_left_cluster()
+    }
+
     fn misses_another(&self, origin: Nid, since: Duration) -> bool {
         let stalled = self.state.paths.stalled();
         stalled.is_some_and(|stalled| stalled.iter().any(|nid| *nid != origin && self.is_member(*nid)))

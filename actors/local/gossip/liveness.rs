@@ -170,6 +170,11 @@ impl LivenessObserver {
         self.read().is_some_and(|membership| membership.swim().status(peer) == Some(Status::Left))
     }
 
+    /// Returns whether this node has said farewell, and has not rejoined.
+    pub(super) fn has_left_cluster(&self) -> bool {
+        self.read().is_some_and(|membership| membership.swim().has_left())
+    }
+
     /// Returns the address of a peer that has failed.
     pub(super) fn last_address(&self, peer: &Nid) -> Option<NodeAddr> {
         let membership = self.read()?;

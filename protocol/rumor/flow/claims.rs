@@ -13,7 +13,7 @@ use std::time::Duration;
 use super::{
     interface::{Context, Host, Output, Question, Reply},
     machine::Flow,
-    ordering::{has_expired, is_believed},
+    ordering::{awaits_rejoin, has_expired, is_believed},
     positions::{ALL_POSITIONS, PositionRecord, digest_of},
     survey,
 };
@@ -39,7 +39,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
             }
         }
         let survey = self.survey.as_mut()?;
-        if !context.gossip.has_entered() {
+        if !context.gossip.has_entered() || awaits_rejoin(context) {
             return None;
         }
         if let Some((to, is_mutual)) = survey.next_peer(now, context.gossip.me, context.host) {

@@ -31,6 +31,12 @@ pub trait Host<P, T, W>: View<P> {
         false
     }
 
+    /// Whether this node has said farewell itself, and has not rejoined.
+    #[doc(hidden)]
+    fn has_left_cluster(&self) -> bool {
+        false
+    }
+
     /// Returns for how long the node remembers a member that has failed or left.
     #[doc(hidden)]
     fn forget_after(&self) -> Duration {

@@ -219,6 +219,9 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
             if position.is_some_and(is_expired) {
                 self.order.denied(&id);
             }
+            if awaits_rejoin(context) {
+                continue;
+            }
             // nobody can be asked, and the rumor holds up those of the origin's next process
             if !context.host.can_ask(origin) && self.order.holds_later_life(origin, incarnation) {
                 self.order.denied(&id);
@@ -323,6 +326,12 @@ fn precedes_retained<P: PeerId, M: Content, H>(context: &Context<'_, P, M, H>, i
     let is_not_later = matches!(*id, Id::Numbered { origin, incarnation: life, sequence: own }
         if next.origin() == Some(origin) && life == incarnation && own <= sequence);
     is_not_later && has_expired(context, held.born - micros(pause))
+}
+
+/// Whether this node has left its cluster, and goes on running. Members refuse its pulls until it rejoins, whatever they hold, so it
+/// waits as one behind a partition does. A node that stops cannot wait, because it has to run the rumors that it has promised.
+pub(super) fn awaits_rejoin<P, M, T, W>(context: &Context<'_, P, M, impl Host<P, T, W>>) -> bool {
+    context.host.has_left_cluster() && !context.host.is_stopping()
 }
 
 /// Whether another node can have started this rumor.
