@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     peer_id::PeerId,
-    rumor::{Content, history::stay::StayClaim},
+    rumor::{Content, MessageCount, history::stay::StayClaim},
     time::micros,
 };
 
@@ -149,7 +149,8 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
     fn adopt<M: Content, H>(&mut self, context: &mut Context<'_, P, M, H>, record: PositionRecord<P>) {
         if context.gossip.claim(&record.last_rumor(), record.born) == StayClaim::Earlier {
             // the next process would not know that it predates this member
-            context.gossip.pass(record.key(), record.place.previous);
+            let count = MessageCount { sequence: record.place.previous, messages: record.place.number };
+            context.gossip.pass(record.key(), count);
         } else if self.expect(context, &record) {
             self.survey().request_round(context.now);
         } else {

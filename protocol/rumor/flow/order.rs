@@ -157,7 +157,7 @@ impl Done {
         past: &mut impl PastRumors<P>,
     ) {
         if place.previous + 1 < sequence {
-            past.pass((origin, place.life), sequence - 1);
+            past.pass((origin, place.life), MessageCount { sequence: sequence - 1, messages: place.number });
         }
         let next = Id::Numbered { origin, incarnation: place.life, sequence: sequence + 1 };
         self.number = (past.part(&next) == StreamPart::Present).then_some(place.number + messages);
@@ -189,8 +189,8 @@ trait PastRumors<P> {
         None
     }
 
-    /// Notes that the member waits for no rumor of a life up to this sequence.
-    fn pass(&mut self, _life: (P, u64), _sequence: u64) {}
+    /// Notes that the member waits for no rumor of a life up to the one that `count` names.
+    fn pass(&mut self, _life: (P, u64), _count: MessageCount) {}
 }
 
 struct SeenPredicate<F>(F);
@@ -219,8 +219,8 @@ impl<P: PeerId, M: Content> PastRumors<P> for Gossip<P, M> {
         self.former_process.as_ref()?.counts.get(&life).copied()
     }
 
-    fn pass(&mut self, life: (P, u64), sequence: u64) {
-        Gossip::pass(self, life, sequence);
+    fn pass(&mut self, life: (P, u64), count: MessageCount) {
+        Gossip::pass(self, life, count);
     }
 }
 
@@ -286,7 +286,7 @@ impl<P: Copy, T> FirstWaiting<'_, P, T> {
             self.done.lost = previous;
         }
         if missing == Some(Obstacle::Owed) || lost > 0 {
-            past.pass((self.origin, life), self.done.lost);
+            past.pass((self.origin, life), MessageCount { sequence: self.sequence - 1, messages: number });
         }
         lost.saturating_sub(written)
     }

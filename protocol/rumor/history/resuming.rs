@@ -106,8 +106,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self
     }
 
-    /// Returns how many messages a stream has had up to a rumor, if this node holds that rumor.
+    /// Returns how many messages a stream has had up to a rumor, if this node holds that rumor or has [passed](Self::pass) it last.
     pub(crate) fn count_up_to(&self, (origin, incarnation): (P, u64), sequence: u64) -> Option<MessageCount> {
+        if let Some(count) = self.seen.last_passed((origin, incarnation))
+            && count.sequence == sequence
+        {
+            return Some(count);
+        }
         let held = self.store.get(&Id::Numbered { origin, incarnation, sequence })?;
         let extent = held.message.extent().filter(|extent| extent.life == incarnation)?;
         Some(MessageCount { sequence, messages: extent.number.saturating_add(extent.messages) })
@@ -163,9 +168,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.seen.postpone(id, former);
     }
 
-    /// Stores that this node waits for no rumor of a life up to this sequence.
-    pub(crate) fn pass(&mut self, life: (P, u64), sequence: u64) {
-        self.seen.pass(life, sequence, &self.config);
+    /// Stores that this node waits for no rumor of a life up to the one that `count` names. The next process counts its gaps from there.
+    pub(crate) fn pass(&mut self, life: (P, u64), count: MessageCount) {
+        self.seen.pass(life, count, &self.config);
     }
 
     /// Makes a postponed rumor part of the next changes. The driver stores these, and then runs it.

@@ -14,6 +14,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use self::opaque::OpaqueIds;
+use super::stored::MessageCount;
 use crate::{
     rumor::{config::GossipConfig, message::Id},
     time::{Micros, micros},
@@ -61,8 +62,8 @@ struct ChangedParts<P> {
     horizons: bool,
     /// The rumors that are seen but wait to be run, and are therefore not stored. Each has the id that it had before, if any.
     postponed: BTreeMap<Id<P>, Option<Id<P>>>,
-    /// The sequences up to which the node waits for no rumor of a life: those that it has not seen are lost, or need no order.
-    passed: BTreeMap<(P, u64), u64>,
+    /// The rumors up to which the node waits for no rumor of a life: those that it has not seen are lost, or need no order.
+    passed: BTreeMap<(P, u64), MessageCount>,
 }
 
 impl<P> Default for ChangedParts<P> {

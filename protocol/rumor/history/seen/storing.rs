@@ -7,7 +7,7 @@ use super::{ChangedParts, Life, MarkedStretch, SeenSet, USUAL_LIVES, expiry_limi
 use crate::{
     rumor::{
         config::GossipConfig,
-        history::stored::{Prehistory, SeenChange, SeenChanges, SeenLife, SeenStretch},
+        history::stored::{MessageCount, Prehistory, SeenChange, SeenChanges, SeenLife, SeenStretch},
         message::Id,
     },
     time::Micros,
@@ -143,8 +143,8 @@ impl<P: Copy + Ord> SeenSet<P> {
         }
     }
 
-    /// Stores the rumors of a life up to this one as seen, except those that are postponed.
-    pub(crate) fn pass(&mut self, key: (P, u64), sequence: u64, config: &GossipConfig) {
+    /// Stores the rumors of a life up to the one that `count` names as seen, except those that are postponed.
+    pub(crate) fn pass(&mut self, key: (P, u64), count: MessageCount, config: &GossipConfig) {
         let has_room = self.changed.is_some() && self.lives.len() < config.origins;
         if has_room && !self.lives.contains_key(&key) && !self.superseded(key.0, key.1, config) {
             self.lives.insert(key, Box::new(Life { youngest: self.horizon, horizon: self.horizon, ..Life::default() }));
@@ -153,8 +153,10 @@ impl<P: Copy + Ord> SeenSet<P> {
         if let Some(changed) = self.changed.as_mut()
             && self.lives.contains_key(&key)
         {
-            let passed = changed.passed.entry(key).or_default();
-            *passed = sequence.max(*passed);
+            let passed = changed.passed.entry(key).or_insert(count);
+            if passed.sequence < count.sequence {
+                *passed = count;
+            }
             changed.lives.insert(key);
         }
     }
@@ -166,13 +168,18 @@ impl<P: Copy + Ord> SeenSet<P> {
             changed.lives.insert(key);
         }
     }
+
+    /// Returns how far the rumors of a life have been [passed](Self::pass).
+    pub(crate) fn last_passed(&self, key: (P, u64)) -> Option<MessageCount> {
+        self.changed.as_ref()?.passed.get(&key).copied()
+    }
 }
 
 impl<P: Copy + Ord> ChangedParts<P> {
     /// Returns a life as it is stored: with the rumors that were passed and those up to `skipped`, and without those that are postponed.
     fn storable(&self, key: (P, u64), life: &Life, skipped: u64) -> Life {
         let mut life = life.clone();
-        life.raise(skipped.max(self.passed.get(&key).copied().unwrap_or(0)));
+        life.raise(skipped.max(self.passed.get(&key).map_or(0, |passed| passed.sequence)));
         let (origin, incarnation) = key;
         let id = |sequence| Id::Numbered { origin, incarnation, sequence };
         for (id, _) in self.postponed.range(id(0)..=id(u64::MAX)) {
