@@ -3,6 +3,7 @@
 use std::{
     fmt,
     panic::{AssertUnwindSafe, catch_unwind},
+    pin::pin,
     rc::Rc,
     sync::Arc,
 };
@@ -14,7 +15,10 @@ use chinwag_protocol::{
     peer,
     value::Text,
 };
-use futures_util::FutureExt as _;
+use futures_util::{
+    FutureExt as _,
+    future::{Either, select},
+};
 use tokio::time::Instant;
 
 use super::{
@@ -205,9 +209,21 @@ impl Pipeline {
         !self.table.borrow().is_running(gid) && self.state.groups.borrow().entry(gid).is_ok()
     }
 
-    /// Starts the services of a group.
+    /// Starts the services of a group. Resolves as soon as the table has them, because from then on later calls do not wait, and would
+    /// overtake a call that waited for the supervisor's answer.
     pub(crate) async fn start_group(&self, gid: Gid) -> Result<(), CallError> {
-        self.caller.wiring().actors.lifecycle.deliver(Reconcile(gid)).await
+        let reconciled = self.caller.wiring().actors.lifecycle.deliver(Reconcile(gid.clone()));
+        match select(reconciled, pin!(self.until_running(&gid))).await {
+            Either::Left((reconciled, _)) => reconciled,
+            Either::Right(_) => Ok(()),
+        }
+    }
+
+    async fn until_running(&self, gid: &Gid) {
+        let added = self.table.borrow().added.clone();
+        while !self.table.borrow().is_running(gid) {
+            added.notified().await;
+        }
     }
 
     /// Returns whether a call has to wait until this node has joined. It would otherwise reach only some members, or find no service.
