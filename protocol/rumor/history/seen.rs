@@ -225,7 +225,7 @@ impl<P: Copy + Ord> SeenSet<P> {
 
     /// Iterates over the lives with a rumor that was born after some time, and gives the first id of each that is not marked.
     pub(crate) fn first_unseen_of_lives_since(&self, since: Micros) -> impl Iterator<Item = Id<P>> {
-        let lives = self.lives.iter().filter(move |(_, life)| life.youngest > since);
+        let lives = self.lives.iter().filter(move |(_, life)| life.has_rumors() && life.youngest > since);
         lives.map(|(&(origin, incarnation), life)| Id::Numbered {
             origin,
             incarnation,

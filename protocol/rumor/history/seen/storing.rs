@@ -83,7 +83,11 @@ impl<P: Copy + Ord> SeenSet<P> {
             let unheard = || Life { youngest: began, horizon: self.horizon, ..Life::default() };
             let life = self.lives.get(&key).map(|life| (**life).clone()).or_else(|| is_unheard.then(unheard));
             if let Some(life) = life.as_ref().filter(|_| skipped > 0) {
-                let seen = changed.storable(key, life, 0);
+                let mut seen = changed.storable(key, life, 0);
+                if !self.lives.contains_key(&key) {
+                    // With a birth, the next process would take it for a rumor of the stay, and be owed all later ones.
+                    seen.youngest = seen.horizon;
+                }
                 if seen.watermark < skipped && seen.highest() <= skipped {
                     prehistories.insert(key, Prehistory { stream: key, skipped, seen: seen.stored(epoch) });
                 }
