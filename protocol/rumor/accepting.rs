@@ -8,6 +8,7 @@
 //! Each of the first four stages can end it with an answer.
 
 use std::ops::ControlFlow::{self, Break, Continue};
+use std::time::Duration;
 
 use super::{
     Output,
@@ -237,7 +238,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         // An earlier rumor has been spread, so it is left to comparison. A push of it would look young to another newcomer.
         let is_earlier = judged.claim != StayClaim::Owed && (!urgency.is_calm() || self.stay.has_skipped(&rumor.id));
-        let is_fresh = age < self.tick_length() * FRESH_TICKS && !self.has_arcs_under_way(turn.now);
+        let is_fresh = age < self.fresh_age() && !self.has_arcs_under_way(turn.now);
         let spreads = !is_earlier && !is_covered && (!expected.compared || is_fresh);
         let id = rumor.id.clone();
         // A reference node must not get the rumor back.
@@ -255,6 +256,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         for arc in expected.arcs {
             self.serve_offered_arc(turn, &id, size.wire, arc);
         }
+    }
+
+    /// Returns the age up to which a rumor is still being spread.
+    pub(super) fn fresh_age(&self) -> Duration {
+        self.tick_length() * FRESH_TICKS
     }
 
     fn begin_epidemic(&mut self, turn: &Turn<'_, P, M>, queued: QueuedRumor<P>, is_calm: bool) {

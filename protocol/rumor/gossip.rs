@@ -410,7 +410,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     ) -> (Answer<P, M>, bool) {
         self.report_overdue_tick(turn.now);
         let awaits_sponsor = self.awaits_sponsor(turn);
-        self.note_addressed(turn.now, from, &request);
+        self.note_addressed(turn, from, &request);
         if from.is_some_and(|from| from != self.me) {
             // The sender may be the first known member of the group. A newcomer has nothing to tell a node that has entered.
             let is_from_newcomer = matches!(request, Request::Enter { .. }) && self.has_entered();

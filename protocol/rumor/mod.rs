@@ -172,6 +172,12 @@ pub trait View<P> {
         false
     }
 
+    /// Returns how much of its age the push that is being answered has gained since it left its sender.
+    #[doc(hidden)]
+    fn push_delay(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// Returns whether the driver knows the address of an origin, which need not be a member of the group. The rumors of other
     /// origins are never doubted, so that made-up origins leave room for real ones.
     fn can_ask(&self, _origin: P) -> bool {
@@ -239,6 +245,9 @@ impl<P, V: View<P> + ?Sized> View<P> for &V {
     }
     fn is_joining(&self) -> bool {
         (**self).is_joining()
+    }
+    fn push_delay(&self) -> Duration {
+        (**self).push_delay()
     }
     fn can_hold_back(&self) -> bool {
         (**self).can_hold_back()

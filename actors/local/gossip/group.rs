@@ -83,6 +83,8 @@ pub(crate) struct GroupMachines {
     pub(super) confirmed: Place,
     /// Whether the sender of the push that is being answered waits for its result.
     pub(super) is_outcome_awaited: bool,
+    /// How long that push was under way, at least.
+    pub(super) push_delay: Duration,
     pub(super) links: LinkPlan,
     pub(super) zones: GroupZones,
     /// Resolved when this node has entered the group.
@@ -113,6 +115,7 @@ struct GroupView<'a> {
     state: &'a NodeState,
     flow: &'a Flow,
     config: &'a rumor::GossipConfig,
+    push_delay: Duration,
 }
 
 impl View<Nid> for GroupView<'_> {
@@ -153,6 +156,10 @@ impl View<Nid> for GroupView<'_> {
 
     fn is_joining(&self) -> bool {
         self.lives.is_joining()
+    }
+
+    fn push_delay(&self) -> Duration {
+        self.push_delay
     }
 
     fn can_hold_back(&self) -> bool {
@@ -201,6 +208,7 @@ impl GroupMachines {
             flow: Flow::within(bounds),
             confirmed: Place::default(),
             is_outcome_awaited: false,
+            push_delay: Duration::ZERO,
             links: LinkPlan::default(),
             zones: GroupZones::default(),
             entry_waiters: Vec::new(),
@@ -533,6 +541,7 @@ impl GroupMachines {
             state,
             flow: &self.flow,
             config: &self.options.config,
+            push_delay: self.push_delay,
         };
         state.chance(|chance| {
             let mut context = Context { now, view: &view, fanout, chance };

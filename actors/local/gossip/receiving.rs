@@ -50,6 +50,8 @@ struct IncomingRequest {
     /// Whether a reference node has sent it.
     is_direct: bool,
     arrived: Duration,
+    /// How long a push was under way, at least.
+    delay: Duration,
     deadline: Instant,
 }
 
@@ -82,6 +84,7 @@ impl IncomingRequest {
             is_quiet: quiet,
             is_direct: direct,
             arrived,
+            delay: Duration::ZERO,
             deadline: origin.deadline(),
         })
     }
@@ -138,7 +141,8 @@ impl Gossip {
             let why = "this node cannot tell the age of the rumor, and pulls it later";
             return Err(CallError::new(ErrorKind::Busy, why));
         }
-        rumor.age = rumor.age.saturating_add(delay.unwrap_or_default());
+        incoming.delay = delay.unwrap_or_default();
+        rumor.age = rumor.age.saturating_add(incoming.delay);
         Ok(())
     }
 
@@ -166,7 +170,7 @@ impl Gossip {
             Some(rumor) if is_from_reference || rumor.message.is_bundle() => Some(rumor.id.clone()),
             _ => None,
         };
-        let IncomingRequest { gid, method, from, request, arc, is_quiet, deadline, .. } = incoming;
+        let IncomingRequest { gid, method, from, request, arc, is_quiet, delay, deadline, .. } = incoming;
         let awaits_result = !is_quiet && method != Method::Offer;
         let ((answer, reception), performed) = self.drive(&gid, |group, entry, state, out| {
             if let Some(Member { nid, node }) = from {
@@ -180,6 +184,7 @@ impl Gossip {
                 }
             }
             group.is_outcome_awaited = awaits_result;
+            group.push_delay = delay;
             let (answer, has_taken_arc) = group.respond(entry, state, sender, request, arc, out);
             let relays = out.iter().any(|output| matches!(output, rumor::Output::Send { .. }));
             Ok((answer, Reception { awaits_result, is_from_reference, has_taken_arc, relays }))

@@ -5,7 +5,7 @@
 //!
 //! A stay that a peer begins dates from when the node has put its view. If its view follows the members' instead, the peer knows an edit
 //! that is still on its way, or a private one. The node is then a *guest*: its stay dates from that rumor, and it takes only what it is
-//! pushed or offered.
+//! pushed or offered. If that rumor was already old when it was pushed, the stay dates from the push.
 //!
 //! [`Stay::claim`] judges every rumor, however it has come, and every rumor that is only known to exist:
 //!

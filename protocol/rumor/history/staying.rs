@@ -41,18 +41,30 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Notes what a request shows of the sender's view. Only a push or an offer says that it lists this node as a member.
-    pub(crate) fn note_addressed(&mut self, now: Duration, from: Option<P>, request: &Request<P, M>) {
+    pub(crate) fn note_addressed(&mut self, turn: &Turn<'_, P, M>, from: Option<P>, request: &Request<P, M>) {
         if self.is_in_group() {
             return;
         }
+        let hedge = self.paths().patience(from).hedge();
         let age = match request {
-            // a partition may have held the rumor up since before the sender listed this node
-            Request::Push(rumor) if !rumor.replay => rumor.age.min(self.config.transit),
+            Request::Push(rumor) if !rumor.replay => {
+                let delay = turn.view.push_delay();
+                let age = if self.was_held_up(from, rumor, delay) { delay.saturating_add(hedge) } else { rumor.age };
+                // a partition may have held the push up since before the sender listed this node
+                age.min(self.config.transit)
+            }
             // An offer states no age. After a comparison, it can name any rumor that is retained, as a replayed one can be.
-            Request::Push(_) | Request::Offer(_) => self.paths().patience(from).hedge(),
+            Request::Push(_) | Request::Offer(_) => hedge,
             Request::Pull(_) | Request::Compare { .. } | Request::Enter { .. } => return,
         };
-        self.stay.note_addressed(micros(now), micros(now) - micros(age));
+        self.stay.note_addressed(micros(turn.now), micros(turn.now) - micros(age));
+    }
+
+    /// Returns whether a rumor was old when its push left, as after a partition. The push then shows only that the sender listed this node
+    /// at that moment, and not at the rumor's birth. An origin's own rumor can have waited in its queue.
+    fn was_held_up(&self, from: Option<P>, rumor: &Rumor<P, M>, delay: Duration) -> bool {
+        let limit = if rumor.id.origin() == from { self.config.transit } else { self.fresh_age() };
+        rumor.age.saturating_sub(delay) > limit
     }
 
     /// Returns whether this node has entered, so that it runs, pulls and compares rumors.

@@ -43,6 +43,14 @@ fn a_push_begins_a_stay_that_dates_from_an_own_view_or_else_from_that_rumor() {
 }
 
 #[test]
+fn a_rumor_that_was_old_when_it_was_pushed_does_not_backdate_the_stay_of_a_guest() {
+    let (mut driver, mut guest) = node_with(unlisted(false));
+    assert!(!runs(&mut driver, &mut guest, numbered(7, 1, 5), 20));
+    assert!(!runs(&mut driver, &mut guest, numbered(8, 1, 1), 4));
+    assert!(runs(&mut driver, &mut guest, numbered(8, 1, 2), 0));
+}
+
+#[test]
 fn a_removed_node_performs_nothing_and_its_next_stay_begins_when_it_is_listed_again() {
     let (mut driver, mut node) = node_with(Tenure::Removed);
     assert!(!runs(&mut driver, &mut node, numbered(7, 1, 1), 0));
