@@ -125,13 +125,14 @@ pub fn start(environment: Environment) -> NodeHandle {
     // Each of these goes to its owner below. All others get what the owner publishes.
     let group_changes = Arc::<GroupChanges>::default();
     let uptime = Uptime::start(clock, environment.boot_clock);
-    let group_map = Rc::new(GroupMap::new(known, rosters, group_changes.clone(), uptime));
     let has_joined = !settings.membership.on || settings.membership.seeds.is_empty();
     let standing = Owner::new(OwnStanding::new(environment.incarnation, has_joined, group_changes.clone()));
     let facts = Owner::new(Facts::new(&me, environment.zones));
     let founded = Published::owned(founded);
     let offers = Owner::new(Offers::default());
     let stage = Owner::new(Stage::new());
+    let group_map = GroupMap::new(known, rosters, group_changes.clone(), uptime, standing.publish(), stage.publish());
+    let group_map = Rc::new(group_map);
 
     let given = Given {
         transport: environment.transport,

@@ -54,6 +54,8 @@ pub struct Rosters {
     pub(super) clock: UnixMicros,
     /// The time since the node started.
     pub(super) now: Duration,
+    /// Whether the node starts, and has yet to reach its seeds.
+    pub(super) is_joining: bool,
     /// When this node was last brought into `all`, after being alone or removed. Zero for every other node.
     pub(super) introduced: Duration,
     /// Whether a shared edit has removed this node from `all`.
@@ -147,6 +149,7 @@ impl Rosters {
             horizon: UnixMicros::ZERO,
             clock: UnixMicros::ZERO,
             now: Duration::ZERO,
+            is_joining: false,
             introduced: Duration::ZERO,
             is_removed_from_all: false,
             last_stamp_time: UnixMicros::ZERO,

@@ -12,6 +12,12 @@ impl Rosters {
         self.now = now;
     }
 
+    /// Notes whether the node starts, and has yet to reach its seeds. Call this before each input.
+    #[doc(hidden)]
+    pub const fn set_joining(&mut self, is_joining: bool) {
+        self.is_joining = is_joining;
+    }
+
     /// Returns what the views of a group have said of this node.
     #[doc(hidden)]
     pub fn tenure(&self, gid: &Gid) -> Tenure {
@@ -47,6 +53,23 @@ impl Rosters {
                 && roster.shared().put().is_some()
                 && !roster.shares(&self.me, &self.declarations)
         })
+    }
+
+    /// Returns whether the process that has stored a roster would still be in it.
+    pub(super) fn seats_former_process(&self, gid: &Gid) -> bool {
+        let Some(roster) = self.rosters.get(gid).filter(|roster| roster.is_stored) else { return false };
+        roster.assigned_seat(&self.me).is_some()
+            || roster.former_start.is_some_and(|life| !roster.shared().overruled.contains_key(&(self.me, life)))
+    }
+
+    /// Ends the tenure of a former process that a shared edit has removed. This process has declared the group, so no view shows that
+    /// removal. A node that has joined keeps its tenure: its next sponsor would hide rumors that it is owed since its start.
+    pub(super) fn end_former_tenure(&mut self, gid: &Gid) {
+        let Some(roster) = self.rosters.get_mut(gid).filter(|_| self.is_joining && !gid.is_all()) else { return };
+        if roster.follows && roster.lists(&self.me, &self.declarations) {
+            roster.tenure = Tenure::listed_at(self.now);
+            self.services.entered.insert(gid.clone());
+        }
     }
 
     /// Brings the tenure up to date after a view has come or gone, or the seat of this node may have changed.

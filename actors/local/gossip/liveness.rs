@@ -11,7 +11,6 @@ use chinwag_protocol::{
     call::{CallError, ErrorKind},
     identity::{Gid, Nid, NodeAddr},
     life::LifeLimits,
-    lifecycle::Phase,
     peer,
     swim::{Input, Relation, Statement, Status},
 };
@@ -43,7 +42,7 @@ pub(crate) struct KnownLives {
 impl KnownLives {
     /// Returns whether this node starts, and has yet to reach its seeds.
     pub(crate) fn is_joining(&self) -> bool {
-        !self.standing.has_joined() && self.stage.phase() == Phase::Starting
+        self.standing.is_joining(&self.stage)
     }
 
     /// Returns which lives of other nodes this node accepts. Without membership, nothing shows whether its clock is right, so

@@ -26,6 +26,8 @@ use crate::{
         addresses::Addresses,
         group_changes::GroupChanges,
         messages::{Enter, Reconcile},
+        stage::Stage,
+        standing::OwnStanding,
     },
 };
 
@@ -35,17 +37,28 @@ pub(crate) struct GroupMap {
     rosters: Owner<Published<Rosters>>,
     changes: Arc<GroupChanges>,
     uptime: Uptime,
+    standing: Arc<OwnStanding>,
+    stage: Arc<Stage>,
     /// The cluster of the node that has ordered the last edit, until the membership has looked at its members.
     pub(crate) offered_cluster: Cell<Option<ClusterId>>,
 }
 
 impl GroupMap {
-    pub(crate) fn new(views: Groups, rosters: Rosters, changes: Arc<GroupChanges>, uptime: Uptime) -> GroupMap {
+    pub(crate) fn new(
+        views: Groups,
+        rosters: Rosters,
+        changes: Arc<GroupChanges>,
+        uptime: Uptime,
+        standing: Arc<OwnStanding>,
+        stage: Arc<Stage>,
+    ) -> GroupMap {
         GroupMap {
             views: PublishedToAll::owned(views),
             rosters: Published::owned(rosters),
             changes,
             uptime,
+            standing,
+            stage,
             offered_cluster: Cell::default(),
         }
     }
@@ -69,6 +82,7 @@ impl GroupMap {
         let mut rosters = self.rosters.borrow_mut();
         let version = rosters.version();
         rosters.set_time(self.uptime.read());
+        rosters.set_joining(self.standing.is_joining(&self.stage));
         let output = input(&mut rosters, &mut self.views.borrow_mut());
         if rosters.version() != version {
             self.changes.report();
