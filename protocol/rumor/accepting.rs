@@ -7,8 +7,10 @@
 //!
 //! Each of the first four stages can end it with an answer.
 
-use std::ops::ControlFlow::{self, Break, Continue};
-use std::time::Duration;
+use std::{
+    ops::ControlFlow::{self, Break, Continue},
+    time::Duration,
+};
 
 use super::{
     Output,
