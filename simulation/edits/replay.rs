@@ -31,7 +31,7 @@ pub(crate) struct Replay<'a> {
     cluster: Cluster,
     /// The nodes that may still copy a view, and since when.
     entering: Vec<Option<Duration>>,
-    /// When the last add has ended that gave a node the whole group.
+    /// When the last add of each node has ended.
     added: Vec<Option<Duration>>,
     /// The nodes that an edit of any group has named since they went down.
     named_while_down: BTreeSet<usize>,
@@ -470,9 +470,9 @@ impl<'a> Replay<'a> {
             || on == Audience::Command
         {
             self.doubt_local_edits(member);
-            self.added[member] = Some(order.ended);
         }
-        // the add can come after such an edit, and give the node the whole group
+        // the add can come after a local edit that overlaps it, whichever has begun first, and give the node the whole group
+        self.added[member] = self.added[member].max(Some(order.ended));
         let overlapping = self.intent.orders.iter_mut().filter(|local| local.ended >= order.began);
         for local in overlapping.filter(|local| local.extent == Extent::Local) {
             local.doubt_on(member, Allowance::Overlap);
