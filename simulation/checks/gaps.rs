@@ -123,7 +123,10 @@ impl GapAudit<'_> {
         let GapAudit { net, history, node, began } = *self;
         let timeline = net.timeline();
         if !timeline.lives.contains_key(&(node, net.life(node))) {
-            return net.state::<Chronicle>().has_ended(origin, began) || self.lacks_address_of(origin);
+            let chronicle = net.state::<Chronicle>();
+            // if an origin ends behind a partition, no member can date the rumors that its sockets deliver afterwards
+            let since = chronicle.divided_since(began).unwrap_or(began);
+            return chronicle.has_ended(origin, since) || self.lacks_address_of(origin);
         }
         let has_sent_many = counts.total() > net.0.settings.bounds.or(Bounded::Milestones, DATED_RUMORS) as u64;
         gaps.iter().filter(|gap| gap.origin == net.addr(origin).nid()).any(|gap| {

@@ -167,6 +167,19 @@ impl Chronicle {
         !lasting.is_empty()
     }
 
+    /// Returns since when the network has been divided without a break, if it is at a time.
+    pub(crate) fn divided_since(&self, time: Duration) -> Option<Duration> {
+        let mut since = None;
+        for (at, what) in self.0.borrow().iter().take_while(|(at, _)| *at <= time) {
+            match what {
+                Occurrence::Fault { fault: Fault::Partition, lasts: true } => since = since.or(Some(*at)),
+                Occurrence::Fault { fault: Fault::Partition, lasts: false } | Occurrence::Heal => since = None,
+                _ => {}
+            }
+        }
+        since
+    }
+
     /// Whether a node was killed during a time.
     pub(crate) fn has_crashed(&self, node: usize, time: Range<Duration>) -> bool {
         self.has(time, |what| matches!(what, Occurrence::End { node: ended, is_clean: false } if *ended == node))
