@@ -125,7 +125,8 @@ impl RosterPage {
 }
 
 impl Rosters {
-    /// Returns the hash of the shared layers that concern both this node and a peer, or 0 if there are none.
+    /// Returns the hash of the shared layers that concern both this node and a peer, and of the locally put sets that one of them has to
+    /// copy. It is 0 if there are none.
     pub fn hash_for(&self, peer: &Nid) -> u64 {
         let common =
             self.concerning(peer, None, self.horizon).filter(|roster| roster.concerns(&self.me, &self.declarations));
@@ -135,7 +136,8 @@ impl Rosters {
                 && [peer, &self.me].iter().all(|nid| roster.lists(nid, &self.declarations));
             fold(roster.gid.as_str().bytes().map(u64::from).chain([roster.hash(), has_set.into()]))
         };
-        common.map(named).fold(0, u64::wrapping_add)
+        let copied = self.rosters.values().filter(|roster| roster.shared().is_empty() && self.is_copied(roster, peer));
+        common.chain(copied.map(Box::as_ref)).map(named).fold(0, u64::wrapping_add)
     }
 
     fn rosters_after(&self, after: Option<&Gid>) -> impl Iterator<Item = &Roster> + use<'_> {

@@ -112,6 +112,14 @@ impl Rosters {
         roster.has_set_for(peer, &self.declarations) && roster.lists(&self.me, &self.declarations)
     }
 
+    /// Returns whether this member and another one are in a locally put group, and one of them can have its set only as a copy.
+    pub(super) fn is_copied(&self, roster: &Roster, peer: &Nid) -> bool {
+        let pair = [peer, &self.me];
+        !roster.gid.is_all()
+            && pair.iter().any(|nid| roster.has_set_for(nid, &self.declarations))
+            && pair.iter().all(|nid| roster.lists(nid, &self.declarations))
+    }
+
     /// Returns whether this node is in a group of which it knows no put.
     pub(super) fn lacks_set(&self, roster: &Roster) -> bool {
         !roster.gid.is_all() && roster.base().is_none() && roster.lists(&self.me, &self.declarations)
