@@ -85,8 +85,9 @@ impl Membership {
     /// Handles a welcome: the member `by` has noticed that this node was restarted, and knows groups that list it. `groups`
     /// names some of them.
     pub(super) fn welcomed(&self, by: NodeAddr, groups: &[Gid]) {
+        // a view without this node may only be the one that a seed holds for its newcomers
         let lacks_groups = groups.len() >= MAX_LISTED_GROUPS
-            || groups.iter().any(|gid| self.state.groups.borrow().entry(gid).is_err());
+            || groups.iter().any(|gid| !self.state.groups.borrow().lists(gid, &self.state.nid));
         let mut membership = self.membership.borrow_mut();
         if membership.swim.has_left() {
             return;
