@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::{
+    declarations::Declaration,
     edit::{Edit, Order},
     layer::Layer,
     layers::{Roster, Side},
@@ -16,6 +17,7 @@ use crate::{
     group::Groups,
     identity::{Gid, Nid},
     swim::Swim,
+    time::UnixMicros,
 };
 
 /// How many nodes are remembered that the membership has never heard of, such as the gone members in a peer's roster. A guess.
@@ -36,7 +38,15 @@ impl Rosters {
         let is_kept = |nid: &Nid| swim.remembers(nid) || groups.has_met(nid);
         let all = Gid::all();
         let forgotten = self.declarations.all_naming(&all).filter(|declaration| !is_kept(&declaration.nid));
-        let named = BTreeSet::from_iter(forgotten.flat_map(|declaration| &declaration.groups).cloned());
+        let mut named = BTreeSet::new();
+        for Declaration { groups, started, .. } in forgotten.filter(|declaration| !declaration.groups.is_empty()) {
+            named.extend(groups.iter().cloned());
+            // the listing of a node without rosters does not say when a member has started
+            if *started > 0 {
+                let span = self.forgotten_starts.get_or_insert(*started..=*started);
+                *span = *started.min(span.start())..=*started.max(span.end());
+            }
+        }
         self.declarations.retain(is_kept);
         self.absent.retain(|nid, _| is_kept(nid));
         self.withdrawn.retain(is_kept);
@@ -117,6 +127,25 @@ impl Rosters {
         if let Some((nid, departure)) = forgotten.find(|(nid, _)| nid.sid().as_str() == key.as_str()) {
             order.subject = Some(nid);
             order.lives.insert(nid, departure.incarnation.life);
+        }
+    }
+
+    /// Overrules the declaration of a returning member for a private put or del that could not do so, because this node had forgotten
+    /// the member. No other node knows of that edit, so the member cannot [yield](Self::yield_to_late_edit) to it.
+    ///
+    /// The member was running long before the edit, unless clocks differ by half of the time for which members are remembered. A new node
+    /// whose clock is further behind only counts as such a member if its start lies among those that this node has forgotten.
+    pub(super) fn overrule_forgotten(&mut self, gid: &Gid, declaration: &Declaration, groups: &Groups) {
+        let Declaration { nid, started, .. } = *declaration;
+        let Some(roster) = self.rosters.get(gid) else { return };
+        let Some(stamp) = roster.private.base_stamp() else { return };
+        let Some(age) = stamp.time.duration_since(UnixMicros::from_millis(started)) else { return };
+        let Some(forgotten) = &self.forgotten_starts else { return };
+        let was_forgotten = self.declarations.of(&nid).is_none() && forgotten.contains(&started);
+        let is_left_out = declaration.starts_in(gid) && roster.assigned_seat(&nid).is_none();
+        if was_forgotten && is_left_out && age >= self.forget_after / 2 {
+            let overruled = [((nid, started), stamp)].into();
+            self.merge(gid, Side::Private, Layer { overruled, ..Layer::default() }, groups);
         }
     }
 

@@ -1,6 +1,7 @@
 //! [`Rosters`]: the state of the machine, and what others read of it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -46,6 +47,8 @@ pub struct Rosters {
     pub(super) retired: BTreeMap<Nid, Stamp>,
     /// How many records of the membership had expired when the rosters were last pruned.
     pub(super) expired_at_last_prune: u64,
+    /// The span of the lives in which the nodes have started whose groups this node has forgotten.
+    pub(super) forgotten_starts: Option<RangeInclusive<u64>>,
     /// The age at which the records of the membership expire.
     pub(super) forget_after: Duration,
     /// The time before which deletions are dormant. See `deletions.rs`.
@@ -145,6 +148,7 @@ impl Rosters {
             withdrawn: BTreeSet::new(),
             retired: BTreeMap::new(),
             expired_at_last_prune: 0,
+            forgotten_starts: None,
             forget_after: SwimConfig::default().forget_after,
             horizon: UnixMicros::ZERO,
             clock: UnixMicros::ZERO,

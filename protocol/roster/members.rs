@@ -162,6 +162,9 @@ impl Rosters {
                 self.keep_seat(gid, &nid, groups);
             }
         }
+        for gid in &named {
+            self.overrule_forgotten(gid, &declaration, groups);
+        }
         if self.rosters.values().any(|roster| roster.was_lost_by(&declaration)) {
             self.news.unwelcomed.insert(nid);
         }
