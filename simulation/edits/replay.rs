@@ -403,7 +403,7 @@ impl<'a> Replay<'a> {
                     }
                 }
             }
-            GroupChange::Add { member } if extent != Extent::Local => self.admit(&order, member, call.on),
+            GroupChange::Add { member } if extent != Extent::Local => self.admit(&order, member, call),
             GroupChange::Del if extent != Extent::Shared => {
                 for node in confirmed {
                     self.doubt_local_edits(*node);
@@ -461,13 +461,17 @@ impl<'a> Replay<'a> {
     }
 
     /// Follows how an added node gets the group. Through a narrowed view, it may get any set.
-    fn admit(&mut self, order: &Order, member: usize, on: Audience) {
+    fn admit(&mut self, order: &Order, member: usize, call: &EditCall) {
         let may_be_alone = self.nodes().all(|other| other == member || self.listing(member, other) != Listing::In);
-        // a member that has not answered, that lists only itself, or that a command names, is given the whole group, too
+        // A member that has not answered, that lists only itself, or that a command names, is given the whole group, too. So is a node
+        // that is a member only by its own put.
+        let is_own_member =
+            self.intent.is_local(member, member) && self.intent.listing(call.node, member) != Listing::In;
         if !self.intent.is_member(member)
+            || is_own_member
             || !order.holders.contains_key(&member)
             || may_be_alone
-            || on == Audience::Command
+            || call.on == Audience::Command
         {
             self.doubt_local_edits(member);
         }
