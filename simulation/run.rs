@@ -305,6 +305,9 @@ impl Scenario {
             if let Action::Join { node, .. } = event.what {
                 history.will_join(net, node).await;
             }
+            if let Action::Pause { node } = event.what {
+                history.note_unanswered(net, node).await;
+            }
             net.read_overflows_at_times();
             tasks.extend(perform(&event.what, net, history, application));
             // a test has hundreds of actions

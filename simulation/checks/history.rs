@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use chinwag_protocol::swim::Status;
+use chinwag_protocol::{identity::Nid, swim::Status};
 
 use super::exemptions::Exemption;
 use crate::{
@@ -59,8 +59,10 @@ pub(crate) struct History {
     may_have_joined: BTreeSet<usize>,
     /// The nodes that ended within the first five periods, in which they may have told none of their neighbours of the others.
     ended_at_once: BTreeSet<usize>,
-    /// The restarted nodes that may never have heard from the node that is about to join.
+    /// The nodes that were given the address of the node that is about to join, and may never have heard from it.
     unaware: BTreeSet<usize>,
+    /// The addresses that had never answered each node in its first life, when it was last asked.
+    unanswered: BTreeMap<usize, BTreeSet<Nid>>,
     /// The demands of the scenario.
     pub demands: BTreeSet<Demand>,
     /// The groups that the scenario edits or declares. The chronicle has their history.
@@ -238,12 +240,29 @@ impl History {
                 self.unaware.insert(other);
             }
         }
+        for other in (0..net.len()).filter(|other| net.life(*other) == 0 && net.lives(*other)) {
+            self.note_unanswered(net, other).await;
+            if self.unanswered.get(&other).is_some_and(|addresses| addresses.contains(&nid)) {
+                self.unaware.insert(other);
+            }
+        }
+    }
+
+    /// Records the addresses that have never answered a node, if there is another cluster that they could join. Call this before a pause,
+    /// because a paused node cannot be asked.
+    pub(crate) async fn note_unanswered(&mut self, net: &Net, node: usize) {
+        if !self.watched || self.merged.len() <= 1 || !net.is_up(node) || net.life(node) > 0 {
+            return;
+        }
+        let known = net.node(node).membership().list().await.unwrap_or_default();
+        let unanswered = known.values().filter(|member| member.incarnation.life == 0);
+        self.unanswered.insert(node, unanswered.map(|member| member.node.nid()).collect());
     }
 
     pub(crate) fn join(&mut self, net: &Net, node: usize, through: &[usize], ungrouped: bool) {
         let before = self.cluster_of_address(node);
         let after = through.first().map(|seed| self.cluster(net, *seed));
-        // a restarted node is given its group, which asks for a merge with whoever first answers at the address of a member
+        // a node is given its group at each start, which asks for a merge with whoever first answers at the address of a member
         let has_never_heard = |other: usize| self.unaware.contains(&other) && self.cluster(net, other) == before;
         if let Some(after) = after
             && before != after
