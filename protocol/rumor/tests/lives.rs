@@ -184,7 +184,7 @@ fn a_life_of_unknown_age_supersedes_none() {
     let mut driver = Driver::of(3);
     let mut member = node(1).noting_changes();
     for life in 2..10 {
-        member.pass((0, life), crate::rumor::MessageCount { sequence: 1, messages: 1 });
+        member.pass((0, life), MessageCount { sequence: 1, messages: 1 });
     }
     assert!(is_performed(&mut driver, &mut member, 10, 1));
     assert!(is_performed(&mut driver, &mut member, 2, 2));
