@@ -822,6 +822,22 @@ fn a_tie_keeps_a_key_from_idling_and_breaks_at_both_ends() {
 }
 
 #[test]
+fn neither_a_tie_nor_the_notice_of_a_drain_keeps_a_session_alive() {
+    run(cluster(1), rooms, async |net, _| {
+        let session = Session { heard: Arc::default(), room: room(&net, 0, "a"), closing_time: SECOND };
+        let actor = net.on_thread(0, || session.clone().start()).unwrap();
+        let (tie, _end) = net.node(0).tie();
+        tie.when_broken(actor.clone(), Said(0));
+        net.node(0).on_drain(actor.clone());
+        net.advance(SECOND).await;
+        assert_eq!(Arc::strong_count(&session.heard), 2);
+        drop(actor);
+        assert!(net.until(5 * SECOND, |_| Arc::strong_count(&session.heard) == 1).await);
+        assert!(!tie.is_broken());
+    });
+}
+
+#[test]
 fn a_drain_tells_its_sessions_after_its_delay_and_delivers_both_ways_until_they_have_closed() {
     let mut settings = Settings::default();
     settings.drain_delay = 2 * SECOND;
