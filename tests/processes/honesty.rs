@@ -3,6 +3,7 @@
 
 use std::{fs, net::TcpListener, process::Stdio, thread};
 
+use chinwag::NodeAddr;
 use serde_json::json;
 
 use crate::{
@@ -22,6 +23,26 @@ fn is_ready(node: &Process) -> bool {
 
 fn until_ready(node: &Process) {
     wait_for(|| is_ready(node).then_some(()).ok_or_else(|| format!("{} to be ready", node.node)));
+}
+
+/// Waits until a node says that its former members refuse it, and checks that it is not ready.
+fn until_refused(node: &Process) {
+    wait_for(|| {
+        let lifecycle = call(node, "local/status/get", json!(["lifecycle"])).to_string();
+        lifecycle.contains("a former member to accept").then_some(()).ok_or(lifecycle)
+    });
+    assert!(!is_ready(node));
+}
+
+/// Starts a node whose data directory is named after its port.
+fn start_from_disk(folder: &Folder, address: &NodeAddr, cluster: &str, seed: Option<&NodeAddr>) -> Process {
+    let port = address.port().to_string();
+    let data = format!("{}/{port}", folder.path());
+    let mut command = node_command(&["--port", &port, "--data-dir", &data, "--cluster", cluster]);
+    if let Some(seed) = seed {
+        command.args(["--join", &seed.to_string()]);
+    }
+    Process::up(command.stderr(Stdio::null()))
 }
 
 #[test]
@@ -54,10 +75,7 @@ fn a_restarted_node_that_its_members_refuse_is_ready_only_once_one_of_them_accep
     let folder = Folder::new("refused");
     let addresses = [free(), free()];
     let start = |index: usize, cluster: &str| {
-        let (port, data) = (addresses[index].port().to_string(), format!("{}/{index}", folder.path()));
-        let seed = addresses[0].to_string();
-        let mut command = node_command(&["--port", &port, "--data-dir", &data, "--cluster", cluster]);
-        Process::up(command.args(["--join", &seed].iter().filter(|_| cluster == "old")).stderr(Stdio::null()))
+        start_from_disk(&folder, &addresses[index], cluster, (cluster == "old").then_some(&addresses[0]))
     };
     let [mut first, mut second] = [start(0, "old"), start(1, "old")];
     until_ready(&second);
@@ -65,11 +83,7 @@ fn a_restarted_node_that_its_members_refuse_is_ready_only_once_one_of_them_accep
     second.ended();
     let start_refused = || {
         let node = start(1, "new");
-        wait_for(|| {
-            let lifecycle = call(&node, "local/status/get", json!(["lifecycle"])).to_string();
-            lifecycle.contains("a former member to accept").then_some(()).ok_or(lifecycle)
-        });
-        assert!(!is_ready(&node));
+        until_refused(&node);
         node
     };
     // the next process remembers the member as failed
@@ -96,10 +110,7 @@ fn a_node_without_seeds_that_has_stopped_last_is_not_ready_while_its_former_memb
     let folder = Folder::new("stopped-last");
     let addresses = [free(), free()];
     let start = |index: usize, cluster: &str| {
-        let (port, data) = (addresses[index].port().to_string(), format!("{}/{index}", folder.path()));
-        let seed = addresses[0].to_string();
-        let mut command = node_command(&["--port", &port, "--data-dir", &data, "--cluster", cluster]);
-        Process::up(command.args(["--join", &seed].iter().filter(|_| index > 0)).stderr(Stdio::null()))
+        start_from_disk(&folder, &addresses[index], cluster, (index > 0).then_some(&addresses[0]))
     };
     let stop = |mut node: Process| {
         node.signal("-TERM");
@@ -113,11 +124,7 @@ fn a_node_without_seeds_that_has_stopped_last_is_not_ready_while_its_former_memb
     until_ready(&second);
 
     let first = start(0, "typo");
-    wait_for(|| {
-        let lifecycle = call(&first, "local/status/get", json!(["lifecycle"])).to_string();
-        lifecycle.contains("a former member to accept").then_some(()).ok_or(lifecycle)
-    });
-    assert!(!is_ready(&first));
+    until_refused(&first);
 
     stop(first);
     let first = start(0, "town");
