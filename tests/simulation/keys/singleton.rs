@@ -1,0 +1,115 @@
+//! A singleton whose state moves as that of a key does.
+
+use super::*;
+
+/// Runs a test in which the room with the empty key is a singleton whose state moves. Node 0 only sends.
+fn with_hub(seed: u64, test: impl AsyncFnOnce(Net, Journal, GroupAddr<Room>)) {
+    let journal = Journal::default();
+    let of_hosts = journal.clone();
+    let simulation = cluster(seed).on_node_start(move |net, node| {
+        let journal = of_hosts.clone();
+        let restore = move |term, state| Room { key: String::new(), term, journal: journal.clone(), state };
+        let fresh = restore.clone();
+        let hub = net.node(node).group("all").singleton("hub", move |term| fresh(term, RoomState::default()));
+        let hub = hub.takes_all().moves_state(|room| std::mem::take(&mut room.state), restore);
+        async move {
+            if node > 0 {
+                hub.start().await.unwrap();
+            }
+        }
+    });
+    let run = simulation.run(async |net| {
+        net.advance(5 * SECOND).await;
+        let hub = net.node(0).group("all").addr("hub");
+        test(net, journal, hub).await;
+    });
+    run.unwrap();
+}
+
+#[test]
+fn a_singleton_keeps_its_state_and_its_ties_through_drains_a_resignation_and_a_removal() {
+    for seed in 0..sized(2, 10) {
+        with_hub(seed, async |net, journal, hub| {
+            let session = Session { heard: Arc::default(), room: room(&net, 0, "unused"), closing_time: SECOND };
+            let address = net.node(0).remote_addr_of(session.clone().start()).await.unwrap();
+            let (tie, end) = net.node(0).tie();
+            hub.any().send(Join(address, end)).await.unwrap();
+            let host = || journal.hosts_of(&net, "")[0];
+            let has_ended = Cell::new(false);
+            let deploy = async {
+                for _ in 0..3 {
+                    let leaver = host();
+                    let handle = net.node(leaver);
+                    hub.any().do_send(Linger(3 * SECOND)).unwrap();
+                    net.advance(SECOND / 10).await;
+                    net.drain(leaver);
+                    assert!(net.until_ended(leaver, 10 * SECOND).await);
+                    assert_eq!(handle.not_handed_over(), BTreeMap::new());
+                    net.restart(leaver);
+                    net.advance(4 * SECOND).await;
+                }
+                has_ended.set(true);
+            };
+            let talk = async {
+                let mut said = 0;
+                while !has_ended.get() {
+                    assert_eq!(hub.any().send(Say(0, said)).await, Ok(said + 1));
+                    said += 1;
+                    net.advance(50 * MILLISECOND).await;
+                }
+                said
+            };
+            let ((), said) = join(deploy, talk).await;
+            net.node(host()).group("all").resign("hub").await.unwrap();
+            assert_eq!(hub.any().send(Say(0, said)).await, Ok(said + 1));
+            net.node(host()).call(Gid::local(), "membership", "leave", ()).await.unwrap();
+            assert_eq!(hub.any().send(Say(0, said + 1)).await, Ok(said + 2));
+            net.advance(60 * SECOND).await;
+            assert_eq!(session.heard(), Vec::from_iter(1..=said + 2));
+            assert_eq!((tie.is_broken(), journal.lock().most_at_once), (false, 1));
+        });
+    }
+}
+
+#[test]
+fn the_heir_of_a_singleton_passes_the_state_on_if_it_drains_before_its_start() {
+    with_hub(1, async |net, journal, hub| {
+        hub.any().send(Say(0, 0)).await.unwrap();
+        let first = journal.hosts_of(&net, "")[0];
+        let heir = (1..4).filter(|node| *node != first).min_by_key(|node| net.addr(*node).key()).unwrap();
+        net.node(first).group("all").resign("hub").await.unwrap();
+        net.drain(heir);
+        assert_eq!((hub.any().send(Say(0, 1)).await, journal.lock().starts), (Ok(2), 2));
+    });
+}
+
+#[test]
+fn a_drain_reports_the_state_of_a_singleton_that_is_too_large() {
+    with_hub(1, async |net, journal, hub| {
+        hub.any().send(Say(0, 0)).await.unwrap();
+        hub.any().send(Order::Grow(600 << 10)).await.unwrap();
+        let host = journal.hosts_of(&net, "")[0];
+        let leaver = net.node(host);
+        net.drain(host);
+        assert!(net.until_ended(host, 10 * SECOND).await);
+        let kept = leaver.not_handed_over();
+        assert!(kept["singleton actors"].contains("the state of the singleton hub of all is lost"), "{kept:?}");
+        assert_eq!(hub.any().send(Say(0, 1)).await, Ok(1));
+    });
+}
+
+#[test]
+fn a_session_whose_tie_to_a_singleton_has_broken_finds_the_next_instance() {
+    with_hub(1, async |net, journal, hub| {
+        let session = Session { heard: Arc::default(), room: room(&net, 0, "unused"), closing_time: SECOND };
+        let address = net.node(0).remote_addr_of(session.start()).await.unwrap();
+        let (tie, end) = net.node(0).tie();
+        hub.any().send(Join(address, end)).await.unwrap();
+        let first = journal.hosts_of(&net, "")[0];
+        net.crash(first);
+        tie.broken().await;
+        let next = hub.owner_of("").await.unwrap().node;
+        assert_eq!(next.key(), net.addr(journal.hosts_of(&net, "")[0]).key());
+        assert_eq!(hub.on(&next).send(Order::Count).await, Ok(0));
+    });
+}

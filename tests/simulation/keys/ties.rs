@@ -1,0 +1,63 @@
+//! Ties between rooms and sessions, and what a drain tells sessions.
+
+use super::*;
+
+#[test]
+fn a_tie_keeps_a_key_from_idling_and_breaks_at_both_ends() {
+    run(
+        cluster(1),
+        |node, journal| rooms(node, journal).idle_after(SECOND),
+        async |net, journal| {
+            let (_, dropped) = Session::join(&net, 0, "a", SECOND).await;
+            let (session, frozen) = Session::join(&net, 0, "a", SECOND).await;
+            let host = journal.hosts_of(&net, "a")[0];
+            let own = room(&net, host, "a");
+            net.advance(60 * SECOND).await;
+            drop(dropped);
+            net.advance(SECOND / 2).await;
+            assert_eq!(own.send(Order::Count).await, Ok(1));
+            net.pause(0);
+            assert!(net.until(15 * SECOND, |net| journal.hosts_of(net, "a").is_empty()).await);
+            net.resume(0);
+            assert!(net.until(15 * SECOND, |_| frozen.is_broken()).await);
+            assert_eq!(session.room.send(Order::Count).await, Ok(0));
+        },
+    );
+}
+
+#[test]
+fn neither_a_tie_nor_the_notice_of_a_drain_keeps_a_session_alive() {
+    run(cluster(1), rooms, async |net, _| {
+        let session = Session { heard: Arc::default(), room: room(&net, 0, "a"), closing_time: SECOND };
+        let actor = net.on_thread(0, || session.clone().start()).unwrap();
+        let (tie, _end) = net.node(0).tie();
+        tie.when_broken(actor.clone(), Said(0));
+        net.node(0).on_drain(actor.clone());
+        net.advance(SECOND).await;
+        assert_eq!(Arc::strong_count(&session.heard), 2);
+        drop(actor);
+        assert!(net.until(5 * SECOND, |_| Arc::strong_count(&session.heard) == 1).await);
+        assert!(!tie.is_broken());
+    });
+}
+
+#[test]
+fn a_drain_tells_its_sessions_after_its_delay_and_delivers_both_ways_until_they_have_closed() {
+    let mut settings = Settings::default();
+    settings.drain_delay = 2 * SECOND;
+    settings.drain_timeout = 15 * SECOND;
+    run(cluster(1).settings(settings), rooms, async |net, journal| {
+        let (session, _tie) = Session::join(&net, 0, "a", 10 * SECOND).await;
+        let node = net.node(0);
+        let notice = node.drain_notice();
+        let began = net.now();
+        net.drain(0);
+        notice.draining().await;
+        assert_eq!((net.now() - began).as_secs(), 2);
+        drop(notice);
+        assert!(net.until_ended(0, 20 * SECOND).await);
+        assert_eq!((net.now() - began).as_secs(), 12);
+        assert_eq!((journal.lines_of("a", 99), session.heard()), (vec![0], vec![1]));
+        assert_eq!(node.not_handed_over(), BTreeMap::new());
+    });
+}
