@@ -413,7 +413,11 @@ async fn shut_out(client: &Client, members: &[Member], findings: &mut Findings) 
     let MemberAnswers { done, failed } =
         MemberAnswers::of(cluster::ask_each(&quick, targets, &remote, &arguments)).await;
     let cluster_in = |about: &Value| about.get("cluster").and_then(Value::as_str).map(str::to_owned);
-    let own = quick.ask("status", "get", arguments.to_vec()).await.ok().as_ref().and_then(cluster_in);
+    let own = if done.is_empty() {
+        None
+    } else {
+        quick.ask("status", "get", arguments.to_vec()).await.ok().as_ref().and_then(cluster_in)
+    };
     for (target, about) in &done {
         // a node that has left may have gone to another cluster on purpose
         let has_failed = members.iter().any(|member| target.sids.contains(&member.sid) && is_gone(member));
