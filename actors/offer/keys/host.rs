@@ -378,7 +378,7 @@ impl HostTask {
                 Remains::Unwritten(why)
             }
             Ending::Stillborn => {
-                let failure = Failure::Constructor("it has stopped before its first message".to_owned());
+                let failure = Failure::Transient("it has stopped before its first message".to_owned());
                 return self.note_failure(&key, &failure);
             }
             Ending::Nothing => Remains::Nothing,
@@ -494,7 +494,7 @@ impl HostTask {
         let kept = Rc::new(Kept::new(address, work, order));
         self.instances.insert(key.clone(), (term, kept.clone()));
         spawn(async move {
-            match starting.await.unwrap_or_else(|_| Err(Failure::Constructor("its thread has ended".to_owned()))) {
+            match starting.await.unwrap_or_else(|_| Err(Failure::Transient("its thread has ended".to_owned()))) {
                 Ok(()) => open(&shared, key, term, &kept).await,
                 Err(why) => shared.tell(HostEvent::Opened(key, term, Err(why))),
             }
@@ -547,7 +547,7 @@ impl HostTask {
 
 async fn open(shared: &Shared, key: Text, term: Term, kept: &Kept) {
     let address = kept.open(&shared.wiring, shared.plan.methods.clone()).await;
-    shared.tell(HostEvent::Opened(key, term, address.map_err(|why| Failure::Constructor(why.message))));
+    shared.tell(HostEvent::Opened(key, term, address.map_err(|why| Failure::Transient(why.message))));
 }
 
 async fn ask_for_presence(shared: Rc<Shared>, member: Nid, node: NodeAddr, now: Duration) {

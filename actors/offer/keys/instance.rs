@@ -293,12 +293,12 @@ async fn construct<A>(
             (Some(_), None) => Err("this host takes no states, because it lacks `moves_state`".to_owned()),
             (None, _) => Ok((recipe.construct)(key, term)),
         };
-        constructing.map_err(Failure::Unreadable)?.await.map_err(Failure::Constructor)
+        constructing.map_err(Failure::Unreadable)?.await.map_err(Failure::Transient)
     };
     let mut constructing = pin!(AssertUnwindSafe(constructing).catch_unwind());
     poll_fn(|task| turn.within(|| constructing.poll_unpin(task)))
         .await
-        .unwrap_or_else(|_| Err(Failure::Constructor("its constructor has panicked".to_owned())))
+        .unwrap_or_else(|_| Err(Failure::Transient("its constructor has panicked".to_owned())))
 }
 
 impl<A: Actor<Context = Context<A>>> Life<A> {

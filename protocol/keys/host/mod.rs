@@ -87,8 +87,8 @@ pub enum Origin {
 /// Why an instance has not started.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure {
-    /// Its constructor has failed, and may succeed later.
-    Constructor(String),
+    /// A later attempt may succeed, as after an error of its constructor.
+    Transient(String),
     /// Its state cannot be read.
     Unreadable(String),
 }
@@ -96,7 +96,7 @@ pub enum Failure {
 impl Failure {
     /// Returns the cause.
     pub fn why(&self) -> &str {
-        let (Failure::Constructor(why) | Failure::Unreadable(why)) = self;
+        let (Failure::Transient(why) | Failure::Unreadable(why)) = self;
         why
     }
 }
@@ -367,7 +367,7 @@ impl Host {
 
     /// Notes that an instance has not started. The host still [holds](Host::holds) the key if it tries again with its state.
     pub fn note_failure(&mut self, time: Time, key: &Text, failure: &Failure) {
-        if matches!(failure, Failure::Constructor(_)) && self.restore_later(time.now, key) {
+        if matches!(failure, Failure::Transient(_)) && self.restore_later(time.now, key) {
             return;
         }
         let Some(HeldKey { phase, term, birth, .. }) = self.keys.remove(key) else { return };
