@@ -175,17 +175,19 @@ impl Receipt {
         if self.backlog.saving.is_closed() { Err(stopping(&"this message")) } else { Ok(()) }
     }
 
-    /// Makes the next batch say that the rumor is being run. Returns whether that is new.
+    /// Makes the next batch say that the rumor is being run, unless the node begins no more. Returns whether that is new.
     pub(crate) fn mark(&self) -> bool {
-        self.mark_by(|gid, id| (self.backlog.reserve)(gid, id))
+        !self.backlog.saving.is_closed() && self.mark_by(|gid, id| (self.backlog.reserve)(gid, id))
     }
 
     /// Marks the rumor as being run, for a caller that has its group at hand and reserves it there with `reserve`. Returns whether
     /// the mark is new.
+    ///
+    /// This also marks a rumor that the node will not begin any more, so that a crash counts it until the file has it.
     pub(crate) fn mark_by(&self, reserve: impl FnOnce(&Gid, &Id<Nid>)) -> bool {
         let saving = &self.backlog.saving;
         let waiting = &self.waiting;
-        if saving.is_closed() || waiting.is_at_risk.replace(true) {
+        if waiting.is_at_risk.replace(true) {
             return false;
         }
         saving.performs(waiting.rest());

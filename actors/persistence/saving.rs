@@ -72,6 +72,8 @@ pub(crate) struct Saving {
     leave: RefCell<Option<Box<dyn Fn()>>>,
     /// Since when the node begins no more messages.
     closed: Cell<Option<Instant>>,
+    /// Whether the node has sent a rumor since then, which counts as being run until it is left to the next process.
+    has_late_rumor: Cell<bool>,
     /// How many messages the former process was running when it ended.
     skipped: u64,
     /// The number of the last request to write, and that of the last one that was fulfilled.
@@ -100,6 +102,7 @@ impl Saving {
             performing: Cell::new(0),
             leave: RefCell::default(),
             closed: Cell::new(None),
+            has_late_rumor: Cell::new(false),
             skipped,
             requested: Cell::new(0),
             written: watch::Sender::new(0),
@@ -178,6 +181,7 @@ impl Saving {
     /// Counts messages of gossip as being run.
     pub(super) fn performs(&self, count: usize) {
         self.performing.set(self.performing.get() + count as u64);
+        self.has_late_rumor.set(self.is_closed());
     }
 
     /// Counts them no more.
@@ -196,6 +200,13 @@ impl Saving {
     /// Sets what records the rumors that are left to the next process.
     pub(crate) fn leave_with(&self, leave: impl Fn() + 'static) {
         *self.leave.borrow_mut() = Some(Box::new(leave));
+    }
+
+    fn leave_rumors(&self) {
+        self.has_late_rumor.set(false);
+        if let Some(leave) = self.leave.borrow().as_ref() {
+            leave();
+        }
     }
 
     /// Leaves all messages of gossip that have not begun to the next process, because the node stops.
@@ -307,9 +318,7 @@ impl Saving {
         self.freeze();
         self.begin_no_more();
         let write = async || {
-            for leave in self.leave.borrow().iter() {
-                leave();
-            }
+            self.leave_rumors();
             self.write().await;
         };
         // the process may be killed while it waits
@@ -317,6 +326,10 @@ impl Saving {
         let has_time = || self.closed.get().is_some_and(|since| self.clock.since(since) < FINISH_TIMEOUT);
         while self.performing.get() > 0 && has_time() && Instant::now() < end {
             self.clock.sleep(FINISH_INTERVAL).await;
+            // a handler can still send a rumor, for which the node must not wait
+            if self.has_late_rumor.get() {
+                self.leave_rumors();
+            }
         }
         write().await;
         if self.performing.get() > 0 {
