@@ -137,6 +137,10 @@ impl flow::Host<Nid, NewRumor, Box<OwnRumor>> for FlowHost<'_> {
         self.liveness.has_ended(&node, life)
     }
 
+    fn detects_failures(&self) -> bool {
+        self.state.settings.membership.on
+    }
+
     fn has_left(&self, node: Nid) -> bool {
         self.liveness.has_left(&node)
     }

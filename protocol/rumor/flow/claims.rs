@@ -4,6 +4,7 @@
 //! |---|---|
 //! | is known | remembers the position |
 //! | is unknown, and its origin lives | asks the origin, and takes its word instead |
+//! | is unknown and has expired, its origin is silent, and no membership runs | treats the origin as one that has ended |
 //! | is from before the member's stay | remembers the position, and stores that nothing of it is owed |
 //! | is owed, or doubtful | seeks the rumor, and reports a gap if nobody has it |
 //! | is still retained, and of a life whose record the member may have dropped | reports a gap |
@@ -113,9 +114,13 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         asked: Duration,
         reply: Reply<P>,
     ) {
-        let Some(claim) = self.survey().take_awaited(origin) else { return };
+        let Some(claim) = self.survey().take_awaited(origin, reply != Reply::Silent) else { return };
+        // Without membership, no verdict ends the wait for a silent origin. If the claim is a lie, the origin's next rumor is younger
+        // than the expired one, and so revokes it.
+        let is_wait_over =
+            !context.host.detects_failures() && has_expired(context, claim.born) && self.survey().is_silent(origin);
         let record = match reply {
-            Reply::Silent => return self.survey().add_claim(claim, context.now + survey::PAUSE),
+            Reply::Silent if !is_wait_over => return self.survey().add_claim(claim, context.now + survey::PAUSE),
             Reply::Positions { life, positions } if life <= claim.place.life => {
                 let mut stated = positions.into_iter().map(|position| PositionRecord::stated(position, asked));
                 stated.find(|stated| stated.key() == claim.key())

@@ -25,6 +25,12 @@ pub trait Host<P, T, W>: View<P> {
     /// Whether the membership takes this life of a node to be over.
     fn has_ended(&self, node: P, life: u64) -> bool;
 
+    /// Whether a membership runs, which declares a silent node dead.
+    #[doc(hidden)]
+    fn detects_failures(&self) -> bool {
+        true
+    }
+
     /// Whether a node has said farewell, so that it is asked for nothing.
     #[doc(hidden)]
     fn has_left(&self, _node: P) -> bool {

@@ -33,6 +33,9 @@ const HEALING_TIME: Duration = Duration::from_secs(30);
 const MAX_OPEN: usize = 16;
 const MAX_WAITING: usize = 1_024;
 
+/// After how many unanswered questions in a row an origin counts as silent. A guess: a lossy network seldom drops as many.
+const MAX_UNANSWERED: u8 = 5;
+
 /// The questions that a member has yet to ask, or to get answered.
 #[derive(Debug)]
 pub(super) struct Survey<P> {
@@ -50,6 +53,8 @@ pub(super) struct Survey<P> {
     claims: BTreeMap<(P, u64), ClaimedPosition<P>>,
     /// No claim is due before this time.
     claims_due: Duration,
+    /// By origin, how many questions it has left unanswered since its last answer.
+    unanswered: BTreeMap<P, u8>,
     open: usize,
 }
 
@@ -71,6 +76,7 @@ impl<P> Default for Survey<P> {
             waiting: BTreeMap::new(),
             claims: BTreeMap::new(),
             claims_due: Duration::MAX,
+            unanswered: BTreeMap::new(),
             open: 0,
         }
     }
@@ -170,10 +176,20 @@ impl<P: PeerId> Survey<P> {
     }
 
     /// Notes that a question to an origin has ended, and takes the claim that has waited for it.
-    pub(super) fn take_awaited(&mut self, origin: P) -> Option<PositionRecord<P>> {
+    pub(super) fn take_awaited(&mut self, origin: P, is_answered: bool) -> Option<PositionRecord<P>> {
         self.open = self.open.saturating_sub(1);
+        if is_answered {
+            self.unanswered.remove(&origin);
+        } else {
+            let count = self.unanswered.entry(origin).or_default();
+            *count = count.saturating_add(1);
+        }
         let (&key, _) = self.claims.range((origin, 0)..=(origin, u64::MAX)).find(|(_, claim)| claim.due.is_none())?;
         self.claims.remove(&key).map(|claim| claim.record)
+    }
+
+    pub(super) fn is_silent(&self, origin: P) -> bool {
+        self.unanswered.get(&origin).is_some_and(|count| *count >= MAX_UNANSWERED)
     }
 
     /// A node that is alone waits for its view to grow, which the ticks of the spreading show soon enough.

@@ -12,6 +12,7 @@ const HOUR: Duration = Duration::from_secs(3_600);
 
 struct FlowNode {
     has_origin_failed: bool,
+    has_membership: bool,
 }
 
 impl View<u32> for FlowNode {
@@ -51,6 +52,10 @@ impl Host<u32, u64, ()> for FlowNode {
 
     fn has_ended(&self, _: u32, _: u64) -> bool {
         self.has_origin_failed
+    }
+
+    fn detects_failures(&self) -> bool {
+        self.has_membership
     }
 
     fn misses_another(&self, _: u32, _: Duration) -> bool {
@@ -103,7 +108,7 @@ fn after_a_claim(host: &FlowNode, of_origin: &Reply<u32>, next: u64) -> Vec<Stri
 
 #[test]
 fn only_a_living_origin_says_how_far_it_has_come() {
-    let host = FlowNode { has_origin_failed: false };
+    let host = FlowNode { has_origin_failed: false, has_membership: true };
     assert_eq!(after_a_claim(&host, &has_sent(3), 4), ["pull", "gap of 3", "perform 4"]);
     assert_eq!(after_a_claim(&host, &has_sent(0), 1), ["perform 1"]);
     assert_eq!(after_a_claim(&host, &Reply::Silent, 1), ["perform 1"]);
@@ -111,6 +116,13 @@ fn only_a_living_origin_says_how_far_it_has_come() {
 
 #[test]
 fn a_lie_does_not_silence_an_origin_that_was_taken_for_dead() {
-    let host = FlowNode { has_origin_failed: true };
+    let host = FlowNode { has_origin_failed: true, has_membership: true };
+    assert_eq!(after_a_claim(&host, &Reply::Silent, 1), ["pull", "gap of 1000", "perform 1"]);
+}
+
+#[test]
+fn without_membership_an_expired_claim_counts_only_if_its_origin_is_silent() {
+    let host = FlowNode { has_origin_failed: false, has_membership: false };
+    assert_eq!(after_a_claim(&host, &has_sent(0), 1), ["perform 1"]);
     assert_eq!(after_a_claim(&host, &Reply::Silent, 1), ["pull", "gap of 1000", "perform 1"]);
 }
