@@ -131,7 +131,7 @@ pub fn start(environment: Environment) -> NodeHandle {
     let founded = Published::owned(founded);
     let offers = Owner::new(Offers::default());
     let stage = Owner::new(Stage::new());
-    let group_map = GroupMap::new(known, rosters, group_changes.clone(), uptime, standing.publish(), stage.publish());
+    let group_map = GroupMap::new(known, rosters, group_changes.clone(), uptime, stage.publish());
     let group_map = Rc::new(group_map);
 
     let given = Given {

@@ -57,7 +57,7 @@ pub struct Rosters {
     pub(super) clock: UnixMicros,
     /// The time since the node started.
     pub(super) now: Duration,
-    /// Whether the node starts, and has yet to reach its seeds.
+    /// Whether the node starts, and has yet to learn the members that hold what came before it.
     pub(super) is_joining: bool,
     /// When this node was last brought into `all`, after being alone or removed. Zero for every other node.
     pub(super) introduced: Duration,

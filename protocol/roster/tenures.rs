@@ -12,7 +12,7 @@ impl Rosters {
         self.now = now;
     }
 
-    /// Notes whether the node starts, and has yet to reach its seeds. Call this before each input.
+    /// Notes whether the node starts, and has yet to learn the members that hold what came before it. Call this before each input.
     #[doc(hidden)]
     pub const fn set_joining(&mut self, is_joining: bool) {
         self.is_joining = is_joining;
@@ -63,7 +63,7 @@ impl Rosters {
     }
 
     /// Ends the tenure of a former process that a shared edit has removed. This process has declared the group, so no view shows that
-    /// removal. A node that has joined keeps its tenure: its next sponsor would hide rumors that it is owed since its start.
+    /// removal. A node that knows its members keeps its tenure: its next sponsor would hide rumors that it is owed since its start.
     pub(super) fn end_former_tenure(&mut self, gid: &Gid) {
         let Some(roster) = self.rosters.get_mut(gid).filter(|_| self.is_joining && !gid.is_all()) else { return };
         if roster.follows && roster.lists(&self.me, &self.declarations) {

@@ -12,6 +12,7 @@ use chinwag_protocol::{
     call::CallError,
     group::Groups,
     identity::NodeAddr,
+    lifecycle::Phase,
     roster::{Rosters, ServiceChanges},
     swim::ClusterId,
 };
@@ -27,7 +28,6 @@ use crate::{
         group_changes::GroupChanges,
         messages::{Enter, Reconcile},
         stage::Stage,
-        standing::OwnStanding,
     },
 };
 
@@ -37,7 +37,6 @@ pub(crate) struct GroupMap {
     rosters: Owner<Published<Rosters>>,
     changes: Arc<GroupChanges>,
     uptime: Uptime,
-    standing: Arc<OwnStanding>,
     stage: Arc<Stage>,
     /// The cluster of the node that has ordered the last edit, until the membership has looked at its members.
     pub(crate) offered_cluster: Cell<Option<ClusterId>>,
@@ -49,7 +48,6 @@ impl GroupMap {
         rosters: Rosters,
         changes: Arc<GroupChanges>,
         uptime: Uptime,
-        standing: Arc<OwnStanding>,
         stage: Arc<Stage>,
     ) -> GroupMap {
         GroupMap {
@@ -57,7 +55,6 @@ impl GroupMap {
             rosters: Published::owned(rosters),
             changes,
             uptime,
-            standing,
             stage,
             offered_cluster: Cell::default(),
         }
@@ -82,7 +79,7 @@ impl GroupMap {
         let mut rosters = self.rosters.borrow_mut();
         let version = rosters.version();
         rosters.set_time(self.uptime.read());
-        rosters.set_joining(self.standing.is_joining(&self.stage));
+        rosters.set_joining(self.stage.phase() == Phase::Starting);
         let output = input(&mut rosters, &mut self.views.borrow_mut());
         if rosters.version() != version {
             self.changes.report();
