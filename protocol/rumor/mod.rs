@@ -172,6 +172,12 @@ pub trait View<P> {
         false
     }
 
+    /// Returns whether this node is ready.
+    #[doc(hidden)]
+    fn is_ready(&self) -> bool {
+        false
+    }
+
     /// Returns how much of its age the push that is being answered has gained since it left its sender.
     #[doc(hidden)]
     fn push_delay(&self) -> Duration {
@@ -245,6 +251,9 @@ impl<P, V: View<P> + ?Sized> View<P> for &V {
     }
     fn is_joining(&self) -> bool {
         (**self).is_joining()
+    }
+    fn is_ready(&self) -> bool {
+        (**self).is_ready()
     }
     fn push_delay(&self) -> Duration {
         (**self).push_delay()

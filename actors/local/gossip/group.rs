@@ -17,6 +17,7 @@ use chinwag_protocol::{
     group::{Entry, Group, GroupConfig, MAX_MEMBERS},
     identity::{Gid, Nid, NodeAddr},
     life::LifeLimits,
+    lifecycle::Phase,
     peer::{Message, Method, Shared},
     rumor::{
         self, Answer, BroadcastError, Context, Handover, Input, Manner, Output, Place, Request, Ring, RingView, View,
@@ -156,6 +157,10 @@ impl View<Nid> for GroupView<'_> {
 
     fn is_joining(&self) -> bool {
         self.lives.is_joining()
+    }
+
+    fn is_ready(&self) -> bool {
+        self.lives.stage.phase() == Phase::Ready
     }
 
     fn push_delay(&self) -> Duration {

@@ -3,6 +3,8 @@
 //! The first member that has entered itself is its *sponsor*, whose answer moves the cursors of the [stay](super::stay). If nobody answers
 //! in time, or the node is alone, it enters without one. It goes on asking, because the answer also says which lives of it are known, but
 //! a late answer moves no cursor: it may name rumors that were sent after the entry.
+//!
+//! A node that is ready already is owed the rumors since it was listed. For such a node, an answer that has stalled is late, too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -164,6 +166,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         // the next round repeats a request that failed
         let Some(Answer::Seen(history)) = answer else { return true };
         let History { entered, incarnation, ids, more } = std::mem::take(history);
+        self.enter_if_stalled(turn, at);
+        let Some(inquiry) = &mut self.inquiry else { return true };
         let last = ids.last().cloned();
         for id in &ids {
             inquiry.history.skip(id, &self.config);
@@ -203,6 +207,20 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         true
     }
 
+    /// Lets a ready node enter with the answers so far, if that of this candidate has stalled, as in a partition.
+    fn enter_if_stalled(&mut self, turn: &mut Turn<'_, P, M>, at: usize) {
+        if self.has_entered() || !turn.view.is_ready() {
+            return;
+        }
+        let paths = self.paths().into_owned();
+        let Some(inquiry) = &mut self.inquiry else { return };
+        let patience = paths.patience(inquiry.candidates.get(at).map(|candidate| candidate.peer));
+        if inquiry.time_spent(turn.now, &paths) >= patience.stall().max(patience.opening() + patience.distance) {
+            let history = std::mem::take(&mut inquiry.history);
+            self.take_part(turn, &history);
+        }
+    }
+
     /// Asks silent peers again, and further peers. Once the time for the entry is over, it asks ever more rarely.
     pub(crate) fn entry_timer(&mut self, turn: &mut Turn<'_, P, M>) {
         let has_entered = self.has_entered();
@@ -213,9 +231,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         // a distant sponsor is not silent before its answer can have come, over a link that may have to open
         let patience = paths.patience(inquiry.candidates.first().map(|first| first.peer));
         let limit = least.max(patience.opening() + patience.distance);
-        let begun = inquiry.begun.to_duration();
-        // peers were not silent while this process was paused
-        let spent = turn.now.saturating_sub(begun).saturating_sub(paths.paused_since(begun));
+        let spent = inquiry.time_spent(turn.now, &paths);
         if spent >= limit && !has_entered {
             let history = std::mem::take(&mut inquiry.history);
             turn.out.push(Output::Timer { after: self.config.entry_time, timer: Timer::Entry });

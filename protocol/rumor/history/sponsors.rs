@@ -1,7 +1,9 @@
 //! [`HistoryInquiry`]: how far a newcomer has come with asking members for the history of its group.
 
+use std::time::Duration;
+
 use super::cursors::Cursors;
-use crate::{rumor::message::Id, time::Micros};
+use crate::{path::Paths, peer_id::PeerId, rumor::message::Id, time::Micros};
 
 #[derive(Clone, Debug)]
 pub(crate) struct HistoryInquiry<P> {
@@ -16,6 +18,14 @@ pub(crate) struct HistoryInquiry<P> {
     pub(crate) open: Vec<OpenRequest>,
     /// What the answers so far have named.
     pub(crate) history: Cursors<P>,
+}
+
+impl<P: PeerId> HistoryInquiry<P> {
+    /// Returns for how long the node has asked. Peers were not silent while this process was paused, so that time does not count.
+    pub(crate) fn time_spent(&self, now: Duration, paths: &Paths<P>) -> Duration {
+        let begun = self.begun.to_duration();
+        now.saturating_sub(begun).saturating_sub(paths.paused_since(begun))
+    }
 }
 
 /// A request without an answer.
