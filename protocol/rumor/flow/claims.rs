@@ -93,14 +93,19 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
     pub(super) fn witness_answered<M: Content>(
         &mut self,
         context: &mut Context<'_, P, M, impl Host<P, T, W>>,
+        witness: P,
         asked: Duration,
         reply: Reply<P>,
     ) {
         self.survey().note_end(reply != Reply::Silent);
-        let Reply::Positions { positions, .. } = reply else { return };
+        let Reply::Positions { life, positions } = reply else { return };
         for position in positions {
             let claim = PositionRecord { is_hearsay: true, ..PositionRecord::stated(position, asked) };
             if self.is_unknown(context, &claim) {
+                // The origin's own word dates the rumor now. A slow push or pull could make it look younger than the stay meanwhile.
+                if claim.key() == (witness, life) {
+                    context.gossip.note_age(context.now, &claim.last_rumor(), position.age);
+                }
                 let wait = if has_expired(context, claim.born) { Duration::ZERO } else { survey::PAUSE };
                 self.survey().add_claim(claim, context.now + wait);
             }

@@ -135,8 +135,8 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
                     self.sending().window.answered(now, (from, mark), progress, context.host.stall_time());
                 return is_left_behind.then_some(Output::LeftBehind(from));
             }
-            Input::Answered { question: Question::Positions { .. }, asked, reply, .. } => {
-                self.witness_answered(context, asked, reply);
+            Input::Answered { from, question: Question::Positions { .. }, asked, reply } => {
+                self.witness_answered(context, from, asked, reply);
             }
             Input::Answered { from, question: Question::OwnPosition, asked, reply } => {
                 self.origin_answered(context, from, asked, reply);
