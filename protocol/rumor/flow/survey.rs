@@ -53,7 +53,7 @@ pub(super) struct Survey<P> {
     claims: BTreeMap<(P, u64), ClaimedPosition<P>>,
     /// No claim is due before this time.
     claims_due: Duration,
-    /// By origin, how many questions it has left unanswered since its last answer.
+    /// How many questions the origin of a claim has left unanswered since its last answer.
     unanswered: BTreeMap<P, u8>,
     open: usize,
 }
@@ -178,6 +178,10 @@ impl<P: PeerId> Survey<P> {
     /// Notes that a question to an origin has ended, and takes the claim that has waited for it.
     pub(super) fn take_awaited(&mut self, origin: P, is_answered: bool) -> Option<PositionRecord<P>> {
         self.open = self.open.saturating_sub(1);
+        if self.unanswered.len() > self.claims.len() {
+            let claims = &self.claims;
+            self.unanswered.retain(|&origin, _| claims.range((origin, 0)..=(origin, u64::MAX)).next().is_some());
+        }
         if is_answered {
             self.unanswered.remove(&origin);
         } else {
