@@ -27,7 +27,8 @@ impl<P: PeerId> Swim<P> {
         self.note_early_news();
         if !self.believes(now, &update) {
             self.ask_itself(now, update);
-            return self.as_confirmation(update).is_some_and(|update| self.learn(now, update, chance));
+            let believable = self.as_confirmation(update).or_else(|| self.as_end_of_unheard(now, update));
+            return believable.is_some_and(|update| self.learn(now, update, chance));
         }
         let update = self.as_vote(now, update).unwrap_or(update);
         if update.claim == Claim::Left && self.doubts_farewell(now, update) || self.doubts_accuser(now, update, chance)
@@ -60,6 +61,15 @@ impl<P: PeerId> Swim<P> {
         let suspicion = self.suspicions.get(&update.peer).filter(|suspicion| suspicion.mine)?;
         let confirms = update.claim != Claim::Alive && update.incarnation > suspicion.incarnation;
         confirms.then_some(Update { incarnation: suspicion.incarnation, ..update })
+    }
+
+    /// Applies the end of a life that is too late for this node's clock to the earliest life, if this node has never heard of the peer.
+    /// It would otherwise list the peer for good. Any process at that address exceeds this life, and a liar can claim it anyway.
+    fn as_end_of_unheard(&self, now: Duration, update: Update<P>) -> Option<Update<P>> {
+        let is_unheard = matches!(self.status(&update.peer), Some(Status::Pending | Status::Unreachable));
+        let has_ended = matches!(update.claim, Claim::Dead | Claim::Left);
+        let is_too_late = update.incarnation.life > self.lives.limits(now).claimed;
+        (is_unheard && has_ended && is_too_late).then_some(Update { incarnation: Incarnation::of_life(1), ..update })
     }
 
     /// Counts an accusation of an earlier life for this node's own case, if others cannot believe the life in that case. The peer may have
