@@ -86,12 +86,14 @@ impl<P: PeerId> Swim<P> {
         let mut failed: Vec<&MemberRecord<P>> =
             self.members.iter().filter(|member| member.status() == Status::Failed).collect();
         let Some(youngest) = failed.iter().map(|member| member.age(Seconds::of(now))).min() else { return };
+        let is_eager = Duration::from_secs(youngest + 1) < self.config.reconnect_interval * EAGER_INTERVALS;
         let draws =
             if self.known > failed.len() * PROBERS && chance.random_range(0..self.known) >= failed.len() * PROBERS {
                 &[][..]
             } else if failed.len() <= FEW_FAILED_PEERS {
-                &[Draw::Any]
-            } else if Duration::from_secs(youngest + 1) < self.config.reconnect_interval * EAGER_INTERVALS {
+                // With few probers, all of them can draw a dead peer for several intervals in a row, so each probes all failed peers.
+                if is_eager && self.known < PROBERS { &[Draw::Any; FEW_FAILED_PEERS][..] } else { &[Draw::Any] }
+            } else if is_eager {
                 &DRAWS[..]
             } else {
                 std::slice::from_ref(&DRAWS[chance.random_range(0..DRAWS.len())])
@@ -187,6 +189,22 @@ mod tests {
         assert!(!probed_after(2, Claim::Alive));
         assert!(!probed_after(3, Claim::Dead));
         assert!(probed_after(2, Claim::Dead));
+    }
+
+    #[test]
+    fn a_small_cluster_probes_each_of_a_few_failed_peers_soon_after_a_failure_and_one_later() {
+        let mut swim = Swim::new(0, 1, SwimConfig::default()).unwrap();
+        let mut chance = Chance::new(1);
+        let _ = swim.handle(Duration::ZERO, Input::Start, &mut chance);
+        for peer in 1..=3 {
+            let update = Update { peer, incarnation: Incarnation::of_life(1), claim: Claim::Dead, by: 4 };
+            let _ = swim.handle(Duration::ZERO, Input::Update(update), &mut chance);
+        }
+        for (second, probes) in [(5, 3), (1_000, 1)] {
+            swim.flights.clear();
+            swim.reconnect(Duration::from_secs(second), &mut chance);
+            assert_eq!(swim.flights.values().count(), probes);
+        }
     }
 
     #[test]
