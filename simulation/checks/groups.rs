@@ -263,12 +263,14 @@ pub(super) async fn unknown_groups_after_restart(net: &Net, history: &History) -
             }
             let view = net.node(member).group(put.group.as_str()).members().await.ok();
             let all = net.node(member).group("all").members().await.unwrap_or_default();
+            let all_of_putter = net.node(put.on).group("all").members().await.unwrap_or_default();
             let knows = |other: usize| {
                 let nid = net.addr(other).nid();
+                let is_unlisted = !all.contains(&nid) && !all_of_putter.contains(&nid);
                 !net.is_up(other)
                     || !same_cluster(other)
                     || view.as_ref().is_some_and(|view| view.contains(&nid))
-                    || !all.contains(&nid) && has_restarted_apart(net, history, other, member)
+                    || is_unlisted && has_restarted_apart(net, history, other, member)
             };
             let is_sent = |other: &Put| other.members.contains(&member) && same_cluster(other.on);
             let is_remembered = |other: &Put| other.on == member && other.life >= net.remembers(member);
