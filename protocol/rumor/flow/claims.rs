@@ -150,9 +150,20 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         let is_of_former_life = record.origin == context.gossip.me && record.place.life < context.gossip.incarnation;
         if is_of_former_life || context.gossip.knows(&id) && !may_have_missed(context, record) {
             self.positions.advance(*record);
+            if context.gossip.stay.has_skipped(&id) {
+                self.share_earlier_position(context);
+            }
             return false;
         }
         is_believed(context, &id)
+    }
+
+    /// Passes on a new position from before the stay, because witnesses may be owed its rumor and have no other peer that knows it.
+    /// A newcomer passes on none: it has just copied them from its peers, and their next surveys reach it in time.
+    fn share_earlier_position<M: Content, H>(&mut self, context: &Context<'_, P, M, H>) {
+        if context.gossip.length_of_stay(context.now).is_some_and(|length| length >= MIN_SURVEY_INTERVAL) {
+            self.survey().request_round(context.now);
+        }
     }
 
     /// Takes a position whose last rumor this node lacks.
@@ -161,6 +172,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
             // the next process would not know that it predates this member
             let count = MessageCount { sequence: record.place.previous, messages: record.place.number };
             context.gossip.pass(record.key(), count);
+            self.share_earlier_position(context);
         } else if self.expect(context, &record) {
             self.survey().request_round(context.now);
         } else {

@@ -3,6 +3,7 @@
 //! | a member asks | when |
 //! |---|---|
 //! | a few *witnesses* | it has returned, and again while its view grows back; it has heard of a rumor that it lacks; once per retention age |
+//! | a few witnesses | it learns a position from before its stay, long after its entry |
 //! | a newcomer, which asks back and so inherits the positions | that one enters through it |
 //! | a peer that has asked it | their positions differ |
 //! | an origin | a witness *claims* that the origin has come further |
