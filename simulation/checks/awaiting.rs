@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use super::history::{History, Told};
-use crate::{Net, Overlay, edits::chronicle::Chronicle, machine::slot::NodeState};
+use crate::{
+    Net, Overlay, edits::chronicle::Chronicle, machine::slot::NodeState, workloads::lies::has_invented_members,
+};
 
 /// Nodes survey the positions of origins once per retention age, and not more often than this.
 const MIN_SURVEY_INTERVAL: Duration = Duration::from_secs(30);
@@ -22,7 +24,7 @@ fn may_need_survey(history: &History) -> bool {
 
 /// Whether rumors may wait for one that was lost with its origin. On an overlay, most nodes lack the address of the origin, and cannot
 /// tell that it has ended. All nodes wait for a member that is gone and may hold the rumor, and for an origin that has vanished without a
-/// verdict.
+/// verdict. They cannot tell a made-up member from one that is gone.
 fn waits_for_told(net: &Net, history: &History, overlay: Overlay) -> bool {
     // a disk keeps only the ids of the rumors that were run
     let is_held = |told: &Told| {
@@ -35,8 +37,9 @@ fn waits_for_told(net: &Net, history: &History, overlay: Overlay) -> bool {
     let has_writes = history.ledger.borrow().writes > 0;
     history.told.iter().filter(has_ended).any(|told| {
         let has_vanished = !history.watched && net.0.network.state(told.node) == NodeState::Vanished;
-        let another_is_dead = (0..net.len()).any(|node| node != told.node && !net.lives(node));
-        (has_writes || !is_held(told)) && (has_vanished || overlay != Overlay::Clique || another_is_dead)
+        let another_is_silent =
+            has_invented_members(net) || (0..net.len()).any(|node| node != told.node && !net.lives(node));
+        (has_writes || !is_held(told)) && (has_vanished || overlay != Overlay::Clique || another_is_silent)
     })
 }
 

@@ -60,6 +60,15 @@ struct Victims(RefCell<BTreeMap<usize, RangeInclusive<Duration>>>);
 #[derive(Default)]
 struct Forgeries(Cell<usize>);
 
+/// Whether any member was made up.
+#[derive(Default)]
+struct Inventions(Cell<bool>);
+
+/// Returns whether nodes may know of members that do not exist.
+pub(crate) fn has_invented_members(net: &Net) -> bool {
+    net.state::<Inventions>().0.get()
+}
+
 /// Returns how many made-up rumors may take the room of true ones among those that members retain.
 pub(crate) fn forged_rumors(net: &Net) -> usize {
     net.state::<Forgeries>().0.get()
@@ -169,6 +178,7 @@ fn body(net: &Net, liar: usize, about: usize, rng: &mut ChaCha8Rng) -> Body {
             let strangers = (first..first + rng.random_range(1..=most)).map(address);
             let incarnation = Incarnation::of_life(incarnation.life);
             let news = strangers.map(|node| entry(node, &net.addr(liar), incarnation, Claim::Alive)).collect();
+            net.state::<Inventions>().0.set(true);
             let parts = vec![rng.random()];
             let first = 0;
             Body::Sync(peer::Sync { parts, first, news, merge: None, joining: false, groups: None, remembered: None })
