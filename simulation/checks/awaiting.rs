@@ -14,7 +14,9 @@ const MIN_SURVEY_INTERVAL: Duration = Duration::from_secs(30);
 pub(crate) fn time_for_gaps(net: &Net, history: &History, overlay: Overlay) -> Duration {
     let is_awaited =
         may_need_survey(history) || waits_for_told(net, history, overlay) || waits_for_client(net, history);
-    if is_awaited { net.0.settings.retained_age.max(MIN_SURVEY_INTERVAL) } else { Duration::ZERO }
+    let wait = if is_awaited { net.0.settings.retained_age.max(MIN_SURVEY_INTERVAL) } else { Duration::ZERO };
+    // a member measures the wait by its own clock, which may run slow
+    wait.mul_f64(1.0 + history.drift)
 }
 
 /// Whether a member can lack the last rumors of an origin without having been away. Only its next survey shows them.
