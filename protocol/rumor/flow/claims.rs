@@ -35,6 +35,8 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         let now = context.now;
         if now > self.last_survey + context.gossip.config.retained_age.max(MIN_SURVEY_INTERVAL) {
             self.surveyed = std::mem::replace(&mut self.last_survey, now);
+            self.askers.retain(|_, asked| *asked >= self.surveyed);
+            crate::release_if_empty(&mut self.askers);
             if !self.positions.records().is_empty() {
                 self.survey().request_round(now);
             }
@@ -158,11 +160,14 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         is_believed(context, &id)
     }
 
-    /// Passes on a new position from before the stay, because witnesses may be owed its rumor and have no other peer that knows it.
+    /// Passes on a new position from before the stay, because peers may be owed its rumor and have no other peer that knows it.
     /// A newcomer passes on none: it has just copied them from its peers, and their next surveys reach it in time.
     fn share_earlier_position<M: Content, H>(&mut self, context: &Context<'_, P, M, H>) {
         if context.gossip.length_of_stay(context.now).is_some_and(|length| length >= MIN_SURVEY_INTERVAL) {
             self.survey().request_round(context.now);
+            for asker in std::mem::take(&mut self.askers).into_keys() {
+                self.survey().request_mutual_question(asker);
+            }
         }
     }
 

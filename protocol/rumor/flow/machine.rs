@@ -1,6 +1,10 @@
 //! The state machine: one per node and group.
 
-use std::{collections::BTreeSet, ops::Bound, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Bound,
+    time::Duration,
+};
 
 use super::{
     interface::{Context, Host, Input, Output, Question, Reply},
@@ -37,6 +41,8 @@ pub struct Flow<P, T, W> {
     /// Both are `None` until they are needed, so that an idle node is small.
     sending: Option<Box<OriginState<P, W>>>,
     pub(super) survey: Option<Box<Survey<P>>>,
+    /// The peers that have asked this node as their witness since `surveyed`, and when. Their next surveys are far off.
+    pub(super) askers: BTreeMap<P, Duration>,
     pub(super) last_survey: Duration,
     /// The time of the survey before the last one. Members have had their chance to copy the positions from before it.
     pub(super) surveyed: Duration,
@@ -64,6 +70,7 @@ impl<P, T, W> Flow<P, T, W> {
             positions: Positions::new(bounds.or(Bounded::Positions, MAX_POSITIONS)),
             sending: None,
             survey: None,
+            askers: BTreeMap::new(),
             last_survey: Duration::ZERO,
             surveyed: Duration::ZERO,
             timer: None,
@@ -172,6 +179,13 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         question: Question,
     ) -> Reply<P> {
         let life = context.gossip.incarnation;
+        let can_have_earlier = context.gossip.stay.beginning().is_some();
+        if matches!(question, Question::Positions { is_mutual: true, .. })
+            && can_have_earlier
+            && self.askers.len() < survey::MAX_WAITING
+        {
+            self.askers.insert(from, context.now);
+        }
         let records = match question {
             Question::Progress { mark, age } => {
                 return self.progress(context, Position { origin: from, place: mark, age });

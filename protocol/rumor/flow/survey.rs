@@ -3,7 +3,7 @@
 //! | a member asks | when |
 //! |---|---|
 //! | a few *witnesses* | it has returned, and again while its view grows back; it has heard of a rumor that it lacks; once per retention age |
-//! | a few witnesses | it learns a position from before its stay, long after its entry |
+//! | a few witnesses, and the peers that have lately asked it | it learns a position from before its stay, long after its entry |
 //! | a newcomer, which asks back and so inherits the positions | that one enters through it |
 //! | a peer that has asked it | their positions differ |
 //! | an origin | a witness *claims* that the origin has come further |
@@ -32,7 +32,7 @@ const HEALING_TIME: Duration = Duration::from_secs(30);
 
 /// The most questions under way, and the most peers that wait for theirs. Both are guesses.
 const MAX_OPEN: usize = 16;
-const MAX_WAITING: usize = 1_024;
+pub(super) const MAX_WAITING: usize = 1_024;
 
 /// After how many unanswered questions in a row an origin counts as silent. A guess: a lossy network seldom drops as many.
 const MAX_UNANSWERED: u8 = 5;
