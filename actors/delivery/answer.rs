@@ -12,13 +12,13 @@ use std::{
 use futures_util::FutureExt as _;
 use tokio::task::unconstrained;
 
-use super::inlet::{Addressee, Handling, Outcome};
+use super::inlet::{Addressee, Handling, Name, Outcome};
 use crate::runtime::errors::crashed;
 
 /// What takes the outcomes of the messages of a batch, on any thread.
 pub(crate) trait Completion: Send + Sync {
-    /// Takes the outcome of a message. Returns the task that waits for it, so that many can be woken together.
-    fn end(&self, note: &Note, outcome: Outcome) -> Option<Waker>;
+    /// Takes the outcome of the messages of a note. Returns the task that waits for it, so that many can be woken together.
+    fn end(&self, to: &SeriesTarget, note: Note, outcome: Outcome) -> Option<Waker>;
 
     /// Notes a message whose answer takes a while. Returns false if nobody wants it any more.
     fn keep(&self, message: Weak<Unanswered>) -> bool;
@@ -29,44 +29,71 @@ pub(crate) trait Completion: Send + Sync {
     }
 }
 
-/// Identifies a message to its completion.
-pub(crate) struct Note {
+/// Where a series of messages goes, and what takes their outcomes.
+#[derive(Clone)]
+pub(crate) struct SeriesTarget {
     pub actor: Arc<dyn Addressee>,
     pub method: usize,
-    /// Its index among the letters of its batch.
-    pub index: usize,
-    /// Its length.
-    pub bytes: usize,
     /// A number for the completion's own use, such as the index of the method's meter.
     pub tag: usize,
+    pub completion: Arc<dyn Completion>,
+}
+
+impl SeriesTarget {
+    pub(super) fn name(&self) -> Name {
+        self.actor.name(self.method)
+    }
+
+    pub(super) fn end(&self, note: Note, outcome: Outcome) -> Option<Waker> {
+        self.completion.end(self, note, outcome)
+    }
+
+    /// Ends a message with its answer, which is `None` if the actor has ended first.
+    pub(super) fn answer(&self, note: Note, answer: Option<Outcome>) -> Option<Waker> {
+        self.end(note, answer.unwrap_or_else(|| Err(crashed(&self.name()))))
+    }
+}
+
+/// Identifies a message to its completion. The messages of a series that have succeeded without a result share one note.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Note {
+    /// The index of a single message among the letters of its batch.
+    pub index: usize,
+    pub count: usize,
+    /// The length of all its messages.
+    pub bytes: usize,
+}
+
+impl Note {
+    pub(crate) const fn of_one(index: usize, bytes: usize) -> Note {
+        Note { index, count: 1, bytes }
+    }
+}
+
+/// Looks for the answer to a message. It is `None` if the actor has ended first.
+pub(super) fn poll_answer(handling: &mut Handling, waker: &Waker) -> Poll<Option<Outcome>> {
+    // tokio's budget would make an answer look missing, and wake the waker at once
+    let poll = || unconstrained(handling).poll_unpin(&mut Context::from_waker(waker));
+    // the code that writes a result is the application's, and may panic
+    catch_unwind(AssertUnwindSafe(poll)).unwrap_or(Poll::Ready(None))
 }
 
 /// A message in a mailbox.
 pub(super) struct Begun {
     pub handling: Handling,
     pub note: Note,
-    pub completion: Arc<dyn Completion>,
+    pub to: SeriesTarget,
 }
 
 impl Begun {
-    /// Looks for the answer. It is `None` if the actor has ended first.
-    pub(super) fn poll(&mut self, waker: &Waker) -> Poll<Option<Outcome>> {
-        // tokio's budget would make an answer look missing, and wake the waker at once
-        let poll = || unconstrained(&mut self.handling).poll_unpin(&mut Context::from_waker(waker));
-        // the code that writes a result is the application's, and may panic
-        catch_unwind(AssertUnwindSafe(poll)).unwrap_or(Poll::Ready(None))
-    }
-
-    pub(super) fn end(self, answer: Option<Outcome>) -> Option<Waker> {
-        let Begun { handling, note, completion } = self;
-        drop(handling);
-        let outcome = answer.unwrap_or_else(|| Err(crashed(&note.actor.name(note.method))));
-        completion.end(&note, outcome)
+    fn end(self, answer: Option<Outcome>) -> Option<Waker> {
+        drop(self.handling);
+        self.to.answer(self.note, answer)
     }
 
     /// Lets the answer end the message, unless that is there already. Returns the task to wake in that case.
     pub(super) fn leave_to_answer(self) -> Option<Waker> {
-        let completion = self.completion.clone();
+        let completion = self.to.completion.clone();
         let message = Arc::new(Unanswered(Mutex::new(Some(self))));
         let Some((begun, answer)) = message.take_if_answered() else {
             if !completion.keep(Arc::downgrade(&message)) {
@@ -75,7 +102,7 @@ impl Begun {
             return None;
         };
         if answer.is_some() {
-            begun.note.actor.inlet().note_preemption();
+            begun.to.actor.inlet().note_preemption();
         }
         begun.end(answer)
     }
@@ -91,7 +118,9 @@ impl Unanswered {
 
     fn take_if_answered(self: &Arc<Unanswered>) -> Option<(Begun, Option<Outcome>)> {
         let mut begun = self.lock();
-        let Poll::Ready(answer) = begun.as_mut()?.poll(&Waker::from(self.clone())) else { return None };
+        let Poll::Ready(answer) = poll_answer(&mut begun.as_mut()?.handling, &Waker::from(self.clone())) else {
+            return None;
+        };
         Some((begun.take()?, answer))
     }
 
@@ -102,7 +131,7 @@ impl Unanswered {
     }
 
     pub(super) fn actor(&self) -> Option<Arc<dyn Addressee>> {
-        self.lock().as_ref().map(|begun| begun.note.actor.clone())
+        self.lock().as_ref().map(|begun| begun.to.actor.clone())
     }
 }
 
@@ -110,7 +139,7 @@ impl Wake for Unanswered {
     fn wake(self: Arc<Unanswered>) {
         let Some((begun, answer)) = self.take_if_answered() else { return };
         if answer.is_some() {
-            begun.note.actor.inlet().note_home();
+            begun.to.actor.inlet().note_home();
         }
         if let Some(task) = begun.end(answer) {
             task.wake();

@@ -9,7 +9,7 @@ use std::{
 use futures_util::FutureExt as _;
 
 use super::{
-    answer::{Completion, Note, SlowMessages, Unanswered},
+    answer::{Completion, Note, SeriesTarget, SlowMessages, Unanswered},
     inlet::{ActorMethods, Outcome},
     letters::{LetterBatch, LetterPart},
     queue::MIN_CROSSING,
@@ -90,11 +90,11 @@ impl AttendingLine {
 }
 
 impl Completion for AttendingLine {
-    fn end(&self, note: &Note, outcome: Outcome) -> Option<Waker> {
+    fn end(&self, _: &SeriesTarget, note: Note, outcome: Outcome) -> Option<Waker> {
         let mut line = self.lock();
-        line.unended -= 1;
+        line.unended -= note.count;
         match outcome {
-            Ok(_) => line.ended.succeeded += 1,
+            Ok(_) => line.ended.succeeded += note.count,
             Err(why) => line.ended.others.push((note.index, Err(why))),
         }
         if line.has_passed { line.task.take() } else { None }

@@ -1,6 +1,7 @@
 //! A call, as a batch of one message whose caller waits for the answer.
 
 use std::{
+    iter::once,
     pin::Pin,
     sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
     task::{Context, Poll, Waker},
@@ -9,7 +10,7 @@ use std::{
 use chinwag_protocol::{packed::Packed, value::Value};
 
 use super::{
-    answer::{Completion, Note, Unanswered},
+    answer::{Completion, Note, SeriesTarget, Unanswered},
     inlet::{ActorMethods, Body, Outcome, Unread, Wanted},
     queues::Queues,
     step::{Batch, Rest, Step},
@@ -58,8 +59,11 @@ struct CallBatch {
 }
 
 impl CallBatch {
-    fn note(&self) -> Note {
-        Note { actor: self.actor.clone(), method: self.method, index: 0, bytes: 0, tag: 0 }
+    /// The completion of a call needs to know nothing of its one message.
+    const NOTE: Note = Note::of_one(0, 0);
+
+    fn target(&self) -> SeriesTarget {
+        SeriesTarget { actor: self.actor.clone(), method: self.method, tag: 0, completion: self.caller.clone() }
     }
 }
 
@@ -73,8 +77,8 @@ impl Batch for CallBatch {
                 None => (Body::Value(self.request.call.arguments.first().unwrap_or(&missing)), Wanted::Answer),
             };
             let origin = || self.request.origin();
-            let mut send = || self.actor.send(self.method, Unread { body, wanted, origin: &origin });
-            step.deliver(self.note(), &(self.caller.clone() as Arc<dyn Completion>), &mut send);
+            let send = |_| self.actor.send(self.method, Unread { body, wanted, origin: &origin });
+            step.deliver(self.target(), once(CallBatch::NOTE), send);
             step.weigh_last(self.weight);
         }
         self.actor.inlet().leave_queue();
@@ -86,7 +90,7 @@ impl Drop for CallBatch {
     fn drop(&mut self) {
         if self.is_waiting {
             self.actor.inlet().leave_queue();
-            if let Some(task) = self.caller.end(&self.note(), Err(stopping(&self.request.call))) {
+            if let Some(task) = self.target().end(CallBatch::NOTE, Err(stopping(&self.request.call))) {
                 task.wake();
             }
         }
@@ -112,7 +116,7 @@ impl WaitingCaller {
 }
 
 impl Completion for WaitingCaller {
-    fn end(&self, _: &Note, outcome: Outcome) -> Option<Waker> {
+    fn end(&self, _: &SeriesTarget, _: Note, outcome: Outcome) -> Option<Waker> {
         let mut caller = self.lock();
         caller.outcome = Some(outcome);
         caller.message = None;

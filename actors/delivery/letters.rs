@@ -3,13 +3,13 @@
 use std::{collections::VecDeque, ops::Range, sync::Arc};
 
 use chinwag_protocol::{
-    call::{Call, CallContext},
+    call::{Call, CallContext, CallError},
     identity::Gid,
 };
 
 use super::{
-    answer::{Completion, Note},
-    inlet::{ActorMethods, Body, Name, Unread, Wanted},
+    answer::{Completion, Note, SeriesTarget},
+    inlet::{ActorMethods, Body, Handling, Name, Unread, Wanted},
     step::{Batch, Rest, Step},
 };
 use crate::{
@@ -45,31 +45,36 @@ impl LetterBatch {
         context
     }
 
-    fn note_of(&self, part: &LetterPart, index: usize) -> Note {
-        let bytes = self.set.letters[index].message.bytes().len();
-        Note { actor: part.actor.clone(), method: part.method, index, bytes, tag: part.tag }
+    fn note_of(&self, index: usize) -> Note {
+        Note::of_one(index, self.set.letters[index].message.bytes().len())
     }
 
-    fn deliver(&self, part: &LetterPart, index: usize, step: &mut Step<'_>) {
+    fn target_of(&self, part: &LetterPart) -> SeriesTarget {
+        SeriesTarget {
+            actor: part.actor.clone(),
+            method: part.method,
+            tag: part.tag,
+            completion: self.completion.clone(),
+        }
+    }
+
+    fn send(&self, actor: &dyn ActorMethods, method: usize, index: usize) -> Result<Handling, CallError> {
         let body = Body::Packed(&self.set.letters[index].message);
         let origin = || Origin::one_way(self.context_of(index), self.clock);
-        let send = || part.actor.send(part.method, Unread { body, wanted: Wanted::Nothing, origin: &origin });
         let call = || {
-            let Name { service, method } = part.actor.name(part.method);
+            let Name { service, method } = actor.name(method);
             Call::new(Gid::local(), service, method, Vec::new()).within(self.context_of(index))
         };
-        step.deliver(self.note_of(part, index), &self.completion, &mut || Span::around_message(call, send));
+        Span::around_message(call, || actor.send(method, Unread { body, wanted: Wanted::Nothing, origin: &origin }))
     }
 }
 
 impl Batch for LetterBatch {
     fn begin(&mut self, step: &mut Step<'_>) -> Rest {
         while let Some(mut part) = self.parts.pop_front() {
-            while step.has_room()
-                && let Some(index) = part.indices.next()
-            {
-                self.deliver(&part, index, step);
-            }
+            let to = self.target_of(&part);
+            let notes = part.indices.by_ref().map(|index| self.note_of(index));
+            step.deliver(to, notes, |note| self.send(&*part.actor, part.method, note.index));
             if !part.indices.is_empty() {
                 self.parts.push_front(part);
                 return Rest::AtFront;
@@ -88,8 +93,9 @@ impl Drop for LetterBatch {
         }
         let mut woken = Vec::new();
         for part in &self.parts {
+            let to = self.target_of(part);
             for index in part.indices.clone() {
-                woken.extend(self.completion.end(&self.note_of(part, index), Err(stopping(&"this message"))));
+                woken.extend(to.end(self.note_of(index), Err(stopping(&"this message"))));
             }
             part.actor.inlet().leave_queue();
         }

@@ -11,6 +11,7 @@
 //! ```
 //!
 //! A *step* deserializes a few messages and puts them into their mailboxes. The *completion* of a batch takes the outcomes of its messages.
+//! The messages of one step for one method form a *series*, whose successes the completion takes together.
 //!
 //! Each thread with actors has one queue of messages that are not deserialized yet, and one loop that empties it (`queues.rs`). A message
 //! is thus deserialized, handled and freed on one thread, and a whole batch wakes that thread once. An address does not name its thread, so
@@ -53,7 +54,7 @@ mod step;
 mod unattended;
 
 pub(crate) use self::{
-    answer::{Completion, Note, SlowMessages, Unanswered},
+    answer::{Completion, Note, SeriesTarget, SlowMessages, Unanswered},
     attended::deliver_letters,
     call::deliver_call,
     inlet::{ActorMethods, Addressee, Body, Handling, Inlet, Name, Outcome, Unread, Wanted, Written},

@@ -9,8 +9,8 @@ use std::{
 use chinwag_protocol::call::CallError;
 
 use super::{
-    answer::{Begun, Completion, Note},
-    inlet::{Addressee, Handling},
+    answer::{Begun, Note, SeriesTarget, poll_answer},
+    inlet::{Addressee, Handling, Written},
 };
 use crate::runtime::{errors::crashed, thread::ThreadName};
 
@@ -39,33 +39,53 @@ pub(super) enum Role {
     StandIn,
 }
 
+/// A message whose answer the loop expects when it looks again.
+struct Expected {
+    handling: Handling,
+    note: Note,
+    /// Only the first message of a series has it, because each copy takes four atomic operations.
+    to: Option<SeriesTarget>,
+}
+
 /// The work that steps leave for later: answers to collect, and tasks to wake.
 #[derive(Default)]
 pub(super) struct Aftermath {
-    /// The messages whose answers the loop expects when it looks again.
-    begun: Vec<Begun>,
+    expected: Vec<Expected>,
     /// The tasks whose messages have ended.
     pub woken: Vec<Waker>,
 }
 
 impl Aftermath {
     pub(super) fn with_capacity(messages: usize) -> Aftermath {
-        Aftermath { begun: Vec::with_capacity(messages), woken: Vec::new() }
+        Aftermath { expected: Vec::with_capacity(messages), woken: Vec::new() }
     }
 
     /// Ends the messages that have their answers, and leaves the others to theirs.
     pub(super) fn collect(&mut self) {
-        for mut begun in self.begun.drain(..) {
-            let task = match begun.poll(Waker::noop()) {
-                Poll::Ready(answer) => begun.end(answer),
-                Poll::Pending => begun.leave_to_answer(),
-            };
-            self.woken.extend(task);
+        let mut expected = self.expected.drain(..).peekable();
+        while let Some(to) = expected.peek_mut().and_then(|first| first.to.take()) {
+            let mut succeeded = Note::default();
+            while let Some(Expected { mut handling, note, .. }) = expected.next_if(|next| next.to.is_none()) {
+                match poll_answer(&mut handling, Waker::noop()) {
+                    Poll::Ready(Some(Ok(Written::Nothing))) => {
+                        succeeded.count += note.count;
+                        succeeded.bytes += note.bytes;
+                    }
+                    Poll::Ready(answer) => {
+                        drop(handling);
+                        self.woken.extend(to.answer(note, answer));
+                    }
+                    Poll::Pending => self.woken.extend(Begun { handling, note, to: to.clone() }.leave_to_answer()),
+                }
+            }
+            if succeeded.count > 0 {
+                self.woken.extend(to.end(succeeded, Ok(Written::Nothing)));
+            }
         }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.begun.is_empty() && self.woken.is_empty()
+        self.expected.is_empty() && self.woken.is_empty()
     }
 }
 
@@ -96,26 +116,40 @@ impl Step<'_> {
         }
     }
 
-    /// Lets `send` put a message into its mailbox, and sees to it that `completion` gets the outcome.
+    /// Lets `send` put a series of messages into their mailbox, and sees to it that their completion gets the outcomes. It takes only as
+    /// many notes as the step has room for.
     pub(crate) fn deliver(
         &mut self,
-        note: Note,
-        completion: &Arc<dyn Completion>,
-        send: &mut dyn FnMut() -> Result<Handling, CallError>,
+        to: SeriesTarget,
+        mut notes: impl Iterator<Item = Note>,
+        mut send: impl FnMut(Note) -> Result<Handling, CallError>,
     ) {
-        self.count += 1;
-        // the code that reads a message is the application's, and may panic
-        let sent = catch_unwind(AssertUnwindSafe(send)).unwrap_or_else(|_| Err(crashed(&note.actor.name(note.method))));
-        let handling = match sent {
-            Ok(handling) => handling,
-            Err(why) => return self.wake(completion.end(&note, Err(why))),
-        };
-        if self.count == 1 && self.role != Role::StandIn {
-            self.first = Some((note.actor.clone(), note.method));
+        let start = self.aftermath.expected.len();
+        while self.has_room()
+            && let Some(note) = notes.next()
+        {
+            self.count += 1;
+            // the code that reads a message is the application's, and may panic
+            match catch_unwind(AssertUnwindSafe(|| send(note))).unwrap_or_else(|_| Err(crashed(&to.name()))) {
+                Ok(handling) => self.follow(&to, note, handling),
+                Err(why) => self.wake(to.end(note, Err(why))),
+            }
         }
-        let is_at_home = note.actor.inlet().home().is_some_and(|home| self.role == Role::Loop(home.name));
-        let begun = Begun { handling, note, completion: completion.clone() };
-        if is_at_home { self.aftermath.begun.push(begun) } else { self.wake(begun.leave_to_answer()) }
+        if let Some(first) = self.aftermath.expected.get_mut(start) {
+            first.to = Some(to);
+        }
+    }
+
+    /// Leaves a message that is in its mailbox to the loop of this thread, or else to its answer.
+    fn follow(&mut self, to: &SeriesTarget, note: Note, handling: Handling) {
+        if self.count == 1 && self.role != Role::StandIn {
+            self.first = Some((to.actor.clone(), to.method));
+        }
+        if to.actor.inlet().home().is_some_and(|home| self.role == Role::Loop(home.name)) {
+            self.aftermath.expected.push(Expected { handling, note, to: None });
+        } else {
+            self.wake(Begun { handling, note, to: to.clone() }.leave_to_answer());
+        }
     }
 
     /// Counts something that has cost as much as a message, and has no answer.

@@ -15,7 +15,7 @@ use chinwag_protocol::{
 use tokio::time::Instant;
 
 use super::{
-    answer::{Completion, Note, SlowMessages, Unanswered},
+    answer::{Completion, Note, SeriesTarget, SlowMessages, Unanswered},
     inlet::Outcome,
     letters::{LetterBatch, LetterPart},
     queue::ThreadQueue,
@@ -181,19 +181,19 @@ impl Unattended {
 }
 
 impl Completion for Unattended {
-    fn end(&self, note: &Note, outcome: Outcome) -> Option<Waker> {
-        self.meters[note.tag].count(self.arrived.elapsed(), outcome.is_err());
+    fn end(&self, to: &SeriesTarget, note: Note, outcome: Outcome) -> Option<Waker> {
+        self.meters[to.tag].count_many(note.count, self.arrived.elapsed(), outcome.is_err().into());
         // a node that ends reports its messages together
         if let Err(why) = outcome
             && !why.is_refused_as(&ErrorKind::Stopping)
             && let Some(queues) = self.queues.upgrade().filter(|queues| !queues.has_ended())
         {
-            queues.reports.message_failed(self.kind, &format_args!("local.{}", note.actor.name(note.method)), &why);
+            queues.reports.message_failed(self.kind, &format_args!("local.{}", to.name()), &why);
         }
-        let charge = charge_of(note.bytes);
-        note.actor.inlet().unattended_bytes.fetch_sub(charge, Ordering::Relaxed);
+        let charge = note.bytes + note.count * ENVELOPE_BYTES;
+        to.actor.inlet().unattended_bytes.fetch_sub(charge, Ordering::Relaxed);
         let mut holdings = self.lock();
-        holdings.unended -= 1;
+        holdings.unended -= note.count;
         holdings.bytes -= charge;
         if !holdings.slow.is_empty() {
             holdings.shrink();

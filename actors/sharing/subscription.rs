@@ -34,8 +34,8 @@ use super::{
 use crate::{
     cluster::calls::locked,
     delivery::{
-        Addressee, Batch, Completion, Handling, Inlet, Name, Note, Outcome, Rest, SlowMessages, Step, Unanswered,
-        Written, enqueued,
+        Addressee, Batch, Completion, Handling, Inlet, Name, Note, Outcome, Rest, SeriesTarget, SlowMessages, Step,
+        Unanswered, Written, enqueued,
     },
     limits::limiter::{Permit, client_of},
     outbound::room::LOCAL_BYTES,
@@ -244,7 +244,6 @@ impl SubscribedActor {
         if is_stand_in && unanswered > 0 {
             return Halt::NextStep;
         }
-        let completion: Arc<dyn Completion> = self.clone();
         while step.has_room() {
             if source.taken.is_empty() {
                 let most = BATCH.saturating_sub(unanswered).max(1);
@@ -255,7 +254,7 @@ impl SubscribedActor {
                     Poll::Pending => return Halt::Waiting,
                 }
             }
-            if let Err(halt) = self.forward_one(source, step, &completion) {
+            if let Err(halt) = self.forward_one(source, step) {
                 return halt;
             }
             if is_stand_in {
@@ -269,7 +268,6 @@ impl SubscribedActor {
         self: &Arc<SubscribedActor>,
         Forwarding { messages, taken, to, on_gap, .. }: &mut Forwarding,
         step: &mut Step<'_>,
-        completion: &Arc<dyn Completion>,
     ) -> Result<(), Halt> {
         if !to.is_connected() {
             return Err(Halt::Ended);
@@ -290,8 +288,10 @@ impl SubscribedActor {
         };
         match messages.item_of(taken.pop_front().ok_or(Halt::Waiting)?, send) {
             Ok(mut handling) => {
-                let note = Note { actor: self.clone(), method: 0, index: 0, bytes, tag: 0 };
-                step.deliver(note, completion, &mut || handling.take().ok_or_else(|| has_stopped(&self.name(0))));
+                // Each message is a series of its own, because each has its own permit.
+                let target = SeriesTarget { actor: self.clone(), method: 0, tag: 0, completion: self.clone() };
+                let send = |_| handling.take().ok_or_else(|| has_stopped(&self.name(0)));
+                step.deliver(target, std::iter::once(Note::of_one(0, bytes)), send);
             }
             Err(gap) => {
                 if bytes > 0 {
@@ -339,7 +339,7 @@ impl Addressee for SubscribedActor {
 }
 
 impl Completion for SubscribedActor {
-    fn end(&self, note: &Note, outcome: Outcome) -> Option<Waker> {
+    fn end(&self, _: &SeriesTarget, note: Note, outcome: Outcome) -> Option<Waker> {
         if let Err(why) = outcome
             && !self.wiring().stage.has_ended()
         {
