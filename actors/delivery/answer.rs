@@ -71,6 +71,7 @@ impl Note {
 }
 
 /// Looks for the answer to a message. It is `None` if the actor has ended first.
+#[inline]
 pub(super) fn poll_answer(handling: &mut Handling, waker: &Waker) -> Poll<Option<Outcome>> {
     // tokio's budget would make an answer look missing, and wake the waker at once
     let poll = || unconstrained(handling).poll_unpin(&mut Context::from_waker(waker));

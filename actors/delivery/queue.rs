@@ -194,6 +194,7 @@ impl ThreadQueue {
         let StepState { batches, finished, aftermath } = progress;
         aftermath.collect();
         let mut step = Step::new(role, most, aftermath);
+        step.notes_first = self.is_of_node && role != Role::StandIn;
         while step.has_room() && *finished < until {
             if batches.is_empty() {
                 batches.shrink_to(MAX_KEPT_BATCHES);

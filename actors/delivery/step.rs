@@ -41,7 +41,7 @@ pub(super) enum Role {
 
 /// A message whose answer the loop expects when it looks again.
 struct Expected {
-    handling: Handling,
+    handling: Option<Handling>,
     note: Note,
     /// Only the first message of a series has it, because each copy takes four atomic operations.
     to: Option<SeriesTarget>,
@@ -62,10 +62,11 @@ impl Aftermath {
 
     /// Ends the messages that have their answers, and leaves the others to theirs.
     pub(super) fn collect(&mut self) {
-        let mut expected = self.expected.drain(..).peekable();
-        while let Some(to) = expected.peek_mut().and_then(|first| first.to.take()) {
+        for series in self.expected.chunk_by_mut(|_, next| next.to.is_none()) {
+            let Some(to) = series[0].to.take() else { continue };
             let mut succeeded = Note::default();
-            while let Some(Expected { mut handling, note, .. }) = expected.next_if(|next| next.to.is_none()) {
+            for Expected { handling, note, .. } in series {
+                let Some(mut handling) = handling.take() else { continue };
                 match poll_answer(&mut handling, Waker::noop()) {
                     Poll::Ready(Some(Ok(Written::Nothing))) => {
                         succeeded.count += note.count;
@@ -73,15 +74,19 @@ impl Aftermath {
                     }
                     Poll::Ready(answer) => {
                         drop(handling);
-                        self.woken.extend(to.answer(note, answer));
+                        self.woken.extend(to.answer(*note, answer));
                     }
-                    Poll::Pending => self.woken.extend(Begun { handling, note, to: to.clone() }.leave_to_answer()),
+                    Poll::Pending => {
+                        let begun = Begun { handling, note: *note, to: to.clone() };
+                        self.woken.extend(begun.leave_to_answer());
+                    }
                 }
             }
             if succeeded.count > 0 {
                 self.woken.extend(to.end(succeeded, Ok(Written::Nothing)));
             }
         }
+        self.expected.clear();
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -94,14 +99,16 @@ pub(crate) struct Step<'a> {
     role: Role,
     most: usize,
     pub(super) count: usize,
-    /// The actor and the method of the loop's first message.
+    /// Whether `first` is needed, to name an actor that blocks the node's thread.
+    pub(super) notes_first: bool,
+    /// The actor and the method of the first message.
     pub(super) first: Option<(Arc<dyn Addressee>, usize)>,
     aftermath: &'a mut Aftermath,
 }
 
 impl Step<'_> {
     pub(super) fn new(role: Role, most: usize, aftermath: &mut Aftermath) -> Step<'_> {
-        Step { role, most, count: 0, first: None, aftermath }
+        Step { role, most, count: 0, notes_first: false, first: None, aftermath }
     }
 
     pub(crate) fn has_room(&self) -> bool {
@@ -124,6 +131,10 @@ impl Step<'_> {
         mut notes: impl Iterator<Item = Note>,
         mut send: impl FnMut(Note) -> Result<Handling, CallError>,
     ) {
+        if self.count == 0 && self.notes_first {
+            self.first = Some((to.actor.clone(), to.method));
+        }
+        let is_at_home = to.actor.inlet().home().is_some_and(|home| self.role == Role::Loop(home.name));
         let start = self.aftermath.expected.len();
         while self.has_room()
             && let Some(note) = notes.next()
@@ -131,24 +142,15 @@ impl Step<'_> {
             self.count += 1;
             // the code that reads a message is the application's, and may panic
             match catch_unwind(AssertUnwindSafe(|| send(note))).unwrap_or_else(|_| Err(crashed(&to.name()))) {
-                Ok(handling) => self.follow(&to, note, handling),
+                Ok(handling) if is_at_home => {
+                    self.aftermath.expected.push(Expected { handling: Some(handling), note, to: None });
+                }
+                Ok(handling) => self.wake(Begun { handling, note, to: to.clone() }.leave_to_answer()),
                 Err(why) => self.wake(to.end(note, Err(why))),
             }
         }
         if let Some(first) = self.aftermath.expected.get_mut(start) {
             first.to = Some(to);
-        }
-    }
-
-    /// Leaves a message that is in its mailbox to the loop of this thread, or else to its answer.
-    fn follow(&mut self, to: &SeriesTarget, note: Note, handling: Handling) {
-        if self.count == 1 && self.role != Role::StandIn {
-            self.first = Some((to.actor.clone(), to.method));
-        }
-        if to.actor.inlet().home().is_some_and(|home| self.role == Role::Loop(home.name)) {
-            self.aftermath.expected.push(Expected { handling, note, to: None });
-        } else {
-            self.wake(Begun { handling, note, to: to.clone() }.leave_to_answer());
         }
     }
 

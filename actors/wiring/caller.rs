@@ -303,6 +303,7 @@ impl Caller {
     }
 
     /// The context of a call that is made on behalf of no other call.
+    #[inline]
     fn new_context(&self) -> CallContext {
         let mut context = CallContext::new(self.deadline());
         let Sender { peer, identity, rights } = self.sender;
