@@ -31,9 +31,9 @@ use crate::{
 /// What a letter is charged beside its length, for its place in the mailbox and the channel of its answer.
 const ENVELOPE_BYTES: usize = 256;
 
-/// Returns about how much memory a letter of this length takes until it has its answer.
-pub(crate) fn charge_of(length: usize) -> usize {
-    length + ENVELOPE_BYTES
+/// Returns about how much memory some letters take until they have their answers. `bytes` is the sum of their lengths.
+pub(crate) fn charge_of(letters: usize, bytes: usize) -> usize {
+    letters * ENVELOPE_BYTES + bytes
 }
 
 /// Letters that are about to be delivered.
@@ -106,7 +106,7 @@ impl UnattendedLetters {
         let mut bytes = 0;
         for LetterPart { actor, indices, .. } in &self.parts {
             let letters = &self.set.letters[indices.clone()];
-            let charge = letters.iter().map(|letter| charge_of(letter.message.bytes().len())).sum();
+            let charge = letters.iter().map(|letter| charge_of(1, letter.message.bytes().len())).sum();
             actor.inlet().unattended_bytes.fetch_add(charge, Ordering::Relaxed);
             unended += letters.len();
             bytes += charge;
@@ -190,7 +190,7 @@ impl Completion for Unattended {
         {
             queues.reports.message_failed(self.kind, &format_args!("local.{}", to.name()), &why);
         }
-        let charge = note.bytes + note.count * ENVELOPE_BYTES;
+        let charge = charge_of(note.count, note.bytes);
         to.actor.inlet().unattended_bytes.fetch_sub(charge, Ordering::Relaxed);
         let mut holdings = self.lock();
         holdings.unended -= note.count;

@@ -198,7 +198,7 @@ impl Accepted {
     /// Returns the one-way messages of a stream. Many posts of one letter can wait, so each is also charged its own size.
     pub(crate) fn of_post(call: Call, letters: Vec<Letter>, causes: Causes, origin: Client, stream: u32) -> Accepted {
         // no common count bounds the messages in the mailboxes of unnamed actors
-        let envelopes = if is_unnamed(&call.service) { letters.len() * charge_of(0) } else { 0 };
+        let envelopes = if is_unnamed(&call.service) { charge_of(letters.len(), 0) } else { 0 };
         let more = envelopes + causes.memory_bytes() + size_of::<Accepted>();
         let accepted = Accepted::of_set(call, Some(LetterSet { letters, causes }), origin, stream.into(), None);
         Accepted { bytes: accepted.bytes + more, ..accepted }

@@ -55,7 +55,7 @@ impl SortedPost {
         };
         self.count += indices.len();
         self.bytes +=
-            letters[indices.clone()].iter().map(|letter| charge_of(letter.message.bytes().len())).sum::<usize>();
+            letters[indices.clone()].iter().map(|letter| charge_of(1, letter.message.bytes().len())).sum::<usize>();
         self.parts.push(LetterPart { actor: offered.clone(), method, indices, tag });
     }
 }
