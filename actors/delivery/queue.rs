@@ -193,8 +193,7 @@ impl ThreadQueue {
     pub(super) fn step(&self, progress: &mut StepState, role: Role, most: usize, until: u64) -> Stepped {
         let StepState { batches, finished, aftermath } = progress;
         aftermath.collect();
-        let mut step = Step::new(role, most, aftermath);
-        step.notes_first = self.is_of_node && role != Role::StandIn;
+        let mut step = Step::new(role, most, aftermath).noting_first(self.is_of_node && role != Role::StandIn);
         while step.has_room() && *finished < until {
             if batches.is_empty() {
                 batches.shrink_to(MAX_KEPT_BATCHES);

@@ -7,6 +7,7 @@ use std::{
 };
 
 use chinwag_protocol::call::CallError;
+use smallvec::SmallVec;
 
 use super::{
     answer::{Begun, Note, SeriesTarget, poll_answer},
@@ -41,32 +42,37 @@ pub(super) enum Role {
 
 /// A message whose answer the loop expects when it looks again.
 struct Expected {
-    handling: Option<Handling>,
+    handling: Handling,
     note: Note,
-    /// Only the first message of a series has it, because each copy takes four atomic operations.
-    to: Option<SeriesTarget>,
+}
+
+/// The expected messages of one series. They share their target, because each copy of it takes four atomic operations.
+struct ExpectedSeries {
+    to: SeriesTarget,
+    count: usize,
 }
 
 /// The work that steps leave for later: answers to collect, and tasks to wake.
 #[derive(Default)]
 pub(super) struct Aftermath {
     expected: Vec<Expected>,
+    /// Divides `expected`, in its order. A lone request has one series, and allocates nothing for it.
+    series: SmallVec<[ExpectedSeries; 1]>,
     /// The tasks whose messages have ended.
     pub woken: Vec<Waker>,
 }
 
 impl Aftermath {
     pub(super) fn with_capacity(messages: usize) -> Aftermath {
-        Aftermath { expected: Vec::with_capacity(messages), woken: Vec::new() }
+        Aftermath { expected: Vec::with_capacity(messages), ..Aftermath::default() }
     }
 
     /// Ends the messages that have their answers, and leaves the others to theirs.
     pub(super) fn collect(&mut self) {
-        for series in self.expected.chunk_by_mut(|_, next| next.to.is_none()) {
-            let Some(to) = series[0].to.take() else { continue };
+        let mut expected = self.expected.drain(..);
+        for ExpectedSeries { to, count } in self.series.drain(..) {
             let mut succeeded = Note::default();
-            for Expected { handling, note, .. } in series {
-                let Some(mut handling) = handling.take() else { continue };
+            for Expected { mut handling, note } in expected.by_ref().take(count) {
                 match poll_answer(&mut handling, Waker::noop()) {
                     Poll::Ready(Some(Ok(Written::Nothing))) => {
                         succeeded.count += note.count;
@@ -74,10 +80,10 @@ impl Aftermath {
                     }
                     Poll::Ready(answer) => {
                         drop(handling);
-                        self.woken.extend(to.answer(*note, answer));
+                        self.woken.extend(to.answer(note, answer));
                     }
                     Poll::Pending => {
-                        let begun = Begun { handling, note: *note, to: to.clone() };
+                        let begun = Begun { handling, note, to: to.clone() };
                         self.woken.extend(begun.leave_to_answer());
                     }
                 }
@@ -86,7 +92,6 @@ impl Aftermath {
                 self.woken.extend(to.end(succeeded, Ok(Written::Nothing)));
             }
         }
-        self.expected.clear();
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -100,7 +105,7 @@ pub(crate) struct Step<'a> {
     most: usize,
     pub(super) count: usize,
     /// Whether `first` is needed, to name an actor that blocks the node's thread.
-    pub(super) notes_first: bool,
+    notes_first: bool,
     /// The actor and the method of the first message.
     pub(super) first: Option<(Arc<dyn Addressee>, usize)>,
     aftermath: &'a mut Aftermath,
@@ -109,6 +114,11 @@ pub(crate) struct Step<'a> {
 impl Step<'_> {
     pub(super) fn new(role: Role, most: usize, aftermath: &mut Aftermath) -> Step<'_> {
         Step { role, most, count: 0, notes_first: false, first: None, aftermath }
+    }
+
+    /// Sets whether the step keeps the actor and the method of its first message.
+    pub(super) fn noting_first(self, notes_first: bool) -> Self {
+        Step { notes_first, ..self }
     }
 
     pub(crate) fn has_room(&self) -> bool {
@@ -142,15 +152,14 @@ impl Step<'_> {
             self.count += 1;
             // the code that reads a message is the application's, and may panic
             match catch_unwind(AssertUnwindSafe(|| send(note))).unwrap_or_else(|_| Err(crashed(&to.name()))) {
-                Ok(handling) if is_at_home => {
-                    self.aftermath.expected.push(Expected { handling: Some(handling), note, to: None });
-                }
+                Ok(handling) if is_at_home => self.aftermath.expected.push(Expected { handling, note }),
                 Ok(handling) => self.wake(Begun { handling, note, to: to.clone() }.leave_to_answer()),
                 Err(why) => self.wake(to.end(note, Err(why))),
             }
         }
-        if let Some(first) = self.aftermath.expected.get_mut(start) {
-            first.to = Some(to);
+        let count = self.aftermath.expected.len() - start;
+        if count > 0 {
+            self.aftermath.series.push(ExpectedSeries { to, count });
         }
     }
 
