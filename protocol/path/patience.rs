@@ -50,6 +50,11 @@ impl Patience {
         3 * self.round_trip + self.margin
     }
 
+    /// Returns the time in which a peer at this distance can answer over a link that has to open first.
+    pub(crate) fn first_answer(&self) -> Duration {
+        self.opening() + self.distance
+    }
+
     /// Returns the deadline of a small request, which may have to open its link: 800 ms.
     pub fn timeout(&self) -> Duration {
         (4 * self.stall()).max(5 * self.distance).min(DEFAULT_DEADLINE)

@@ -215,10 +215,16 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let paths = self.paths().into_owned();
         let Some(inquiry) = &mut self.inquiry else { return };
         let patience = paths.patience(inquiry.candidates.get(at).map(|candidate| candidate.peer));
-        if inquiry.time_spent(turn.now, &paths) >= patience.stall().max(patience.opening() + patience.distance) {
-            let history = std::mem::take(&mut inquiry.history);
-            self.take_part(turn, &history);
+        if inquiry.time_spent(turn.now, &paths) >= patience.stall().max(patience.first_answer()) {
+            self.enter_without_sponsor(turn);
         }
+    }
+
+    /// Enters with the answers so far. The inquiry goes on.
+    fn enter_without_sponsor(&mut self, turn: &mut Turn<'_, P, M>) {
+        let Some(inquiry) = &mut self.inquiry else { return };
+        let history = std::mem::take(&mut inquiry.history);
+        self.take_part(turn, &history);
     }
 
     /// Asks silent peers again, and further peers. Once the time for the entry is over, it asks ever more rarely.
@@ -228,14 +234,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let Some(inquiry) = &mut self.inquiry else { return };
         let least =
             if inquiry.alive { self.config.entry_time } else { self.config.entry_silence.min(self.config.entry_time) };
-        // a distant sponsor is not silent before its answer can have come, over a link that may have to open
+        // a distant sponsor is not silent before its answer can have come
         let patience = paths.patience(inquiry.candidates.first().map(|first| first.peer));
-        let limit = least.max(patience.opening() + patience.distance);
+        let limit = least.max(patience.first_answer());
         let spent = inquiry.time_spent(turn.now, &paths);
         if spent >= limit && !has_entered {
-            let history = std::mem::take(&mut inquiry.history);
             turn.out.push(Output::Timer { after: self.config.entry_time, timer: Timer::Entry });
-            return self.take_part(turn, &history);
+            return self.enter_without_sponsor(turn);
         }
         if has_entered && spent > self.config.retained_age {
             // no rumor from before the entry is left
