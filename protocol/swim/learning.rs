@@ -64,7 +64,7 @@ impl<P: PeerId> Swim<P> {
     }
 
     /// Applies the end of a life that is too late for this node's clock to the earliest life, if this node has never heard of the peer.
-    /// It would otherwise list the peer for good. Any process at that address exceeds this life, and a liar can claim it anyway.
+    /// It would otherwise list the peer permanently. Any process at that address exceeds this life, and a liar can claim it anyway.
     fn as_end_of_unheard(&self, now: Duration, update: Update<P>) -> Option<Update<P>> {
         let is_unheard = matches!(self.status(&update.peer), Some(Status::Pending | Status::Unreachable));
         let has_ended = matches!(update.claim, Claim::Dead | Claim::Left);
