@@ -82,6 +82,30 @@ fn the_backlog_of_an_actor_that_returns_in_time_is_performed_in_order() {
 }
 
 #[test]
+fn a_batch_that_a_stopped_actor_has_refused_reaches_its_successor_without_a_pause_for_each_message() {
+    const MESSAGES: usize = 500;
+    with_sinks(Simulation::realistic(1), 2, async |net, _| {
+        let (first, successor) = (Sink::default(), Sink::default());
+        net.node(1).offer(net.on_thread(1, || first.offer("other")).unwrap()).await.unwrap();
+        let other = actors(net, "other").on(&net.addr(1));
+        // the node learns the actor's thread from these, and then passes whole batches to it
+        (0..MESSAGES).for_each(|number| other.do_send(Note(number, Vec::new())).unwrap());
+        assert!(net.until(SECOND, |_| first.has_all(MESSAGES)).await);
+
+        first.quit();
+        (0..MESSAGES).for_each(|number| other.do_send(Note(number, Vec::new())).unwrap());
+        net.advance(3 * SECOND).await;
+        net.node(1).offer(successor.offer("other")).await.unwrap();
+        net.advance(SECOND).await;
+
+        // the rest was in the mailbox of the first actor
+        let got = successor.got();
+        assert!(got.len() > MESSAGES / 2, "{}", got.len());
+        assert_eq!(got, Vec::from_iter(MESSAGES - got.len()..MESSAGES));
+    });
+}
+
+#[test]
 #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_pause_of_the_node_does_not_use_up_the_time_that_a_backlog_waits_for_its_actor() {
     const MESSAGES: usize = 10_000;

@@ -276,9 +276,12 @@ impl Inbox {
                 self.set_all_aside(self.messages_of(&message.line()));
             }
             debug_assert_eq!(why.performed(), Performed::No, "a message that may have run is not tried again");
+            // the messages of a batch would otherwise pause one after the other, although their actor is back
+            if !is_outdated {
+                self.wait(RETRY_PAUSE, pending::<()>()).await;
+                leave_if_stopping(&reply)?;
+            }
             is_outdated = false;
-            self.wait(RETRY_PAUSE, pending::<()>()).await;
-            leave_if_stopping(&reply)?;
             reply = self.attempt(message, index).await;
         }
         reply
