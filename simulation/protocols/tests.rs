@@ -184,6 +184,7 @@ fn on_thin_lines_gossip_is_faster_with_a_large_payload_and_slower_with_a_small_o
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_rumor_outlives_its_origin_once_one_copy_has_left_unless_it_is_sent_directly() {
     let dying = |millis| Spread { origin_dies: Some(Duration::from_millis(millis)), ..on_thin_lines() };
     for (millis, reached) in [(0, [1, 1]), (9, [1, 1]), (105, [30, 11]), (1_000, [30, 30])] {

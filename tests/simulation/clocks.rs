@@ -264,6 +264,7 @@ fn a_cluster_whose_clocks_are_all_ahead_stays_whole_when_they_are_corrected() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_node_that_is_refused_for_its_clock_says_so_and_is_not_ready() {
     in_virtual_time(async |network| {
         let mut machines = machines(&network, true, false);

@@ -59,6 +59,7 @@ fn readings() -> [Reading; 3] {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_message_is_the_same_in_a_call_and_a_reduction_with_links_and_without() {
     for simulation in [Simulation::new(1), Simulation::realistic(1)] {
         let run = simulation.nodes(2).with_membership().run(async |net| {

@@ -47,6 +47,7 @@ fn found(on: Audience, made: GroupChange, claimed: GroupChange, by: &'static [us
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn wrong_members_keys_and_options_are_found() {
     let whole = put(&[0, 1, 2], false, Some(1));
     for (made, claimed, expected) in [

@@ -63,6 +63,7 @@ fn a_message_for_a_running_key_starts_none_and_bad_names_fail_at_once() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_rolling_restart_loses_repeats_and_swaps_no_line_and_each_room_keeps_its_state() {
     for seed in 1..=sized(2, 12) {
         let latency = if seed % 2 == 0 { "lognormal:6,0.5".parse().unwrap() } else { Latency::Constant(20) };
@@ -102,6 +103,7 @@ fn the_lines_of_a_host_keep_their_order_while_it_resigns_and_hosts_again() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn idle_stops_and_own_stops_lose_no_line() {
     for seed in 1..=sized(1, 6) {
         run(

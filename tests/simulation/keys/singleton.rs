@@ -27,6 +27,7 @@ fn with_hub(seed: u64, test: impl AsyncFnOnce(Net, Journal, GroupAddr<Room>)) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_singleton_keeps_its_state_and_its_ties_through_drains_a_resignation_and_a_removal() {
     for seed in 0..sized(2, 10) {
         with_hub(seed, async |net, journal, hub| {
