@@ -63,5 +63,5 @@ pub(crate) use self::{
     pace::Pace,
     queues::{Queues, Reader},
     step::{Batch, Rest, Step},
-    unattended::{Unattended, UnattendedLetters, charge_of},
+    unattended::{Unattended, UnattendedLetters, charge_of, charge_of_all},
 };

@@ -10,6 +10,7 @@ use std::{
 
 use chinwag_protocol::{
     call::{CallContext, ErrorKind},
+    link::posts::Letter,
     value::Text,
 };
 use tokio::time::Instant;
@@ -34,6 +35,11 @@ const ENVELOPE_BYTES: usize = 256;
 /// Returns about how much memory some letters take until they have their answers. `bytes` is the sum of their lengths.
 pub(crate) fn charge_of(letters: usize, bytes: usize) -> usize {
     letters * ENVELOPE_BYTES + bytes
+}
+
+/// Returns the [charge](charge_of) of these letters.
+pub(crate) fn charge_of_all(letters: &[Letter]) -> usize {
+    charge_of(letters.len(), letters.iter().map(|letter| letter.message.bytes().len()).sum())
 }
 
 /// Letters that are about to be delivered.
@@ -106,7 +112,7 @@ impl UnattendedLetters {
         let mut bytes = 0;
         for LetterPart { actor, indices, .. } in &self.parts {
             let letters = &self.set.letters[indices.clone()];
-            let charge = letters.iter().map(|letter| charge_of(1, letter.message.bytes().len())).sum();
+            let charge = charge_of_all(letters);
             actor.inlet().unattended_bytes.fetch_add(charge, Ordering::Relaxed);
             unended += letters.len();
             bytes += charge;

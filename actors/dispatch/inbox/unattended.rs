@@ -21,7 +21,7 @@ use chinwag_protocol::{
 use super::{Accepted, Inbox};
 use crate::{
     cluster::{offered::Offered, providers::is_unnamed},
-    delivery::{LetterPart, Unattended, UnattendedLetters, charge_of},
+    delivery::{LetterPart, Unattended, UnattendedLetters, charge_of_all},
     dispatch::rights::{check_rights_of_packed, may_ship_code},
     limits::limiter::client_of,
     request::letters::LetterSet,
@@ -54,8 +54,7 @@ impl SortedPost {
             }
         };
         self.count += indices.len();
-        self.bytes +=
-            letters[indices.clone()].iter().map(|letter| charge_of(1, letter.message.bytes().len())).sum::<usize>();
+        self.bytes += charge_of_all(&letters[indices.clone()]);
         self.parts.push(LetterPart { actor: offered.clone(), method, indices, tag });
     }
 }
