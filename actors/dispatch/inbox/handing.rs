@@ -65,6 +65,21 @@ impl Started {
     }
 }
 
+/// How the refused messages of a batch are tried again.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Retries {
+    /// Each once the one before it has ended.
+    InTurn,
+    /// Together. Only their equal pauses keep them in order.
+    SideBySide,
+}
+
+/// The first attempt at a message, which has ended.
+pub(super) struct FirstAttempt {
+    pub began: Instant,
+    pub reply: Reply,
+}
+
 impl Inbox {
     /// Puts the messages into the pipeline, and leaves those that take a while to a task.
     pub(super) async fn hand_over(self: &Rc<Inbox>, mut queued: InboxItem, pace: &mut Pace, absence: &Absence) {
@@ -125,7 +140,7 @@ impl Inbox {
             };
             note_taken(ended.succeeded > 0 || !is_over);
             // one after the other, which keeps the order of those that were refused
-            for concluding in self.conclude(&mut started, ended, absence) {
+            for concluding in self.conclude(&mut started, ended, Retries::InTurn, absence) {
                 last = Box::pin(concluding).await;
                 note_taken(last.as_ref().err().is_none_or(|why| why.performed() != Performed::No));
             }
@@ -158,6 +173,7 @@ impl Inbox {
         self: &Rc<Inbox>,
         started: &mut Started,
         EndedMessages { succeeded, others }: EndedMessages,
+        retries: Retries,
         absence: &Absence,
     ) -> Vec<impl Future<Output = Reply> + use<>> {
         if succeeded > 0 {
@@ -169,10 +185,10 @@ impl Inbox {
             let inbox = self.clone();
             let message = started.message.clone();
             let absence = absence.clone();
-            let began = started.began;
+            let first = FirstAttempt { began: started.began, reply };
             let running = started.running.pop();
             async move {
-                let reply = inbox.retry(&message, index, began, reply, &absence, running.as_ref()).await;
+                let reply = inbox.retry(&message, index, first, retries, &absence, running.as_ref()).await;
                 inbox.end(&message, 1, reply.as_ref().err().map(|why| (index, why)));
                 drop(running);
                 reply
@@ -187,7 +203,7 @@ impl Inbox {
         let mut last = value(Value::Null);
         let poll = |task: &mut Context<'_>| {
             let (ended, is_over) = started.poll(task);
-            concluding.extend(self.conclude(&mut started, ended, &absence));
+            concluding.extend(self.conclude(&mut started, ended, Retries::SideBySide, &absence));
             while let Poll::Ready(Some(reply)) = concluding.poll_next_unpin(task) {
                 last = reply;
             }
@@ -232,14 +248,14 @@ impl Inbox {
         }
     }
 
-    /// Tries a message again for as long as its service is full, or its actor or program may come back. It was `tried` at that time.
+    /// Tries a message again for as long as its service is full, or its actor or program may come back.
     /// A node that stops leaves it to its next process instead.
     pub(super) async fn retry(
         &self,
         message: &Rc<Accepted>,
         index: usize,
-        tried: Instant,
-        mut reply: Reply,
+        FirstAttempt { began: tried, mut reply }: FirstAttempt,
+        retries: Retries,
         absence: &Absence,
         running: Option<&RunningMessage>,
     ) -> Reply {
@@ -277,7 +293,8 @@ impl Inbox {
             }
             debug_assert_eq!(why.performed(), Performed::No, "a message that may have run is not tried again");
             // the messages of a batch would otherwise pause one after the other, although their actor is back
-            if !is_outdated {
+            let has_paused_already = is_outdated && retries == Retries::InTurn;
+            if !has_paused_already {
                 self.wait(RETRY_PAUSE, pending::<()>()).await;
                 leave_if_stopping(&reply)?;
             }

@@ -11,7 +11,10 @@ use chinwag_protocol::{
 };
 use tokio::time::Instant;
 
-use super::{Accepted, Inbox, InboxItem, Program};
+use super::{
+    Accepted, Inbox, InboxItem, Program,
+    handing::{FirstAttempt, Retries},
+};
 use crate::request::value;
 
 impl Inbox {
@@ -50,12 +53,13 @@ impl Inbox {
                     break;
                 }
             };
-            let tried = Instant::now();
+            let began = Instant::now();
             let reply = self.attempt(&message, index).await;
             if reply.as_ref().is_err_and(|why| why.is_refused_as(&ErrorKind::NoOffer)) {
                 queued.report_outcome(reply.clone());
             }
-            last = self.retry(&message, index, tried, reply, &program.absence, running.as_ref()).await;
+            let first = FirstAttempt { began, reply };
+            last = self.retry(&message, index, first, Retries::InTurn, &program.absence, running.as_ref()).await;
             self.end(&message, 1, last.as_ref().err().map(|why| (index, why)));
         }
         queued.release();
