@@ -38,9 +38,9 @@ use crate::{
 
 /// Makes the calls of one thread on a node. Clones share what waits.
 #[derive(Clone)]
-pub struct Crossing(Rc<Waiting>);
+pub struct Crossing(Rc<CallsToCross>);
 
-struct Waiting {
+struct CallsToCross {
     wiring: Arc<NodeWiring>,
     calls: RefCell<Vec<Crossed>>,
     has_task: Cell<bool>,
@@ -69,7 +69,7 @@ impl Crossing {
     /// ```
     pub fn new(node: &NodeHandle) -> Crossing {
         let wiring = node.caller().wiring().clone();
-        Crossing(Rc::new(Waiting { wiring, calls: RefCell::default(), has_task: Cell::new(false) }))
+        Crossing(Rc::new(CallsToCross { wiring, calls: RefCell::default(), has_task: Cell::new(false) }))
     }
 
     /// Answers a call from outside, as [`NodeHandle::dispatch`] does. On the thread of the node, the answer of a service written in Rust is
@@ -140,7 +140,7 @@ impl Crossing {
     }
 }
 
-impl Waiting {
+impl CallsToCross {
     async fn cross(&self) {
         self.has_task.set(false);
         let calls = self.calls.take();

@@ -108,14 +108,14 @@ struct Inspection {
     alarm: Option<f64>,
     version: Option<u32>,
     unreadable: Option<String>,
-    messages: Vec<Waiting>,
+    messages: Vec<WaitingMessage>,
     #[serde(default)]
     omitted: usize,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Waiting {
+struct WaitingMessage {
     id: String,
     kind: String,
     key: String,
@@ -232,7 +232,7 @@ impl Hosts {
             messages.len() + omitted,
             shown.unwrap_or_default()
         ))?;
-        for Waiting { id, kind, key, method, message, delayed_until, failing } in messages {
+        for WaitingMessage { id, kind, key, method, message, delayed_until, failing } in messages {
             let failed =
                 failing.map(|Failing { since, error }| format!("has failed for {}: {error}", age(now - since)));
             let standing = failed.or(delayed_until.map(due)).unwrap_or_else(|| "queued".to_owned());

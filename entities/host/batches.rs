@@ -23,10 +23,10 @@ pub(super) struct Failure {
     pub was_sent: bool,
 }
 
-type Waiting<T> = oneshot::Sender<Result<T, Failure>>;
+type ResultSender<T> = oneshot::Sender<Result<T, Failure>>;
 
 pub(super) struct Batches<R, T> {
-    queue: RefCell<VecDeque<(R, usize, Waiting<T>)>>,
+    queue: RefCell<VecDeque<(R, usize, ResultSender<T>)>>,
     added: Notify,
     taken: Notify,
 }
@@ -83,10 +83,10 @@ impl<R, T> Batches<R, T> {
         }
     }
 
-    fn take(&self) -> (Vec<R>, Vec<Waiting<T>>) {
+    fn take(&self) -> (Vec<R>, Vec<ResultSender<T>>) {
         let mut queue = self.queue.borrow_mut();
         let mut total = 0;
-        let fits = |(_, bytes, _): &&(R, usize, Waiting<T>)| {
+        let fits = |(_, bytes, _): &&(R, usize, ResultSender<T>)| {
             let has_room = total < MAX_BYTES;
             total += bytes;
             has_room
