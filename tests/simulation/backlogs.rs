@@ -85,7 +85,8 @@ fn the_backlog_of_an_actor_that_returns_in_time_is_performed_in_order() {
 fn a_batch_that_a_stopped_actor_has_refused_reaches_its_successor_without_a_pause_for_each_message() {
     const MESSAGES: usize = 500;
     with_sinks(Simulation::realistic(1), 2, async |net, _| {
-        let (first, successor) = (Sink::default(), Sink::default());
+        let first = Sink::default();
+        let successor = Sink::default();
         net.node(1).offer(net.on_thread(1, || first.offer("other")).unwrap()).await.unwrap();
         let other = actors(net, "other").on(&net.addr(1));
         // the node learns the actor's thread from these, and then passes whole batches to it
