@@ -86,6 +86,7 @@ pub(super) fn unreported_messages<'a>(net: &'a Net, history: &'a History) -> Che
                 continue;
             }
             match how {
+                Sending::Gossip if was_refused_while_joining(net, history, told) => {}
                 // a clean stop saves a rumor that waits for its method
                 Sending::Gossip
                     if history.exempts(
@@ -275,8 +276,12 @@ pub(super) fn overtaken_messages<'a>(net: &'a Net, history: &'a History) -> Chec
     })
 }
 
-fn was_refused(net: &Net, history: &History, told: &Told) -> bool {
+fn was_refused_while_joining(net: &Net, history: &History, told: &Told) -> bool {
     history.exempts(Exemption::RefusedWhileJoining, net.state::<RefusedTells>().0.borrow().contains(&*told.message))
+}
+
+fn was_refused(net: &Net, history: &History, told: &Told) -> bool {
+    was_refused_while_joining(net, history, told)
         || history.exempts(
             Exemption::SendTimedOutInPause,
             net.state::<TimedOutTells>().0.borrow().contains(&*told.message)
