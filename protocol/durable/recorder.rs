@@ -330,7 +330,7 @@ impl Recorder {
                 change => drop(self.push(&StateEntry::Seen(gid.clone(), change))),
             }
         }
-        state.entered = machine.has_entered();
+        state.entered = machine.resumes_inside();
         if before != Some(state) {
             self.gossip.insert(gid.clone(), state);
             if state.entered {

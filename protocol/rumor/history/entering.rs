@@ -104,6 +104,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         self.inquiry = Some(Box::new(HistoryInquiry {
             begun: micros(turn.now),
+            was_ready: turn.view.is_ready(),
             alive: through.is_some(),
             candidates,
             asked: 0,

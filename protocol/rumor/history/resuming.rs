@@ -136,6 +136,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.stay.beginning_since_1970()
     }
 
+    /// Returns whether the next process is inside at once. A ready node that is still entering is owed the rumors since it was listed,
+    /// which a sponsor of the next process would take for earlier ones.
+    pub(crate) fn resumes_inside(&self) -> bool {
+        self.has_entered() || self.inquiry.as_ref().is_some_and(|inquiry| inquiry.was_ready)
+    }
+
     /// Returns the machine, which from now on notes how its seen set changes, for [`take_changes`](Self::take_changes).
     #[must_use]
     pub fn noting_changes(mut self) -> Self {

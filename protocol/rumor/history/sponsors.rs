@@ -8,6 +8,8 @@ use crate::{path::Paths, peer_id::PeerId, rumor::message::Id, time::Micros};
 #[derive(Clone, Debug)]
 pub(crate) struct HistoryInquiry<P> {
     pub(crate) begun: Micros,
+    /// Whether the node was ready then.
+    pub(crate) was_ready: bool,
     /// Whether a peer with a history is known to be alive, so that it is worth waiting for it.
     pub(crate) alive: bool,
     /// The peers to ask, in this order.
