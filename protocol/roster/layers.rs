@@ -179,9 +179,12 @@ impl Roster {
         }
     }
 
+    /// Returns whether an edit has overruled a declaration. The shared layer counts even if this node does not follow it, because the node
+    /// that has declared the group does.
     pub(super) fn overrules(&self, declaration: &Declaration) -> bool {
         let lives = [declaration.started, declaration.life];
-        self.layers().any(|layer| lives.iter().any(|life| layer.overruled.contains_key(&(declaration.nid, *life))))
+        let layers = [&self.private, &self.shared];
+        layers.iter().any(|layer| lives.iter().any(|life| layer.overruled.contains_key(&(declaration.nid, *life))))
     }
 
     /// Returns the seat of a node that is in the roster, dead or alive.
