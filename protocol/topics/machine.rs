@@ -57,6 +57,15 @@ enum FeedEnd {
     Abrupt,
 }
 
+/// Why this node has ended its own feeds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Ending {
+    /// It stops, and its subscribers end with it.
+    Stop,
+    /// It leaves the group, and its subscribers stay.
+    Leave,
+}
+
 /// The bounds of the topics in a group.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
@@ -187,7 +196,7 @@ pub struct Topics {
     is_member: bool,
     /// Whether this node uses topics itself, and does not only hold the statements of others.
     is_active: bool,
-    is_ending: bool,
+    ending: Option<Ending>,
     /// The topics that this node has published on, as a set of hashes. It is empty until the first message.
     published: Vec<u64>,
     /// The last id of a subscriber, an entry, a watcher, a feed or a request.
@@ -219,7 +228,7 @@ impl Topics {
             busy: Default::default(),
             is_member: false,
             is_active: false,
-            is_ending: false,
+            ending: None,
             published: Vec::new(),
             last_id: 0,
             round: (None, Duration::ZERO),
@@ -270,7 +279,9 @@ impl Topics {
         if was_member && !self.is_member {
             self.leave();
         }
-        self.is_ending &= was_member == self.is_member;
+        if was_member != self.is_member {
+            self.ending = None;
+        }
         for gone in self.peers.keys().filter(|peer| !members.contains(peer)).copied().collect::<Vec<_>>() {
             self.drop_peer(now, gone);
         }
@@ -539,7 +550,7 @@ impl Topics {
         message: &[u8],
         latest: Duration,
     ) -> Result<Option<bool>, CallError> {
-        if self.is_ending {
+        if self.ending.is_some() {
             return Err(CallError::stopping("the node is stopping, and publishes nothing any more"));
         }
         if !self.knows_members(now) {
@@ -605,22 +616,30 @@ impl Topics {
 
     /// Tells the members that this node stops, after its last messages.
     pub fn end(&mut self) {
-        if !std::mem::replace(&mut self.is_ending, true) && self.is_active {
+        self.end_feeds(Ending::Stop);
+    }
+
+    /// Tells the members that this node leaves the group and runs on. Its subscribers get a gap, because they hear nothing more.
+    pub fn leave(&mut self) {
+        if self.ending.is_none() {
+            for topic in self.directory.topics.values() {
+                self.queues.push_gap(&topic.subscribers, Gap { publisher: None, missed: None });
+            }
+        }
+        self.end_feeds(Ending::Leave);
+    }
+
+    fn end_feeds(&mut self, ending: Ending) {
+        if self.ending.is_some() {
+            return;
+        }
+        self.ending = Some(ending);
+        if self.is_active {
             for peer in self.peers.values_mut() {
                 peer.feed.push(Item::End);
             }
             self.busy.0.extend(self.peers.keys());
         }
-    }
-
-    /// Tells the members that this node leaves the group and runs on. Its subscribers get a gap, because they hear nothing more.
-    pub fn leave(&mut self) {
-        if !self.is_ending {
-            for topic in self.directory.topics.values() {
-                self.queues.push_gap(&topic.subscribers, Gap { publisher: None, missed: None });
-            }
-        }
-        self.end();
     }
 
     /// Iterates over the members that may still run, and have yet to take messages.

@@ -173,6 +173,24 @@ fn a_publisher_that_ends_in_order_leaves_no_gap_and_one_that_fails_does() {
 }
 
 #[test]
+fn a_message_that_reaches_a_node_after_it_has_left_is_followed_by_a_gap() {
+    let mut world = TopicWorld::new(2);
+    let id = world.subscribe(0, "room");
+    world.nodes[1].knows_members(world.now);
+    world.settle();
+    assert!(world.publish(1, "room", &Packed::NOTHING));
+    world.nodes[0].leave();
+    world.settle();
+    // this one is not sent any more
+    assert!(world.publish(1, "room", &Packed::NOTHING));
+    world.nodes[1].end();
+    world.settle();
+    let taken = std::iter::from_fn(|| world.nodes[0].take(id));
+    let are_gaps = Vec::from_iter(taken.map(|delivery| matches!(delivery, Delivery::Gap(_))));
+    assert_eq!(are_gaps, [true, false, true]);
+}
+
+#[test]
 fn oversized_names_messages_and_states_are_refused_with_their_limits() {
     let (mut world, long) = (TopicWorld::new(1), Text::from("x".repeat(MOST_NAME_BYTES + 1)));
     let (node, now, room) = (&mut world.nodes[0], Duration::ZERO, Text::from("room"));

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use super::{FeedEnd, MAX_NAMED, TopicPeer, Topics};
+use super::{Ending, FeedEnd, MAX_NAMED, TopicPeer, Topics};
 use crate::{
     identity::Nid,
     routing::mix,
@@ -119,7 +119,9 @@ impl Topics {
             Item::Complete => self.peers.get_mut(&from)?.unknown_since = None,
             Item::End => {
                 let incoming = self.peers.get(&from)?.incoming;
-                self.forget(now, from, FeedEnd::Orderly);
+                // the member has sent no further messages to a node that leaves, and earlier ones can have come after its gap
+                let end = if self.ending == Some(Ending::Leave) { FeedEnd::Abrupt } else { FeedEnd::Orderly };
+                self.forget(now, from, end);
                 let peer = self.peers.get_mut(&from)?;
                 peer.incoming = incoming;
                 peer.unknown_since = None;
