@@ -628,16 +628,21 @@ fn endpoints(kind: EventKind, info: CallInfo) -> (Direction, usize, usize) {
 }
 
 impl Network {
-    /// A call arrives at its node, which may be paused.
+    /// A call arrives at its node, which may be paused. It then waits in a socket of that process, which no later process reads.
     fn arrive(self: Rc<Self>, key: Key, info: CallInfo) {
-        if self.state(info.to) == NodeState::Paused {
-            tokio::task::spawn_local(async move {
-                self.running(info.to).await;
-                self.enter(key, info);
-            });
-        } else {
-            self.enter(key, info);
+        if self.state(info.to) != NodeState::Paused {
+            return self.enter(key, info);
         }
+        let life = self.slots.borrow()[info.to].life;
+        tokio::task::spawn_local(async move {
+            self.running(info.to).await;
+            let has_restarted = self.slots.borrow().get(info.to).is_some_and(|slot| slot.life != life);
+            if has_restarted {
+                self.break_off(key, info.to);
+            } else {
+                self.enter(key, info);
+            }
+        });
     }
 
     /// A node that is not paused receives a call.
