@@ -106,14 +106,15 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self
     }
 
-    /// Returns how many messages a stream has had up to a rumor, if this node holds that rumor or has [passed](Self::pass) it last.
+    /// Returns how many messages a stream has had up to a rumor, if this node holds that rumor or has kept its count.
     pub(crate) fn count_up_to(&self, (origin, incarnation): (P, u64), sequence: u64) -> Option<MessageCount> {
-        if let Some(count) = self.seen.last_passed((origin, incarnation))
-            && count.sequence == sequence
-        {
-            return Some(count);
-        }
-        let held = self.store.get(&Id::Numbered { origin, incarnation, sequence })?;
+        let kept = self.seen.kept_count((origin, incarnation), sequence);
+        kept.or_else(|| self.count_of_held(&Id::Numbered { origin, incarnation, sequence }))
+    }
+
+    fn count_of_held(&self, id: &Id<P>) -> Option<MessageCount> {
+        let Id::Numbered { incarnation, sequence, .. } = *id else { return None };
+        let held = self.store.get(id)?;
         let extent = held.message.extent().filter(|extent| extent.life == incarnation)?;
         Some(MessageCount { sequence, messages: extent.number.saturating_add(extent.messages) })
     }
@@ -171,7 +172,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// [reserved](Self::reserve), so that the next process obtains and runs it if this one ends first.
     pub fn postpone(&mut self, id: &Id<P>) {
         let former = self.store.get(id).and_then(|held| id.formerly(held.former));
-        self.seen.postpone(id, former);
+        let count = self.count_of_held(id);
+        self.seen.postpone(id, former, count);
     }
 
     /// Stores that this node waits for no rumor of a life up to the one that `count` names. The next process counts its gaps from there.

@@ -60,8 +60,10 @@ struct ChangedParts<P> {
     /// The births of opaque ids, or `None` for those that were forgotten.
     opaque: BTreeMap<Arc<str>, Option<Micros>>,
     horizons: bool,
-    /// The rumors that are seen but wait to be run, and are therefore not stored. Each has the id that it had before, if any.
-    postponed: BTreeMap<Id<P>, Option<Id<P>>>,
+    /// The rumors that are seen but wait to be run, and are therefore not stored.
+    postponed: BTreeMap<Id<P>, Postponed<P>>,
+    /// The last rumor of each life that has stopped waiting. Its retention can have ended meanwhile.
+    reserved: BTreeMap<(P, u64), MessageCount>,
     /// The rumors up to which the node waits for no rumor of a life: those that it has not seen are lost, or need no order.
     passed: BTreeMap<(P, u64), MessageCount>,
 }
@@ -73,9 +75,18 @@ impl<P> Default for ChangedParts<P> {
             opaque: BTreeMap::new(),
             horizons: false,
             postponed: BTreeMap::new(),
+            reserved: BTreeMap::new(),
             passed: BTreeMap::new(),
         }
     }
+}
+
+/// What is kept of a rumor that waits to be run.
+#[derive(Clone, Debug)]
+struct Postponed<P> {
+    /// The id that it had before, if any.
+    former: Option<Id<P>>,
+    count: Option<MessageCount>,
 }
 
 #[derive(Clone, Debug, Default)]

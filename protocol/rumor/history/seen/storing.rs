@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::{ChangedParts, Life, MarkedStretch, SeenSet, USUAL_LIVES, expiry_limit};
+use super::{ChangedParts, Life, MarkedStretch, Postponed, SeenSet, USUAL_LIVES, expiry_limit};
 use crate::{
     rumor::{
         config::GossipConfig,
@@ -35,11 +35,12 @@ impl<P: Copy + Ord> SeenSet<P> {
     }
 
     /// Leaves a rumor that was just marked out of what is stored, also under its former id.
-    pub(crate) fn postpone(&mut self, id: &Id<P>, former: Option<Id<P>>) {
-        if let Some(changed) = &mut self.changed {
-            changed.postponed.extend(former.clone().map(|former| (former, None)));
-            changed.postponed.insert(id.clone(), former);
+    pub(crate) fn postpone(&mut self, id: &Id<P>, former: Option<Id<P>>, count: Option<MessageCount>) {
+        let Some(changed) = &mut self.changed else { return };
+        if let Some(former) = &former {
+            changed.postponed.insert(former.clone(), Postponed { former: None, count: None });
         }
+        changed.postponed.insert(id.clone(), Postponed { former, count });
     }
 
     /// Returns one of the rumors that are postponed.
@@ -50,9 +51,15 @@ impl<P: Copy + Ord> SeenSet<P> {
     /// Makes a rumor that was postponed part of what is stored.
     pub(crate) fn reserve(&mut self, id: &Id<P>) {
         let Some(changed) = &mut self.changed else { return };
-        let Some(former) = changed.postponed.remove(id) else { return };
+        let Some(Postponed { former, count }) = changed.postponed.remove(id) else { return };
         match id {
-            Id::Numbered { origin, incarnation, .. } => self.note_life((*origin, *incarnation)),
+            Id::Numbered { origin, incarnation, .. } => {
+                let key = (*origin, *incarnation);
+                if let Some(count) = count {
+                    keep_later(&mut changed.reserved, key, count);
+                }
+                self.note_life(key);
+            }
             Id::Opaque(text) => drop(changed.opaque.insert(text.clone(), self.opaque.birth(text))),
         }
         if let Some(former) = &former {
@@ -74,6 +81,7 @@ impl<P: Copy + Ord> SeenSet<P> {
         for key in std::mem::take(&mut changed.lives) {
             if !self.lives.contains_key(&key) {
                 changed.passed.remove(&key);
+                changed.reserved.remove(&key);
             }
             let skipped = earlier(&key);
             let (origin, incarnation) = key;
@@ -157,10 +165,7 @@ impl<P: Copy + Ord> SeenSet<P> {
         if let Some(changed) = self.changed.as_mut()
             && self.lives.contains_key(&key)
         {
-            let passed = changed.passed.entry(key).or_insert(count);
-            if passed.sequence < count.sequence {
-                *passed = count;
-            }
+            keep_later(&mut changed.passed, key, count);
             changed.lives.insert(key);
         }
     }
@@ -173,9 +178,19 @@ impl<P: Copy + Ord> SeenSet<P> {
         }
     }
 
-    /// Returns how far the rumors of a life have been [passed](Self::pass).
-    pub(crate) fn last_passed(&self, key: (P, u64)) -> Option<MessageCount> {
-        self.changed.as_ref()?.passed.get(&key).copied()
+    /// Returns the count of a rumor, if it is the last of its life that was [passed](Self::pass) or [reserved](Self::reserve).
+    pub(crate) fn kept_count(&self, key: (P, u64), sequence: u64) -> Option<MessageCount> {
+        let changed = self.changed.as_ref()?;
+        let counts = [changed.passed.get(&key), changed.reserved.get(&key)];
+        counts.into_iter().flatten().find(|count| count.sequence == sequence).copied()
+    }
+}
+
+/// Notes the count of a life, unless that of a later rumor is known.
+fn keep_later<P: Ord>(counts: &mut BTreeMap<(P, u64), MessageCount>, key: (P, u64), count: MessageCount) {
+    let kept = counts.entry(key).or_insert(count);
+    if kept.sequence < count.sequence {
+        *kept = count;
     }
 }
 
