@@ -180,11 +180,11 @@ impl Roster {
     }
 
     /// Returns whether an edit has overruled a declaration. The shared layer counts even if this node does not follow it, because the node
-    /// that has declared the group does.
+    /// that has declared the group does. It then counts only until it adds that node again, since its seats do not count here.
     pub(super) fn overrules(&self, declaration: &Declaration) -> bool {
         let lives = [declaration.started, declaration.life];
-        let layers = [&self.private, &self.shared];
-        layers.iter().any(|layer| lives.iter().any(|life| layer.overruled.contains_key(&(declaration.nid, *life))))
+        let has_life = |layer: &Layer| lives.iter().any(|life| layer.overruled.contains_key(&(declaration.nid, *life)));
+        has_life(&self.private) || has_life(&self.shared) && (self.follows || !self.shared.seats(&declaration.nid))
     }
 
     /// Returns the seat of a node that is in the roster, dead or alive.

@@ -186,3 +186,23 @@ fn a_remembered_seat_outlasts_an_earlier_deletion_unless_that_has_overruled_its_
         assert_eq!(groups.lists(&town(), &node(0).key()), stays);
     }
 }
+
+#[test]
+fn a_view_that_was_put_locally_follows_the_removal_and_the_return_of_a_declared_member() {
+    const STARTED: u64 = 5_000;
+    let at = |millis: u64| Stamp::by(&node(2).key(), UnixMicros::from_millis(millis));
+    let mut groups = Groups::new(node(0));
+    groups.meet([node(1)]);
+    let mut rosters = Rosters::new(node(0).key(), true, &groups, &MemberTable::default());
+    rosters.write(&town(), Side::Private, put(at(1), [0]), &mut groups);
+    rosters.merge_declaration(Declaration::partial(node(1), STARTED, town()), &mut groups);
+    assert!(groups.lists(&town(), &node(1).key()));
+
+    let overruled = [((node(1).key(), STARTED), at(STARTED + 1))].into();
+    rosters.write(&town(), Side::Shared, Layer { overruled, ..rem(at(STARTED + 1), 1) }, &mut groups);
+    assert!(!rosters.rosters[&town()].follows);
+    assert!(!groups.lists(&town(), &node(1).key()));
+
+    rosters.write(&town(), Side::Shared, add(at(STARTED + 2), 1), &mut groups);
+    assert!(groups.lists(&town(), &node(1).key()));
+}
