@@ -235,9 +235,9 @@ impl<P: Copy + Ord> SeenSet<P> {
     }
 
     /// Iterates over the lives with a rumor that was born after some time, and gives the first id of each that is not marked. A life
-    /// whose first rumor is not marked is left out, because that rumor can be of any age.
+    /// without a marked rumor is left out, because its first ones can be of any age.
     pub(crate) fn first_unseen_of_lives_since(&self, since: Micros) -> impl Iterator<Item = Id<P>> {
-        let is_meant = move |life: &Life| life.watermark > 0 && life.has_rumors() && life.youngest > since;
+        let is_meant = move |life: &Life| life.highest() > 0 && life.has_rumors() && life.youngest > since;
         let lives = self.lives.iter().filter(move |(_, life)| is_meant(life));
         lives.map(|(&(origin, incarnation), life)| Id::Numbered {
             origin,
