@@ -119,7 +119,8 @@ impl Topics {
             Item::Complete => self.peers.get_mut(&from)?.unknown_since = None,
             Item::End => {
                 let incoming = self.peers.get(&from)?.incoming;
-                // the member has sent no further messages to a node that leaves, and earlier ones can have come after its gap
+                // A member stops sending to a node that leaves. Messages under way can arrive after the gap of the leave, so another gap
+                // has to follow them.
                 let end = if self.ending == Some(Ending::Leave) { FeedEnd::Abrupt } else { FeedEnd::Orderly };
                 self.forget(now, from, end);
                 let peer = self.peers.get_mut(&from)?;
