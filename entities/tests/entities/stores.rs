@@ -170,13 +170,14 @@ pub(crate) async fn check_second_tables(url: &str, execute: impl AsyncFn(&str)) 
     let store = Store::open(url).await.unwrap();
     assert_eq!(store.backend().tables_version(), 2);
     assert!(row(&store, "eve").await.calls.contains("all/account/dan"));
-    // A row forgets an id after a day, so the stored one is dated to the present. Its place is its time in microseconds.
+    // A row forgets an id after a day, so the stored one is dated to the present. Its place is a slightly later time, in microseconds.
     let calls: serde_json::Value = serde_json::from_str(&row(&store, "ada").await.calls).unwrap();
-    let then = calls["entries"].as_u64().unwrap() / 1_000;
+    let then = calls["senders"][0]["at"].as_u64().unwrap();
+    let place = calls["entries"].as_u64().unwrap();
     let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis();
     execute(&format!(
         r#"UPDATE chinwag_calls SET place = {now}000, call = replace(call, '"at":{then}', '"at":{now}');
-        UPDATE chinwag_entities SET calls = replace(calls, '"entries":{then}', '"entries":{now}') WHERE key = 'ada'"#
+        UPDATE chinwag_entities SET calls = replace(calls, '"entries":{place}', '"entries":{now}000') WHERE key = 'ada'"#
     ))
     .await;
 
