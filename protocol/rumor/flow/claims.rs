@@ -3,6 +3,7 @@
 //! | the last rumor of a position | the member |
 //! |---|---|
 //! | is known | remembers the position |
+//! | has run in the former process, ahead of one that is still missing | takes it as unknown, and so seeks the missing one |
 //! | is unknown, and its origin lives | asks the origin, and takes its word instead |
 //! | is unknown and has expired, its origin is silent, and no membership runs | treats the origin as one that has ended |
 //! | is from before the member's stay | remembers the position, and stores that nothing of it is owed |
@@ -150,7 +151,9 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
             return false;
         }
         let is_of_former_life = record.origin == context.gossip.me && record.place.life < context.gossip.incarnation;
-        if is_of_former_life || context.gossip.knows(&id) && !may_have_missed(context, record) {
+        let is_known =
+            context.gossip.knows(&id) && !may_have_missed(context, record) && !context.gossip.has_run_ahead(&id);
+        if is_of_former_life || is_known {
             self.positions.advance(*record);
             if context.gossip.stay.has_skipped(&id) {
                 self.share_earlier_position(context);

@@ -294,7 +294,8 @@ impl<P: Copy, T> FirstWaiting<'_, P, T> {
     /// Counts the lost messages of a stream in which this process has no number to count from. Unless the loss begins with the stream, or
     /// where the former process has ended, each missing rumor counts as one. Returns them, and how many are known to be writes.
     ///
-    /// The former process can have run rumors between the missing ones, while these waited for their actor.
+    /// The former process can have run later rumors while a missing one waited for its actor. Their messages are not stored, so the count
+    /// includes them.
     fn count_missing(&self, writes: &Writes, past: &impl PastRumors<P>) -> (u64, u64) {
         let place @ Place { life, previous, number } = self.waiting.arrival.place;
         let earlier = (self.done.lost + 1..=previous).rev().take(MAX_COUNTED_RUMORS);
@@ -305,9 +306,10 @@ impl<P: Copy, T> FirstWaiting<'_, P, T> {
                 !past.has_seen(&self.id(*sequence)) && past.part(&self.id(*sequence)) != StreamPart::Earlier
             })
             .fold((0, previous), |(count, _), sequence| (count + 1, sequence));
+        let before_loss = if missing == 0 { previous } else { first - 1 };
         let (lost, first_number) = match past.former_count((self.origin, life)) {
-            _ if missing == previous => (number, Some(0)),
-            Some(count) if count.sequence == previous - missing => {
+            _ if before_loss == 0 => (number, Some(0)),
+            Some(count) if count.sequence == before_loss => {
                 (number.saturating_sub(count.messages).max(missing), Some(count.messages))
             }
             _ => (missing.min(number), None),

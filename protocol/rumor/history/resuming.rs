@@ -252,6 +252,14 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.former_process.as_ref()?.performed.as_ref()
     }
 
+    /// Returns whether the former process has run this rumor while an earlier one waited for its actor, and that one is still missing.
+    pub(crate) fn has_run_ahead(&self, id: &Id<P>) -> bool {
+        let Id::Numbered { origin, incarnation, sequence } = *id else { return false };
+        let Some(former) = self.performed_formerly() else { return false };
+        let waited = former.seen.unmarked_below((origin, incarnation), sequence);
+        waited > 0 && !self.knows(&Id::Numbered { origin, incarnation, sequence: waited })
+    }
+
     /// Returns whether the former process of this node started this rumor.
     pub(crate) fn started_formerly(&self, id: &Id<P>) -> bool {
         let Some(former) = &self.former_process else { return false };
