@@ -374,7 +374,7 @@ mod tests {
     fn only_unoptimized_nodes_that_crowd_their_cores_probe_less_often() {
         let seconds = |nodes, cores| probe_interval(nodes, cores).map(|interval| interval.as_secs());
         assert_eq!([seconds(20, 1), seconds(100, 6)], [None, None]);
-        let expected = [6, 25, 60].map(|seconds| Some(seconds).filter(|_| cfg!(debug_assertions)));
+        let expected = [6, 25, 60].map(|seconds| cfg!(debug_assertions).then_some(seconds));
         assert_eq!([seconds(100, 2), seconds(100, 1), seconds(1_000, 1)], expected);
     }
 }

@@ -108,8 +108,7 @@ const SESSIONS: usize = 3;
 fn sessions(bytes: &[u8]) {
     let mut sessions = Sessions::new([7; 32], SESSIONS);
     let (mut now, mut issued, mut admitted) = (Duration::from_secs(1), vec![Challenge::default()], BTreeSet::new());
-    for step in bytes.chunks_exact(4) {
-        let [what, which, number, time] = [step[0], step[1], step[2], step[3]];
+    for &[what, which, number, time] in bytes.as_chunks().0 {
         match what % 4 {
             0 => issued.push(sessions.challenge(now)),
             1 => now += Duration::from_millis(u64::from(time) << (number % 16)),

@@ -9,13 +9,12 @@ use serde::{Serialize, de::DeserializeOwned};
 use crate::{
     call::{CallError, ErrorKind},
     identity::{Gid, Nid},
-    packed::Packed,
+    packed::{Packed, append_postcard},
 };
 
 /// Packs a request of a member of a group.
 pub fn seal<T: Serialize>(gid: &Gid, from: &Nid, request: &T) -> Packed {
-    // serializing into memory fails only for types without a length
-    Packed::blob(|bytes| postcard::to_extend(&(gid.as_str(), from.as_bytes(), request), bytes).unwrap_or_default())
+    Packed::blob(|bytes| append_postcard(&(gid.as_str(), from.as_bytes(), request), bytes))
 }
 
 /// Reads the bytes of a request.
@@ -42,7 +41,7 @@ pub fn open_extended<T: DeserializeOwned, E: DeserializeOwned>(
 
 /// Writes an answer.
 pub fn write_answer<T: Serialize>(answer: &T) -> String {
-    BASE64_STANDARD.encode(postcard::to_allocvec(answer).unwrap_or_default())
+    BASE64_STANDARD.encode(postcard::to_vec(answer).unwrap_or_default())
 }
 
 /// Reads an answer.

@@ -14,14 +14,21 @@
 
 #![allow(unsafe_code, reason = "the engine is a C library")]
 
-use std::{cell::Cell, collections::BTreeMap, rc::Rc, sync::Arc, time::Duration};
+use std::{
+    cell::Cell,
+    collections::BTreeMap,
+    ptr::{self, NonNull},
+    rc::Rc,
+    sync::Arc,
+    time::Duration,
+};
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     group::GroupConfig,
     value::Value,
 };
-use rquickjs::{Context, Error, Result as JsResult, Runtime, qjs};
+use rquickjs::{Context, Ctx, Error, Result as JsResult, Runtime, qjs};
 use tokio::time::Instant;
 
 use super::{
@@ -378,17 +385,32 @@ impl QuickJs {
         self.realms.get(&name).ok_or(Error::Unknown)
     }
 
+    /// Runs the oldest job, and returns whether there was one. rquickjs can only run all jobs, without a check of the limits between them.
+    fn run_one_job(&self, state: &EngineState) -> Result<bool, CallError> {
+        // all realms share the runtime and its queue of jobs
+        let Some(realm) = self.realms.values().next() else { return Ok(false) };
+        realm.with(|ctx| {
+            let mut job_context = ptr::null_mut();
+            // SAFETY: the context is alive, and `with` holds the lock of its runtime
+            let outcome =
+                unsafe { qjs::JS_ExecutePendingJob(qjs::JS_GetRuntime(ctx.as_raw().as_ptr()), &raw mut job_context) };
+            if outcome >= 0 {
+                return Ok(outcome > 0);
+            }
+            // SAFETY: the job's context belongs to the locked runtime, and no value of it leaves this closure
+            let ctx = NonNull::new(job_context).map_or(ctx, |context| unsafe { Ctx::from_raw(context) });
+            Err(state.error_of(&ctx, Error::Exception))
+        })
+    }
+
     /// Runs jobs until none is left or the engine interrupts them. Returns whether none is left.
     fn run_jobs(&self, state: &EngineState, task: &Task) -> bool {
         let mut jobs = 0_usize;
         while state.meter.stopped().is_none() {
-            match self.runtime.execute_pending_job() {
+            match self.run_one_job(state) {
                 Ok(false) => break,
                 Ok(true) => {}
-                Err(exception) => {
-                    let error = exception.0.with(|ctx| state.error_of(&ctx, Error::Exception));
-                    state.report(task, error);
-                }
+                Err(error) => state.report(task, error),
             }
             jobs += 1;
             if jobs.is_multiple_of(JOBS_AT_ONCE) {

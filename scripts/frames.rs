@@ -10,7 +10,7 @@ use serde::{Serialize, de::DeserializeOwned};
 pub(super) fn write(message: &impl Serialize, out: &mut Vec<u8>) -> io::Result<()> {
     let start = out.len();
     out.extend([0; 4]);
-    *out = postcard::to_extend(message, std::mem::take(out)).map_err(io::Error::other)?;
+    *out = postcard::serialize_with_flavor(message, std::mem::take(out)).map_err(io::Error::other)?;
     let length = out.len() - start - 4;
     if length > LONGEST_FRAME {
         out.truncate(start);

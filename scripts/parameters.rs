@@ -12,8 +12,8 @@
 //! six questions.
 //!
 //! A parser was the alternative. `oxc_parser` without its default features brings a hundred crates, takes 87 s of processor time
-//! to build in release mode, adds 680 KB to a program, and requires a newer Rust than this workspace. QuickJS does not
-//! state the number of parameters itself: it is in its internal bytecode only.
+//! to build in release mode, and adds 680 KB to a program. QuickJS does not state the number of parameters itself: it
+//! is in its internal bytecode only.
 
 use std::borrow::Cow;
 

@@ -146,7 +146,7 @@ mod tests {
             ("list", Value::from(vec![Value::Function(original(9))])),
         ];
         let service = Value::Object(members.into_iter().collect());
-        let bytes = postcard::to_allocvec(&Portable(service.clone())).unwrap();
+        let bytes = postcard::to_vec(&Portable(service.clone())).unwrap();
         let Portable(read) = postcard::from_bytes(&bytes).unwrap();
         assert_eq!(read, service);
         let mut found = Vec::new();

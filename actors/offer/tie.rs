@@ -241,7 +241,7 @@ impl Serialize for TieEnd {
             self.is_written.store(true, Ordering::Relaxed);
         }
         // a broken end must not attach again before the other one has heard of that
-        Some(&self.other).filter(|_| !self.is_broken()).serialize(serializer)
+        (!self.is_broken()).then_some(&self.other).serialize(serializer)
     }
 }
 

@@ -241,9 +241,14 @@ pub(crate) fn note(what: &dyn std::fmt::Display) {
     say("note", what);
 }
 
-/// Prints one line on stderr, and returns the exit code of a failure.
-pub(crate) fn fail(why: &dyn std::fmt::Display) -> ExitCode {
+/// Prints an error on stderr.
+pub(crate) fn print_error(why: &dyn std::fmt::Display) {
     say("error", why);
+}
+
+/// Prints an error on stderr, and returns the exit code of a failure.
+pub(crate) fn fail(why: &dyn std::fmt::Display) -> ExitCode {
+    print_error(why);
     ExitCode::FAILURE
 }
 

@@ -14,7 +14,7 @@ use crate::{
         waiting::waiting,
     },
     system::{
-        ending::{fail, note},
+        ending::{note, print_error},
         profile,
     },
     verbs::{
@@ -121,6 +121,6 @@ pub(super) async fn run(args: BenchArgs) -> Result<(), Failure> {
         }
     }
     let Some(why) = last_error else { return Ok(()) };
-    fail(&format!("{errors} calls failed, the last one with {why}"));
+    print_error(&format!("{errors} calls failed, the last one with {why}"));
     Err(Failure::Printed)
 }

@@ -17,7 +17,7 @@ use crate::{
         values,
     },
     output::{escape, waiting::patiently},
-    system::ending::{fail, note},
+    system::ending::{note, print_error},
     verbs::{
         client::{Client, ConnectArgs, Failure, MAX_PRINTED, named, print, write},
         cluster::{self, Target},
@@ -87,7 +87,7 @@ pub(crate) async fn run(args: CallArgs) -> Result<(), Failure> {
         Answer::Group { errors, value } => {
             print_value(&value, json)?;
             for (sid, why) in &errors {
-                fail(&format!("{sid}: {}", named(why)));
+                print_error(&format!("{sid}: {}", named(why)));
             }
             match value.as_object() {
                 Some(values) => summarize(values.len(), errors.len()),
@@ -146,7 +146,7 @@ async fn print_reduced(
         print_value(&value, json)?;
     }
     for (sid, why) in &errors {
-        fail(&format!("{sid}: {}", named(why)));
+        print_error(&format!("{sid}: {}", named(why)));
     }
     if errors.is_empty() { Ok(()) } else { Err(Failure::Printed) }
 }
@@ -221,7 +221,7 @@ pub(crate) async fn print_each(
     }
     failed.sort_by(|(one, _), (other, _)| one.cmp(other));
     for (sid, why) in &failed {
-        fail(&format!("{sid}: {}", named(why)));
+        print_error(&format!("{sid}: {}", named(why)));
     }
     Ok(Some(summarize(done, failed.len())))
 }

@@ -31,7 +31,7 @@ use crate::{
         listing::{Listing, Tone, print_json},
         waiting::waiting,
     },
-    system::ending::{fail, note},
+    system::ending::{note, print_error},
     up::NUMBER,
     verbs::{
         client::{Client, ConnectArgs, Failure, is_silent, named, print},
@@ -442,7 +442,7 @@ impl Cluster {
                     // a node that loses messages takes a while, and the next fault is due
                     tokio::task::spawn_local(async move {
                         if let Err(why) = client.try_call(message, client.timeout).await {
-                            fail(&format!("{} did not spread the message: {}", client.node, named(&why)));
+                            print_error(&format!("{} did not spread the message: {}", client.node, named(&why)));
                         }
                     });
                 }

@@ -31,7 +31,7 @@ use crate::{
         escape::{Lines, OneLine},
         waiting::patiently,
     },
-    system::ending::{Ended, fail},
+    system::ending::{Ended, print_error},
 };
 
 /// The length of the longest answer that is printed, in bytes. An answer with indentation can be several times as long as the
@@ -88,7 +88,7 @@ impl Failure {
             Failure::NotReached(why) => (3, why),
             Failure::Printed => return ExitCode::FAILURE,
         };
-        fail(&why);
+        print_error(&why);
         ExitCode::from(code)
     }
 }

@@ -13,7 +13,7 @@ use futures_util::{Stream, StreamExt as _, stream};
 
 use crate::{
     output::listing::{Tone, print_json},
-    system::ending::fail,
+    system::ending::print_error,
     verbs::client::{Client, Failure, named, print},
 };
 
@@ -260,7 +260,7 @@ impl MemberAnswers {
 pub(crate) fn report(members: usize, failed: Vec<(String, CallError)>, what: &str, json: bool) -> Result<(), Failure> {
     let done = members - failed.len();
     for (sids, why) in &failed {
-        fail(&format!("{sids}: {}", named(why)));
+        print_error(&format!("{sids}: {}", named(why)));
     }
     if json {
         print_json(&Value::Object(Object::from_iter([("done", done as f64), ("members", members as f64)])))?;

@@ -28,7 +28,7 @@ use clap::{Args, Subcommand};
 use crate::{
     options::values,
     output::listing::print_json,
-    system::ending::{fail, note},
+    system::ending::{note, print_error},
     verbs::{
         client::{Client, ConnectArgs, Failure, named, print},
         cluster::{self, Member},
@@ -190,7 +190,7 @@ fn listed(members: &[Member]) -> String {
 /// Prints the errors of members.
 fn report(reply: &GroupReply) {
     for (sid, why) in &reply.errors {
-        fail(&format!("{sid}: {}", named(why)));
+        print_error(&format!("{sid}: {}", named(why)));
     }
 }
 

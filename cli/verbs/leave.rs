@@ -9,7 +9,7 @@ use futures_util::{StreamExt as _, stream};
 use crate::{
     options::values,
     output::listing::print_json,
-    system::ending::fail,
+    system::ending::print_error,
     verbs::{
         client::{Client, ConnectArgs, Failure, named, print},
         cluster::{self, CALLS, Member, MemberAnswers},
@@ -112,7 +112,7 @@ async fn tell(client: &Client, member: &Member) -> Result<bool, Failure> {
         Ok(_) => Ok(true),
         Err(why) if why.is_answer() => Err(Failure::Refused(format!("{} does not leave: {}", member.sid, named(&why)))),
         Err(why) => {
-            fail(&format!("{} was not told, and comes back if it still runs: {}", member.sid, named(&why)));
+            print_error(&format!("{} was not told, and comes back if it still runs: {}", member.sid, named(&why)));
             Ok(false)
         }
     }

@@ -8,7 +8,7 @@ use clap::Args;
 use crate::{
     options::values,
     output::listing::{Listing, age, millis, print_json},
-    system::ending::fail,
+    system::ending::print_error,
     verbs::{
         client::{Client, ConnectArgs, Failure, named, write},
         cluster::{self, Member},
@@ -113,7 +113,7 @@ async fn print_versions(client: &Client, members: &[Member], json: bool) -> Resu
     }
     let mut outcome = Ok(());
     for (sid, why) in members.iter().filter_map(|member| errors.get_key_value(member.sid.as_str())) {
-        fail(&format!("{sid}: {}", named(why)));
+        print_error(&format!("{sid}: {}", named(why)));
         outcome = Err(Failure::Printed);
     }
     outcome

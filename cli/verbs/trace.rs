@@ -10,7 +10,7 @@ use crate::{
         escape::plain,
         listing::{Listing, Tone, age, millis, print_json},
     },
-    system::ending::fail,
+    system::ending::print_error,
     verbs::{
         client::{Client, ConnectArgs, Failure, print},
         cluster::{self, MemberAnswers},
@@ -78,7 +78,7 @@ async fn trace(client: &Client, mid: &str, json: bool) -> Result<(), Failure> {
         }
     }
     for (target, why) in &outcome.failed {
-        fail(&format!("{}: {why}", target.sids.join(", ")));
+        print_error(&format!("{}: {why}", target.sids.join(", ")));
     }
     if ways.is_empty() {
         return Err(Failure::Refused(format!("no member remembers a message {mid}")));

@@ -135,9 +135,9 @@ impl Stamp {
         bytes[4..68].copy_from_slice(&self.covered());
         bytes[68..].copy_from_slice(&self.mac);
         let mut text = [0; STAMP_DIGITS];
-        for (byte, digits) in bytes.iter().zip(text.chunks_exact_mut(2)) {
+        for (byte, digits) in bytes.iter().zip(text.as_chunks_mut::<2>().0) {
             const DIGITS: &[u8; 16] = b"0123456789abcdef";
-            digits.copy_from_slice(&[DIGITS[usize::from(byte >> 4)], DIGITS[usize::from(byte & 15)]]);
+            *digits = [DIGITS[usize::from(byte >> 4)], DIGITS[usize::from(byte & 15)]];
         }
         text
     }

@@ -86,7 +86,7 @@ pub fn write_part(part: Part, bytes: &[u8]) -> Vec<u8> {
 
 fn write(head: &impl Serialize, rest: &[u8]) -> Vec<u8> {
     // serializing into memory fails only for types without a length, of which there are none here
-    let mut message = postcard::to_allocvec(head).unwrap_or_default();
+    let mut message = postcard::to_vec(head).unwrap_or_default();
     message.extend_from_slice(rest);
     message
 }

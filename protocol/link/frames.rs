@@ -10,6 +10,8 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use serde::Serialize;
 
+use crate::packed::append_postcard;
+
 /// The most bytes in a frame, and so the most that a small message waits for on each lane. A message of 64 KiB needs no second one.
 const MAX_FRAME_BYTES: usize = 66 << 10;
 
@@ -123,8 +125,7 @@ impl Frames {
     /// Adds a message.
     pub(super) fn push(&mut self, lane: Lane, id: u32, head: &impl Serialize, body: Bytes) {
         self.head.clear();
-        // serializing into memory fails only for types without a length, of which there are none here
-        self.head = postcard::to_extend(head, std::mem::take(&mut self.head)).unwrap_or_default();
+        self.head = append_postcard(head, std::mem::take(&mut self.head));
         let length = self.head.len() + body.len();
         if length <= MAX_FRAME_BYTES && self.has_room() && self.lanes.is_empty() {
             self.tail = write_frame(&mut self.ready, 1, &self.head, body);

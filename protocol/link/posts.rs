@@ -28,7 +28,7 @@ use super::Malformed;
 use crate::{
     call::{CallContext, CallError, TraceParent, TraceState},
     envelope,
-    packed::Packed,
+    packed::{Packed, append_postcard},
     value::{Text, Value},
     window::{ReceiveWindow, WindowUpdate},
 };
@@ -115,8 +115,7 @@ impl LetterRun {
 
 fn write_letter(method: &str, message: &[u8], mut bytes: Vec<u8>) -> Vec<u8> {
     bytes.reserve(method.len() + message.len() + 8);
-    // serializing into memory fails only for types without a length
-    bytes = postcard::to_extend(&(method, message.len()), bytes).unwrap_or_default();
+    bytes = append_postcard(&(method, message.len()), bytes);
     bytes.extend_from_slice(message);
     bytes
 }
@@ -198,7 +197,7 @@ impl Post {
                 bytes.push(WITH_CAUSES);
                 bytes = causes.write(bytes);
             }
-            let bytes = postcard::to_extend(&PostHead(self.stream, self.first, &self.actor), bytes).unwrap_or_default();
+            let bytes = append_postcard(&PostHead(self.stream, self.first, &self.actor), bytes);
             write_runs(runs.iter().copied(), write_letters(&self.letters, bytes))
         })
     }
@@ -293,7 +292,7 @@ impl Causes {
     /// Appends the causes to some bytes.
     pub(super) fn write(&self, bytes: Vec<u8>) -> Vec<u8> {
         let forms = Vec::from_iter(self.0.iter().map(|(index, cause)| (*index, cause.to_form())));
-        postcard::to_extend(&forms, bytes).unwrap_or_default()
+        append_postcard(&forms, bytes)
     }
 
     /// Returns the causes at the beginning of some bytes, and what follows them.

@@ -35,7 +35,7 @@ use super::{
 use crate::{
     call::CallError,
     envelope,
-    packed::Packed,
+    packed::{Packed, append_postcard},
     value::{Text, Value},
     window::WindowUpdate,
 };
@@ -90,11 +90,10 @@ impl SharedPost {
     {
         Packed::blob(|mut bytes| {
             bytes.push(FIRST_BYTE);
-            // serializing into memory fails only for types without a length
-            bytes = postcard::to_extend(&position, causes.write(bytes)).unwrap_or_default();
+            bytes = append_postcard(&position, causes.write(bytes));
             for (actor, runs) in parts {
                 let count: usize = runs.clone().map(LetterRun::count).sum();
-                bytes = write_runs(runs, postcard::to_extend(&(actor, count), bytes).unwrap_or_default());
+                bytes = write_runs(runs, append_postcard(&(actor, count), bytes));
             }
             bytes
         })

@@ -238,6 +238,12 @@ pub fn read_result<R: DeserializeOwned>(reply: Result<Packed, CallError>) -> Res
     }
 }
 
+/// Appends a value to some bytes, in the format of postcard.
+pub(crate) fn append_postcard(value: &impl Serialize, bytes: Vec<u8>) -> Vec<u8> {
+    // serializing into memory fails only for types without a length
+    postcard::serialize_with_flavor(value, bytes).unwrap_or_default()
+}
+
 fn bad_result(why: ConversionError) -> CallError {
     CallError::new(ErrorKind::BadAnswer, format!("the actor's result: {why}"))
 }

@@ -264,10 +264,10 @@ mod tests {
         let mut run = Run::of(messages[0].clone());
         assert!(messages[1..].iter().all(|message| run.append(message.bytes())) && !run.append(&[0; 2_000]));
         let sent = Batch { feed: 1, number: 2, items: Arc::new(vec![Item::Messages("t".into(), run), Item::End]) };
-        let written = postcard::to_allocvec(&sent).unwrap();
+        let written = postcard::to_vec(&sent).unwrap();
 
         let singles = messages.each_ref().map(|message| (0_u8, "t", message.bytes()));
-        assert_eq!(written, postcard::to_allocvec(&(1_u8, 2_u8, 4_u8, singles, 7_u8)).unwrap());
+        assert_eq!(written, postcard::to_vec(&(1_u8, 2_u8, 4_u8, singles, 7_u8)).unwrap());
         let read: Batch = postcard::from_bytes(&written).unwrap();
         let [charged, credited] = [&sent, &read].map(|batch| batch.items.iter().map(Item::bytes).sum::<usize>());
         assert_eq!((read.items.len(), charged), (2, credited));

@@ -68,6 +68,7 @@ pub(super) fn disordered_streams<'a>(net: &'a Net, history: &'a History) -> Chec
     let streams = Streams::of(net);
     for entry in history.journal.borrow().entries.iter().filter(|entry| entry.what.is_stream()) {
         for node in 0..net.len() {
+            #[expect(clippy::single_range_in_vec_init, reason = "this is a list of ranges")]
             let memories = if entry.what.is_spread() { memories(net, node) } else { vec![0..=net.life(node)] };
             for lives in memories {
                 let performed = streams.performed(entry.number, node, lives);

@@ -74,7 +74,10 @@ impl Pulse {
 fn a_turn_that_never_ends_is_noticed_only_while_the_run_lasts() {
     for (pause, has_ended) in [(Duration::ZERO, false), (Duration::from_secs(1), true)] {
         let (notice, noticed) = mpsc::channel();
-        let _running = Some(Pulse::default().watch(pause, move || notice.send(()).unwrap())).filter(|_| !has_ended);
+        let running = Pulse::default().watch(pause, move || notice.send(()).unwrap());
+        if has_ended {
+            drop(running);
+        }
         assert_eq!(noticed.recv().is_err(), has_ended);
     }
 }

@@ -1,5 +1,7 @@
 //! [`Choice`]: the seeds of a test, or what the environment puts in their place.
 
+#![expect(clippy::single_range_in_vec_init, reason = "the seeds are a list of ranges")]
+
 use std::{
     env, fs,
     ops::{Range, RangeInclusive},

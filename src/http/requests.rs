@@ -251,8 +251,7 @@ where
     // with one type for TCP and TLS, awc is compiled once
     let connector = awc::Connector::new().connector(rc_service(Connect(connections))).limit(0);
     let connector = connector.conn_keep_alive(IDLE_TIMEOUT).conn_lifetime(POOL_LIFETIME);
-    let client = awc::Client::builder().connector(connector).disable_timeout().disable_redirects().no_default_headers();
-    client.finish()
+    awc::Client::builder().connector(connector).disable_timeout().disable_redirects().finish()
 }
 
 /// The URL of a call.

@@ -10,7 +10,7 @@ use std::{
 };
 
 use chinwag::{Gid, Node, Part, PartReport, Remote};
-use prometheus_parse::{LineInfo, Scrape, Value};
+use prometheus_parse::{Scrape, Value};
 
 use crate::support::{folder::Folder, *};
 
@@ -68,7 +68,11 @@ async fn figures_are_served_in_the_formats_of_prometheus() {
     let (head, text) = scrape(to, "");
     assert!(head.starts_with("HTTP/1.1 200") && head.contains("content-type: text/plain; version=0.0.4"), "{head}");
     for line in text.lines() {
-        assert!(!matches!(LineInfo::parse(line), LineInfo::Empty | LineInfo::Ignored), "{line}");
+        // the parser skips a line that it cannot read
+        let read = Scrape::parse([Ok(line.to_owned())].into_iter()).unwrap();
+        let kind = line.strip_prefix("# TYPE ").and_then(|rest| rest.split_once(' ')).map(|(_, kind)| kind);
+        let is_type = matches!(kind, Some("counter" | "gauge" | "histogram"));
+        assert!(is_type || read.samples.len() + read.docs.len() == 1, "{line}");
     }
     promtool(&["check", "metrics"], &text);
     let scraped = Scrape::parse(text.lines().map(|line| Ok(line.to_owned()))).unwrap();

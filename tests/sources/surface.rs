@@ -171,7 +171,7 @@ impl Named<'_> {
     }
 
     fn implementation(&mut self, item: &ItemImpl) {
-        if let Some((_, of, _)) = &item.trait_
+        if let Some((of, _)) = &item.trait_
             && let syn::Type::Path(implements) = &*item.self_ty
             && implements.path.segments.last().is_some_and(|name| self.public.contains(&name.ident.to_string()))
             && !is_hidden(&item.attrs)

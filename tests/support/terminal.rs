@@ -5,6 +5,7 @@
 use std::{
     fs::File,
     io::{Read, Write},
+    num::NonZeroU16,
     os::{fd::AsRawFd, unix::process::CommandExt},
     process::{Command, ExitStatus, Stdio},
     sync::{Arc, Mutex},
@@ -17,6 +18,10 @@ use super::{
 
 /// The size of the terminal.
 const SIZE: (u16, u16) = (40, 100);
+
+fn extent(cells: u16) -> NonZeroU16 {
+    NonZeroU16::new(cells).expect("a terminal has rows and columns")
+}
 
 /// The program in a terminal of its own, killed when dropped.
 pub struct Terminal {
@@ -57,7 +62,7 @@ impl Terminal {
         let child = command.spawn().expect("the program runs");
         let keys = File::from(pty.master);
         let mut shown = keys.try_clone().expect("a descriptor");
-        let screen = Arc::new(Mutex::new(vt100::Parser::new(SIZE.0, SIZE.1, 1_000)));
+        let screen = Arc::new(Mutex::new(vt100::Parser::new(extent(SIZE.0), extent(SIZE.1), 1_000)));
         let shared = screen.clone();
         std::thread::spawn(move || {
             let mut bytes = [0; 4096];
@@ -76,7 +81,7 @@ impl Terminal {
 
     /// Changes the size of the terminal, as a person does by its window.
     pub fn resizes(&mut self, rows: u16, columns: u16) {
-        self.screen.lock().expect("nobody panics").screen_mut().set_size(rows, columns);
+        self.screen.lock().expect("nobody panics").screen_mut().set_size(extent(rows), extent(columns));
         let size = nix::pty::Winsize { ws_row: rows, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 };
         // SAFETY: the call reads a size, which lives longer
         let set = unsafe { libc::ioctl(self.keys.as_raw_fd(), libc::TIOCSWINSZ, &raw const size) };
@@ -96,7 +101,8 @@ impl Terminal {
         let parser = self.screen.lock().expect("nobody panics");
         let screen = parser.screen();
         let (rows, columns) = screen.size();
-        let mut cells = (0..rows).flat_map(|row| (0..columns).filter_map(move |column| screen.cell(row, column)));
+        let mut cells =
+            (0..rows.get()).flat_map(|row| (0..columns.get()).filter_map(move |column| screen.cell(row, column)));
         cells.any(|cell| cell.fgcolor() != vt100::Color::Default)
     }
 

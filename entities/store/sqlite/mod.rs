@@ -154,7 +154,7 @@ impl Sqlite {
 }
 
 fn connect(file: &Path) -> rusqlite::Result<Connection> {
-    let connection = Connection::open_with_flags(file, OpenFlags::default() - OpenFlags::SQLITE_OPEN_URI)?;
+    let mut connection = Connection::open_with_flags(file, OpenFlags::default() - OpenFlags::SQLITE_OPEN_URI)?;
     connection.busy_handler(Some(pause))?;
     // On macOS, a plain `fsync` leaves the data in the cache of the drive. Other systems ignore this.
     connection.pragma_update(None, "fullfsync", true)?;
@@ -172,7 +172,7 @@ fn connect(file: &Path) -> rusqlite::Result<Connection> {
 }
 
 /// Moves the log into the file and empties it, unless other connections are in the way for longer than `time`.
-fn empty_log(connection: &Connection, time: Duration) -> rusqlite::Result<()> {
+fn empty_log(connection: &mut Connection, time: Duration) -> rusqlite::Result<()> {
     connection.busy_timeout(time)?;
     let outcome = connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()));
     connection.busy_handler(Some(pause)).and(outcome)
@@ -455,7 +455,7 @@ impl Backend for Sqlite {
                 let [writer, reader] = open.each_mut().map(|connection| connection.take());
                 let _sharing = lock(&file.sharing).take();
                 match writer.or(reader) {
-                    Some(last) if file.check().is_ok() => empty_log(&last, CLOSE_TIME),
+                    Some(mut last) if file.check().is_ok() => empty_log(&mut last, CLOSE_TIME),
                     _ => Ok(()),
                 }
             };

@@ -7,7 +7,7 @@ use crate::{
     group::Member,
     identity::NodeAddr,
     life::MOST,
-    packed::Packed,
+    packed::{Packed, append_postcard},
     peer::{Stated, fields::bounded},
     swim::{ClusterId, FORMER_IDS, Incarnation, Statement},
 };
@@ -17,8 +17,7 @@ pub(super) fn bad(why: impl ToString) -> CallError {
 }
 
 pub(super) fn pack(form: &impl Serialize) -> Packed {
-    // serializing into memory fails only for types without a length
-    Packed::blob(|bytes| postcard::to_extend(form, bytes).unwrap_or_default())
+    Packed::blob(|bytes| append_postcard(form, bytes))
 }
 
 /// Checks numbers that a node may have to pass on as those of JavaScript.

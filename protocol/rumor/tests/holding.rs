@@ -382,7 +382,7 @@ fn calm_rumors_wait_longer_while_peers_are_slow() {
         driver.now += Duration::from_millis(took);
         let out = driver.answer(&mut relay, &first[0], Answer::Fresh);
         let rest = Duration::from_millis(next - took);
-        assert_eq!(calm_timer(&out), Some(rest).filter(|_| next < 1_000), "answered after {took} ms");
+        assert_eq!(calm_timer(&out), (next < 1_000).then_some(rest), "answered after {took} ms");
         let later = driver.answer(&mut relay, &first[1], Answer::Fresh);
         assert_eq!(calm_timer(&later), None, "the first answer counts");
         driver.now += rest;

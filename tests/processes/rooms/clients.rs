@@ -72,7 +72,7 @@ impl Crowd {
             let crowd = self.clone();
             actix::spawn(async move {
                 let browser = awc::Client::default();
-                for attempt in 0.. {
+                for attempt in 0..=usize::MAX {
                     crowd.visit(&browser, client, client % rooms, client / rooms + attempt).await;
                     sleep(PAUSE / 10).await;
                 }
