@@ -485,7 +485,7 @@ mod tests {
         node.step_among(Duration::ZERO, 1, &rivals);
         let (rival, claim) = node.next_to_tell().unwrap();
         assert_eq!((rival, node.next_to_tell()), (7, None));
-        assert!(matches!(node.step_among(2 * STEADY, 1, &rivals), Step::Wait(_)));
+        std::assert_matches!(node.step_among(2 * STEADY, 1, &rivals), Step::Wait(_));
         node.note_told(rival, claim);
         assert_eq!(node.step_among(2 * STEADY, 1, &rivals), Step::Start(claim));
     }

@@ -242,8 +242,7 @@ fn print<'js>(state: &Rc<EngineState>, ctx: &Ctx<'js>, arguments: &[Js<'js>]) ->
     let mut line = argument_text(ctx, arguments, 1)?;
     let limit = state.config.settings.line;
     if line.len() > limit {
-        let end = (0..=limit).rev().find(|&end| line.is_char_boundary(end)).unwrap_or(0);
-        line.truncate(end);
+        line.truncate(line.floor_char_boundary(limit));
         line.push('…');
     }
     (state.config.settings.console)(level, &line);

@@ -109,7 +109,7 @@ fn an_inline_engine_runs_in_virtual_time_and_is_deterministic() {
             assert_eq!(error.kind.name(), "LimitExceeded");
             let stub = call(&scripts, "() => distribution.util.wire.createRPC(() => 1)").await.unwrap();
             let name = host.registered.borrow()[0].clone();
-            assert!(matches!(&stub, Value::Function(stub) if stub.source().contains(&name)));
+            std::assert_matches!(&stub, Value::Function(stub) if stub.source().contains(&name));
             (answer, stub)
         })
     };

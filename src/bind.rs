@@ -95,9 +95,9 @@ mod tests {
     fn an_address_other_than_loopback_needs_insecure() {
         let at = |ip: &str, insecure| Config { ip: Some(ip.into()), insecure, ..Config::default() }.bind_address();
         assert!(at("127.0.0.1", false).is_ok() && at("::1", false).is_ok() && at("localhost", false).is_ok());
-        assert!(matches!(at("0.0.0.0", false), Err(ConfigError::NotLoopback(_))));
+        std::assert_matches!(at("0.0.0.0", false), Err(ConfigError::NotLoopback(_)));
         assert!(at("192.0.2.1", true).is_ok());
-        assert!(matches!(at("999.1.1.1", true), Err(ConfigError::UnknownHost { .. })));
+        std::assert_matches!(at("999.1.1.1", true), Err(ConfigError::UnknownHost { .. }));
     }
 
     #[cfg(feature = "tls")]

@@ -583,8 +583,8 @@ mod tests {
             assert_eq!((config.ip.as_deref(), config.port), (Some("127.0.0.1"), Some(8080)));
             assert!(config.on_start.is_some(), "{text}");
         }
-        assert!(matches!(Config::parse(typed).unwrap().on_start, Some(Value::Function(_))));
-        assert!(matches!(Config::parse(plain).unwrap().on_start, Some(Value::String(_))));
+        std::assert_matches!(Config::parse(typed).unwrap().on_start, Some(Value::Function(_)));
+        std::assert_matches!(Config::parse(plain).unwrap().on_start, Some(Value::String(_)));
     }
 
     #[test]

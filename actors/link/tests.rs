@@ -234,7 +234,7 @@ fn an_unused_link_stays_open_without_traffic_and_a_notice_gets_no_answer() {
     Linked::run(async |linked, wire| {
         let before = wire.written.clone().map(Cell::into_inner);
         sleep(DAY).await;
-        assert!(matches!(linked.carry("notice", Manner::Notice).await, Carried::Sent));
+        std::assert_matches!(linked.carry("notice", Manner::Notice).await, Carried::Sent);
         assert_eq!(linked.settled().await, ("open notice".into(), 1));
         assert_eq!(wire.written.clone().map(Cell::into_inner), [before[0] + 1, before[1]]);
     });
@@ -265,7 +265,7 @@ fn arcs_need_no_ping_after_a_pause_and_their_receipts_share_a_batch() {
         let before = wire.written.clone().map(Cell::into_inner);
         let push = async |after| {
             sleep(Duration::from_millis(after)).await;
-            assert!(matches!(linked.carry("arc", Manner::Handover).await, Carried::Answered(..)));
+            std::assert_matches!(linked.carry("arc", Manner::Handover).await, Carried::Answered(..));
         };
         tokio::join!(push(0), push(5), push(10));
         assert_eq!(wire.written.clone().map(Cell::into_inner), [before[0] + 3, before[1] + 1]);
@@ -278,7 +278,7 @@ fn an_arc_on_a_link_that_a_nat_has_forgotten_costs_no_other_call() {
         sleep(DAY).await;
         wire.set_frozen(true);
         let (_, once) = tokio::join!(linked.carry("arc", Manner::Handover), linked.carry("once", Manner::Once));
-        assert!(matches!(once, Carried::Answered(..)));
+        std::assert_matches!(once, Carried::Answered(..));
     });
 }
 

@@ -85,7 +85,7 @@ async fn an_actor_on_any_thread_is_called_by_values_and_by_messages() {
     // as curl calls it, on the node and on its group
     for gid in ["local", "all"] {
         let left = call(&node, gid, "reserve", json!([{"item": "nut", "count": 2}])).await.unwrap();
-        assert!(matches!(left, Answer::Value(Value::Number(_))));
+        std::assert_matches!(left, Answer::Value(Value::Number(_)));
     }
     let refused = call(&node, "all", "reserve", json!([{"item": "nut", "count": 7}])).await.unwrap_err();
     assert_eq!((refused.kind.clone(), refused.cause.get("left")), (ErrorKind::ActorError, Some(&Value::from(6))));

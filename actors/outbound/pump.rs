@@ -169,11 +169,9 @@ impl Pump {
                         None => Box::pin(self.expiring(under_way.turn(client), || {})).await,
                     };
                     // the call can have ended meanwhile
-                    let is_call = |item: &Item| matches!(item, Item::Call(_));
-                    let first = self.outbox.with(self.index, |queue| {
-                        queue.items.front().is_some_and(is_call).then(|| queue.items.pop_front())
-                    });
-                    if let Some(Some(Item::Call(queued))) = first {
+                    let is_call = |item: &mut Item| matches!(item, Item::Call(_));
+                    let first = self.outbox.with(self.index, |queue| queue.items.pop_front_if(is_call));
+                    if let Some(Item::Call(queued)) = first {
                         let QueuedCall { mut typed, deadline, mut replier, .. } = *queued;
                         typed.call.context.time_left = self.wiring.time.clock.until(deadline);
                         replier.permit = Some(permit);

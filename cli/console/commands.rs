@@ -51,7 +51,7 @@ mod tests {
     fn only_a_word_after_a_dot_is_a_command() {
         assert_eq!(read(" .exit "), Typed::Exit);
         assert_eq!(read(".help"), Typed::Show(HELP));
-        assert!(matches!(read(".hepl"), Typed::Show(_)));
+        std::assert_matches!(read(".hepl"), Typed::Show(_));
         for script in [".5 + 1", "a.exit", "1", "'.exit'", "é"] {
             assert_eq!(read(script), Typed::Script, "{script}");
         }

@@ -254,7 +254,7 @@ mod tests {
         let typed = r#"{"ip": "127.0.0.1", port: 8080, onStart: "(s) => console.log('hi!')",}"#;
         let config = configuration(typed).unwrap();
         assert_eq!((config.ip.as_deref(), config.port), (Some("127.0.0.1"), Some(8080)));
-        assert!(matches!(config.on_start, Some(Value::String(_))));
+        std::assert_matches!(config.on_start, Some(Value::String(_)));
         // the library reads what programs write
         let written = r#"{"type":"object","value":{"port":{"type":"number","value":"8080"}}}"#;
         assert_eq!(configuration(written).unwrap().port, Some(8080));
@@ -301,7 +301,7 @@ mod tests {
         ] {
             assert_eq!(read_json(text), Ok(Value::from_json(value)), "{text}");
         }
-        assert!(matches!(read_json("[NaN]").unwrap().as_array().unwrap().get(0), Some(Value::Number(n)) if n.is_nan()));
+        std::assert_matches!(read_json("[NaN]").unwrap().as_array().unwrap().get(0), Some(Value::Number(n)) if n.is_nan());
         for (text, place) in [
             ("{a: 1", "early at line 1 column 6"),
             ("'a\\\nb", "early at line 2 column 2"),

@@ -91,7 +91,7 @@ fn a_file_of_a_later_version_and_one_that_is_something_else_are_rejected() {
     {
         assert_eq!(read(other), Err(FileError::Other), "{:?}", String::from_utf8_lossy(other));
     }
-    assert!(matches!(read(b"chinwag state 1\n"), Err(FileError::Damaged { .. })));
+    std::assert_matches!(read(b"chinwag state 1\n"), Err(FileError::Damaged { .. }));
 }
 
 #[test]

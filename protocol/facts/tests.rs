@@ -353,11 +353,11 @@ fn facts_past_the_bounds_are_refused_and_change_nothing() {
 
     let nested = |levels: usize| (1..levels).fold(Value::Null, |inner, _| Value::from(vec![inner]));
     assert_eq!(store.set("deep", Some(nested(MAX_DEPTH))), Ok(true));
-    assert!(matches!(store.set("deep", Some(nested(MAX_DEPTH + 1))), Err(FactError::TooDeep { .. })));
+    std::assert_matches!(store.set("deep", Some(nested(MAX_DEPTH + 1))), Err(FactError::TooDeep { .. }));
     // An array of holes is short on the wire and takes much memory.
     let mut holes = Array::default();
     (0..100_000).for_each(|_| holes.push_hole());
-    assert!(matches!(store.set("holes", Some(holes.into())), Err(FactError::TooLarge { .. })));
+    std::assert_matches!(store.set("holes", Some(holes.into())), Err(FactError::TooLarge { .. }));
 }
 
 /// Removed keys take memory until all members know of their removal, even if there is nobody to tell.

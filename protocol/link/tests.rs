@@ -107,7 +107,7 @@ fn a_message_that_is_too_long_is_refused_alone() {
     for length in [500_000, 1] {
         caller.call(NOW, Some(Lane::of("a")), parcel("a", length, 0), ());
     }
-    assert!(matches!(requests(&mut caller, 100_000)[..], [Request::Call(1, Err(_)), Request::Call(2, Ok(_))]));
+    std::assert_matches!(requests(&mut caller, 100_000)[..], [Request::Call(1, Err(_)), Request::Call(2, Ok(_))]);
 }
 
 #[test]

@@ -24,9 +24,8 @@ const MAX_PAGE_BYTES: usize = 4 * MAX_TOTAL_OPTION_BYTES;
 /// Returns the answer for a peer that has a page up to an offset.
 pub fn part_of_page(page: Value, offset: usize) -> Value {
     let Some(text) = page.as_str().filter(|text| text.len() > MAX_PART_BYTES) else { return page };
-    let end =
-        (offset..=offset.saturating_add(MAX_PART_BYTES).min(text.len())).rev().find(|end| text.is_char_boundary(*end));
-    let part = end.and_then(|end| text.get(offset..end)).unwrap_or_default();
+    let end = text.floor_char_boundary(offset.saturating_add(MAX_PART_BYTES));
+    let part = text.get(offset..end).unwrap_or_default();
     let hash = format!("{:x?}", &Sha256::digest(text)[..8]);
     Value::from(vec![Value::from(hash), Value::from(text.len() as u64), Value::from(part)])
 }

@@ -405,7 +405,7 @@ fn malformed_input_does_not_panic() {
         assert_eq!(driver.tell(&mut node, Input::Answer { token, from: 3, answer }), []);
     }
     let last = Rumor { hop: u32::MAX, age: Duration::MAX, ..rumor(numbered(7, 1, u64::MAX), 1) };
-    assert!(matches!(driver.ask(&mut node, 3, Request::Push(last)).0, Answer::Disbelieved(_)));
+    std::assert_matches!(driver.ask(&mut node, 3, Request::Push(last)).0, Answer::Disbelieved(_));
     let old = Rumor { hop: u32::MAX, age: Duration::MAX, ..rumor(numbered(7, 1, 9), 1) };
     assert_eq!(driver.ask(&mut node, 3, Request::Push(old)).0, Answer::Had);
     let long = rumor(Id::Opaque("x".repeat(1000).into()), 1);

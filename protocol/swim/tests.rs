@@ -157,7 +157,7 @@ fn nothing_is_sent_before_the_start() {
     node.tell(Input::Heard { peer: 1, stated: Statement::of(at(0)) });
     node.tell(Input::Told(says(2, 2, 0, Claim::Alive)));
     let outputs = node.tell(Input::Told(says(2, 1, 0, Claim::Dead)));
-    assert!(matches!(outputs[..], [Output::Event(MemberEvent::Failed { .. })]));
+    std::assert_matches!(outputs[..], [Output::Event(MemberEvent::Failed { .. })]);
     assert!(node.timers.is_empty());
     assert!(node.tell(Input::Told(says(2, ME, 0, Claim::Dead))).is_empty());
 }

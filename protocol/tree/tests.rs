@@ -66,7 +66,7 @@ fn a_lost_task_is_sent_again_but_not_to_a_process_that_has_replaced_its_receiver
     assert_eq!(asking.answered(now, (3, Form::Question), Ok(Answer::Lacks)), Step::Wait);
     assert_eq!(asking.answered(now, (5, Form::Question), Ok(Answer::Working)), Step::Wait);
     let step = asking.answered(now, (6, Form::Question), Ok(Answer::Lacks));
-    assert!(matches!(step, Step::End(Verdict::Failed(why)) if why.performed() == Performed::Unknown));
+    std::assert_matches!(step, Step::End(Verdict::Failed(why)) if why.performed() == Performed::Unknown);
 }
 
 #[test]

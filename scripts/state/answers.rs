@@ -135,8 +135,7 @@ impl EngineState {
             drop(ctx.catch());
             String::new()
         });
-        let end = self.config.settings.line;
-        shown.truncate((0..=end).rev().find(|&end| shown.is_char_boundary(end)).unwrap_or(0));
+        shown.truncate(shown.floor_char_boundary(self.config.settings.line));
         shown
     }
 

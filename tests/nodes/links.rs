@@ -182,7 +182,7 @@ fn calls_on_a_node_that_ends_fail_and_its_successor_is_called() {
             node.stop().await;
         };
         let (pending, ()) = futures_util::join!(pending, ending);
-        assert!(matches!(pending.unwrap_err().kind, ErrorKind::Interrupted | ErrorKind::Stopping));
+        std::assert_matches!(pending.unwrap_err().kind, ErrorKind::Interrupted | ErrorKind::Stopping);
         // a node does not wait for ever for calls that do not end, so its last connection can outlast it for a moment
         let is_gone = async || transport.call(&there, call("say", 1)).await.unwrap_err().kind == ErrorKind::Unreachable;
         until("nothing listens there", is_gone).await;

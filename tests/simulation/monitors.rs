@@ -229,6 +229,6 @@ fn a_monitor_fires_when_the_node_of_its_actor_restarts_unnoticed() {
         net.advance(SECOND).await;
         net.crash(0);
         net.restart(0);
-        assert!(matches!(timeout(5 * SECOND, down).await.unwrap().unwrap(), Down::Absent | Down::NodeGone));
+        std::assert_matches!(timeout(5 * SECOND, down).await.unwrap().unwrap(), Down::Absent | Down::NodeGone);
     });
 }

@@ -207,12 +207,12 @@ mod tests {
     fn a_group_that_is_put_again_continues_its_sequence_and_performs_nothing_twice() {
         let mut deleted = DeletedGroups::default();
         let mut first = deleted.restore(&gid(1), fresh());
-        assert!(matches!(speak(&mut first), Id::Numbered { sequence: 1, .. }));
-        assert!(matches!(speak(&mut first), Id::Numbered { sequence: 2, .. }));
+        std::assert_matches!(speak(&mut first), Id::Numbered { sequence: 1, .. });
+        std::assert_matches!(speak(&mut first), Id::Numbered { sequence: 2, .. });
         assert_eq!(hear(&mut first, 7, SECOND, 2 * SECOND), Answer::Fresh);
         deleted.remember(gid(1), first, Vec::new(), 3 * SECOND);
         let mut again = deleted.restore(&gid(1), fresh());
-        assert!(matches!(speak(&mut again), Id::Numbered { sequence: 3, .. }));
+        std::assert_matches!(speak(&mut again), Id::Numbered { sequence: 3, .. });
         assert_eq!(hear(&mut again, 7, SECOND, 4 * SECOND), Answer::Had);
         assert_eq!(hear(&mut again, 8, SECOND, 4 * SECOND), Answer::Fresh);
         assert_eq!(deleted.bytes, 0);

@@ -145,10 +145,10 @@ mod tests {
         assert_eq!(read("hopLimit", 3).unwrap().config.hop_limit, Some(3));
         assert_eq!(read("eagerBytes", 0).unwrap().config.eager_bytes, 0);
         assert!(read("replay", true).unwrap().config.replay && !read("tick", 50).unwrap().config.replay);
-        assert!(matches!(read("subset", "log+2").unwrap().fanout, FanoutOption::Fixed(Fanout::LogPlus(2))));
-        assert!(matches!(read("subset", 3).unwrap().fanout, FanoutOption::Fixed(Fanout::Fixed(_))));
-        assert!(matches!(read("subset", Function::new("l => 3")).unwrap().fanout, FanoutOption::Computed(_)));
-        assert!(matches!(read("of another service", 3).unwrap().fanout, FanoutOption::Fixed(Fanout::Log)));
+        std::assert_matches!(read("subset", "log+2").unwrap().fanout, FanoutOption::Fixed(Fanout::LogPlus(2)));
+        std::assert_matches!(read("subset", 3).unwrap().fanout, FanoutOption::Fixed(Fanout::Fixed(_)));
+        std::assert_matches!(read("subset", Function::new("l => 3")).unwrap().fanout, FanoutOption::Computed(_));
+        std::assert_matches!(read("of another service", 3).unwrap().fanout, FanoutOption::Fixed(Fanout::Log));
     }
 
     #[test]

@@ -40,7 +40,7 @@ fn entities_leave_memory_when_it_is_short_or_they_are_idle_and_deleted_ones_leav
             sleep(Duration::from_secs(61)).await;
             assert_eq!([held(&bank, "cached").await, held(&bank, "cachedBytes").await], [0, 0]);
             let tokens = bank.store.tokens("account", &["0".into(), "1".into()]).await.unwrap();
-            assert!(matches!(tokens[..], [None, Some(_)]));
+            std::assert_matches!(tokens[..], [None, Some(_)]);
         },
     );
 }

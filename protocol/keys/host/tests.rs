@@ -396,7 +396,7 @@ fn a_state_that_is_too_large_stays_on_a_return_and_is_reported_in_a_drain() {
     let large = Packed::new(&"x".repeat(MAX_STATE_BYTES)).unwrap();
     host.close(&key, Closing::Moving);
     host.note_end(time, &key, Remains::State(large.clone()));
-    assert!(matches!(host.outputs.back(), Some(Output::Start(_, _, Origin::State(state))) if *state == large));
+    std::assert_matches!(host.outputs.back(), Some(Output::Start(_, _, Origin::State(state))) if *state == large);
     host.note_start(&key, "@".into());
     host.follow(time, View([(nid(0), Standing::Draining(0)), (nid(1), Standing::Host(1))].into()));
     host.note_end(time, &key, Remains::State(large));

@@ -79,7 +79,7 @@ fn a_node_that_enters_performs_pushes_and_neither_pulls_nor_compares() {
     assert_eq!(driver.ask(&mut new, 2, offer(&numbered(8, 1, 1))), (Answer::Noted, vec![]));
     assert_eq!(sends(&driver.tell(&mut new, Input::Timer(Timer::Tick))), []);
     let (answer, _) = driver.ask(&mut new, 2, Request::Compare { hash: 1, after: None });
-    assert!(matches!(answer, Answer::Differs(_)));
+    std::assert_matches!(answer, Answer::Differs(_));
     // 5 was run, but earlier rumors that arrive later are not
     driver.answer(&mut new, &asked[1], seen(true, vec![numbered(7, 1, 5)]));
     assert_eq!(driver.ask(&mut new, 2, Request::Push(rumor(numbered(7, 1, 5), 1))).0, Answer::Had);

@@ -105,7 +105,7 @@ fn equal_nodes_compare_by_hash_alone() {
         driver.ask(&mut two, 7, Request::Push(rumor(numbered(7, 1, sequence), 9)));
     }
     let out = driver.tell(&mut one, Input::Timer(Timer::Tick));
-    assert!(matches!(out[0], Output::Timer { timer: Timer::Tick, .. }));
+    std::assert_matches!(out[0], Output::Timer { timer: Timer::Tick, .. });
     let (_, 1, compare @ Request::Compare { .. }) = sends(&out).remove(0) else { panic!("{out:?}") };
     assert_eq!(driver.ask(&mut two, 0, compare).0, Answer::Same);
 }

@@ -206,7 +206,7 @@ fn a_node_that_reaches_a_passive_peer_refutes_for_it() {
     let outputs =
         node.run(seconds(10), |peer| if peer == 9 { Outcome::Answered(Statement::default()) } else { well(peer) });
     assert_eq!(broadcasts(&outputs), [passive(2, Claim::Alive, ME)]);
-    assert!(matches!(
+    std::assert_matches!(
         node.events[..],
         [
             MemberEvent::Joined { .. },
@@ -215,7 +215,7 @@ fn a_node_that_reaches_a_passive_peer_refutes_for_it() {
             MemberEvent::Failed { .. },
             MemberEvent::Rejoined { .. }
         ]
-    ));
+    );
 }
 
 #[test]

@@ -99,7 +99,7 @@ fn strings_nested_in_strings_are_bounded() {
     let twice = serde_json::Value::from(wrapped("null", r#""""#)).to_string();
     let twice = serde_json::Value::from(twice).to_string();
     let text = wrapped("array", &format!(r#"{{"0":{twice}}}"#));
-    assert!(matches!(reason(&text), Reason::Shape(_)));
+    std::assert_matches!(reason(&text), Reason::Shape(_));
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn rereading_values_before_their_types_is_bounded() {
     for _ in 0..3 {
         text = format!(r#"{{"value":{{"0":{text}}},"type":"array"}}"#);
     }
-    assert!(matches!(reason(&text), Reason::TooCostly(_)));
+    std::assert_matches!(reason(&text), Reason::TooCostly(_));
 }
 
 #[test]
@@ -263,7 +263,7 @@ fn copies_of_shared_values_are_bounded() {
     }
     text.push_str("}}");
     let refused = decode_arguments(text.as_bytes(), &limits()).unwrap_err();
-    assert!(matches!(refused.reason(), Reason::TooCostly(_)));
+    std::assert_matches!(refused.reason(), Reason::TooCostly(_));
     // the first two are copied, and the rest is ignored
     decode_pair(text.as_bytes(), &limits()).unwrap();
 
@@ -292,5 +292,5 @@ fn copies_of_shared_values_are_bounded() {
     let mut members = vec![(key.as_str(), object(&[])), ("a", reference(&format!(r#"["\"{key}\""]"#)))];
     let keys: Vec<String> = (0..10_000).map(|index| format!("r{index}")).collect();
     members.extend(keys.iter().map(|key| (key.as_str(), reference(r#"["\"a\""]"#))));
-    assert!(matches!(reason(&object(&members)), Reason::TooCostly(_)));
+    std::assert_matches!(reason(&object(&members)), Reason::TooCostly(_));
 }

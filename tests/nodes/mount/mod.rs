@@ -405,7 +405,7 @@ async fn an_unserved_node_on_a_worker_stops_and_never_starts() {
     let (listener, address) = bind();
     let node = Node::builder().mounted(address.to_string()).start_on_worker().await.unwrap();
     node.begin_stop();
-    assert!(matches!(node.started().await, Err(StartError::Worker)));
+    std::assert_matches!(node.started().await, Err(StartError::Worker));
     let server = serve(listener, 1, node.mount());
     assert!(ask(address, put("/local/status/get", "[]")).await.starts_with("HTTP/1.1 404"));
     server.stop(false).await;
