@@ -16,7 +16,7 @@ mod story;
 pub(crate) mod trial;
 pub(crate) mod witness;
 
-use std::{collections::BTreeSet, ops::Range, time::Duration};
+use std::{collections::BTreeSet, ops::Range, panic::Location, path::Path, time::Duration};
 
 use futures_util::FutureExt as _;
 
@@ -75,7 +75,7 @@ enum Verdict {
 #[track_caller]
 #[allow(clippy::panic, reason = "that is how a test fails")]
 pub(crate) fn test<'a>(seeds: Range<u64>, describe: &Describe<'a>) {
-    let reporter = Reporter::new(logging::install());
+    let reporter = Reporter::new(Path::new(Location::caller().file()), logging::install());
     let report = Choice::of_environment(seeds).and_then(|choice| failure(&choice, describe, &reporter));
     match report {
         Ok(None) => {}

@@ -36,12 +36,15 @@ const CAUSES: &str = "The usual causes:
 pub(super) struct Reporter {
     /// The name of the test, if it is known.
     test: Option<String>,
+    /// The example that has the test. Cargo runs the tests of examples only on request.
+    example: Option<String>,
     /// Whether the recordings have the log.
     has_log: bool,
 }
 
 impl Reporter {
-    pub(super) fn new(has_log: bool) -> Reporter {
+    /// `source` is the file of the test.
+    pub(super) fn new(source: &Path, has_log: bool) -> Reporter {
         // the harness names a thread after its test, unless it runs one test at a time
         let of_thread = thread::current().name().filter(|name| *name != "main").map(str::to_owned);
         let of_arguments = || {
@@ -49,7 +52,8 @@ impl Reporter {
                 .any(|argument| argument == "--exact")
                 .then(|| env::args().skip(1).find(|argument| !argument.starts_with('-')))?
         };
-        Reporter { test: of_thread.or_else(of_arguments), has_log }
+        let example = example(source, &env::current_exe().unwrap_or_default());
+        Reporter { test: of_thread.or_else(of_arguments), example, has_log }
     }
 
     pub(super) fn name(&self) -> &str {
@@ -59,7 +63,7 @@ impl Reporter {
     /// Returns the command that runs the test with a variable.
     fn command(&self, variable: &str, value: &str) -> String {
         let package = env::var("CARGO_PKG_NAME").map(|name| format!(" -p {}", quoted(&name))).unwrap_or_default();
-        let example = example().map(|name| format!(" --example {}", quoted(&name))).unwrap_or_default();
+        let example = self.example.as_ref().map(|name| format!(" --example {}", quoted(name))).unwrap_or_default();
         // without it, the command would pass because it runs no test
         let is_ignored = env::args_os().any(|argument| argument == "--ignored" || argument == "--include-ignored");
         let ignored = if is_ignored { " --include-ignored" } else { "" };
@@ -148,11 +152,15 @@ impl Reporter {
     }
 }
 
-/// Returns the name of the example whose tests run. Cargo runs those only on request.
-fn example() -> Option<String> {
-    let program =
-        env::current_exe().ok().filter(|program| program.parent().is_some_and(|of| of.ends_with("examples")))?;
-    Some(program.file_stem()?.to_str()?.rsplit_once('-')?.0.to_owned())
+/// Returns the name of the example that has this source file and was built as this program, if it is one.
+fn example(source: &Path, program: &Path) -> Option<String> {
+    let mut parts = source.iter().skip_while(|part| *part != "examples").skip(1);
+    let name = Path::new(parts.next()?).file_stem()?.to_str()?;
+    // many workspaces have whole packages below `examples`
+    let is_package = parts.next().is_some_and(|part| part == "src" || part == "tests");
+    // the program's name ends with a hash
+    let (built, _) = program.file_stem()?.to_str()?.rsplit_once('-')?;
+    (!is_package && built == name.replace('-', "_")).then(|| name.to_owned())
 }
 
 /// Returns the report of a test in whose seeds some things have never happened.
@@ -179,5 +187,19 @@ fn quoted(text: &str) -> String {
         text.to_owned()
     } else {
         format!("'{}'", text.replace('\'', r"'\''"))
+    }
+}
+
+#[test]
+fn a_test_belongs_to_an_example_only_if_its_file_and_its_program_do() {
+    for (source, program, expected) in [
+        ("examples/swarm.rs", "out/swarm-59", Some("swarm")),
+        ("shop/examples/two-carts/tests.rs", "out/two_carts-59.exe", Some("two-carts")),
+        ("examples/shop/src/lib.rs", "out/shop-59", None),
+        ("examples/shop/tests/shop.rs", "out/shop-59", None),
+        ("tests/../examples/swarm.rs", "out/simulation-59", None),
+        ("tests/swarm.rs", "out/swarm-59", None),
+    ] {
+        assert_eq!(example(Path::new(source), Path::new(program)).as_deref(), expected, "{source}");
     }
 }
