@@ -175,7 +175,20 @@ fn messages_and_rumors_take_few_system_calls_and_allocations() {
         Simulation::realistic(1).nodes(2).with_membership().run(async |net| among_many(net, sessions).await).unwrap();
     }
     swarms_free_their_nodes();
+    stay_on_one_core();
     actix::System::new().block_on(on_real_nodes());
+}
+
+/// Binds this thread, and those that it starts, to one core. Beside its sender, a node's thread takes the messages as they come. The size
+/// of a batch, and so each message's share of its costs, would then depend on which thread is faster.
+fn stay_on_one_core() {
+    // SAFETY: zeros are an empty set, and the call only reads it.
+    let outcome = unsafe {
+        let mut cores: libc::cpu_set_t = std::mem::zeroed();
+        libc::CPU_SET(usize::try_from(libc::sched_getcpu()).unwrap(), &mut cores);
+        libc::sched_setaffinity(0, size_of_val(&cores), &raw const cores)
+    };
+    assert_eq!(outcome, 0, "{}", std::io::Error::last_os_error());
 }
 
 /// A single node that is not freed keeps some hundred blocks.
