@@ -254,5 +254,7 @@ pub(crate) fn fail(why: &dyn std::fmt::Display) -> ExitCode {
 
 /// Prints a message on stderr. Further lines of it are indented, so that none passes for another message.
 fn say(kind: &str, message: &dyn std::fmt::Display) {
-    let _ = writeln!(std::io::stderr(), "{kind}: {}", Lines(message).to_string().replace('\n', "\n  "));
+    let text = format!("{kind}: {}\n", Lines(message).to_string().replace('\n', "\n  "));
+    // Standard error has no buffer. With several writes, the log of a node in the same terminal could split the line.
+    let _ = std::io::stderr().write_all(text.as_bytes());
 }
