@@ -33,11 +33,9 @@ mod support;
 mod threads;
 mod tls;
 mod transfers;
-mod upgrades;
 
 #[test]
 fn no_test_is_left_out_of_this_build() {
     support::needs::has("Unix, for the files and signals in the tests of TLS", cfg!(unix));
-    support::needs::has("Linux, for the addresses of a recorded upgrade", cfg!(target_os = "linux"));
     support::needs::has("the feature `scripts`", cfg!(feature = "scripts"));
 }

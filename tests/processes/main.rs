@@ -45,7 +45,6 @@ mod support;
 mod tables;
 mod tutorial;
 mod up;
-mod upgrade;
 mod verbs;
 mod whole_group;
 

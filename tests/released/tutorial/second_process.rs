@@ -1,0 +1,19 @@
+//! The tutorial's `src/main.rs` in step 2.
+
+mod board;
+
+#[actix::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let port: u16 = std::env::var("PORT")?.parse()?;
+    let node = board::node().port(port).join("127.0.0.1:8080").join("127.0.0.1:8081").start().await?;
+    node.ready().await?;
+
+    let boards = node.group("town").addr::<board::Board>("board");
+    let counts = boards.all().send(board::CountNotes).await?;
+    for (member, count) in &counts.values {
+        println!("notes on {member}: {count}");
+    }
+
+    node.stopped().await;
+    Ok(())
+}
