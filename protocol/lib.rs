@@ -103,7 +103,6 @@ pub mod bounds;
 mod bridge;
 pub mod call;
 mod chance;
-mod deprecated;
 mod digest;
 pub mod durable;
 pub mod envelope;
@@ -164,12 +163,6 @@ pub mod zone;
 
 pub use chance::Chance;
 pub use peer_id::PeerId;
-
-/// The messages of the call streams of earlier releases.
-#[deprecated(note = "nodes talk over links; see `link`")]
-pub mod stream {
-    pub use crate::deprecated::stream::*;
-}
 
 /// Frees the memory of a map without entries, which would keep room for eleven. That matters in a process with many nodes.
 #[doc(hidden)]

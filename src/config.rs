@@ -58,8 +58,6 @@ use crate::keys::{SecretError, SecretsConfig};
 #[cfg(feature = "tls")]
 use crate::tls::TlsFiles;
 
-#[allow(deprecated, reason = "programs still use them")]
-pub use crate::deprecated::config::{DEFAULT_IP, DEFAULT_PORT};
 
 /// The length of the longest name of a cluster, in bytes. Every request between nodes carries the name.
 const MAX_CLUSTER_BYTES: usize = 64;

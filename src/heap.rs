@@ -63,15 +63,6 @@ pub(crate) fn heap() -> Option<Heap> {
     None
 }
 
-/// Does nothing. Processes share the text of their program, so unmapping it saves no memory.
-///
-/// ```
-/// # #![allow(deprecated)]
-/// chinwag::unmap_text();
-/// ```
-#[deprecated(note = "it has no effect; remove the call")]
-pub fn unmap_text() {}
-
 /// The memory of this process that is in RAM, in bytes, or `None` if the platform does not say.
 #[cfg(feature = "metrics")]
 pub(crate) fn resident_memory() -> Option<u64> {

@@ -53,8 +53,6 @@ use crate::{
     program::Program,
 };
 
-#[allow(deprecated, reason = "programs still use it")]
-pub use crate::deprecated::launcher::ProcessLauncher;
 
 /// How many of the last lines that a child wrote to standard error are kept.
 const LAST_LINES: usize = 20;

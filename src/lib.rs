@@ -153,7 +153,6 @@
 //! | `metrics` | `/metrics`, in the format of Prometheus |
 //! | `tracing` | a span for each call |
 //! | `schemars` | the JSON schemas of offered messages |
-//! | `simulation` | the deprecated module of that name; new programs depend on `chinwag-simulation` |
 //!
 //! # Versions
 //!
@@ -169,7 +168,6 @@ mod clock;
 #[doc(hidden)]
 pub mod config;
 mod data;
-mod deprecated;
 mod ending;
 mod engine;
 mod faults;
@@ -248,9 +246,6 @@ pub mod actors {
         pub use crate::engine::run_without_node;
     }
 
-    #[allow(deprecated, reason = "programs still use it")]
-    #[doc(hidden)]
-    pub use crate::deprecated::home;
 }
 
 /// The types of the protocols that applications meet. The state machines are in the crate `chinwag-protocol`.
@@ -259,9 +254,6 @@ pub mod protocol {
     pub use chinwag_protocol::assumptions;
     pub use chinwag_protocol::{Chance, auth, call, fanout, group, identity, overlay, routing, swim, value, wire};
 
-    #[allow(deprecated, reason = "programs still use it")]
-    #[doc(hidden)]
-    pub use crate::deprecated::rumor;
 
     /// Calls on large groups.
     pub mod tree {
@@ -295,15 +287,8 @@ pub use builder::Builder;
 pub use chinwag_actors::prelude::*;
 pub use config::{Config, ConfigError};
 pub use data::DataError;
-#[cfg(feature = "simulation")]
-#[allow(deprecated, reason = "programs still use it")]
-pub use deprecated::simulation;
-#[allow(deprecated, reason = "programs still call them")]
-pub use deprecated::tools::*;
 pub use engine::init;
 pub use guest::WorkerNode;
-#[allow(deprecated, reason = "programs still call it")]
-pub use heap::unmap_text;
 #[cfg(feature = "dashboard")]
 pub use http::dashboard::DashboardMode;
 pub use http::{HttpTransport, RemoteEvents, hosted::watch_client};

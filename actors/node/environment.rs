@@ -101,9 +101,6 @@ pub struct Environment {
     pub zones: Option<Arc<Zones>>,
     /// Whether other nodes can reach the node, which joins through its seeds once they can. `None` if they can from the start.
     pub reachable: Option<watch::Receiver<bool>>,
-    /// Has no effect.
-    #[deprecated(note = "a rumor waits for its actor to be offered in any case")]
-    pub offering: Option<watch::Receiver<()>>,
     /// Whether actors can have threads of their own. In a simulation they run on its thread instead.
     pub threads: bool,
     /// Called once when the node is told to stop, after the call that told it was answered.
@@ -140,7 +137,6 @@ pub type OnLost = Box<dyn FnOnce(Arc<Group>)>;
 impl Environment {
     /// Returns the environment of a node in its first life that knows no other node, starts none, has no services of its own,
     /// and does nothing else when it stops.
-    #[allow(deprecated, reason = "programs still set `offering`")]
     pub fn new(me: NodeAddr, transport: Rc<dyn Transport>, seed: [u8; 32]) -> Environment {
         Environment {
             me,
@@ -169,7 +165,6 @@ impl Environment {
             members: MemberTable::default(),
             zones: None,
             reachable: None,
-            offering: None,
             threads: true,
             on_stop: Box::new(|| {}),
             on_lost: None,

@@ -22,10 +22,6 @@ use super::entry::{Change, Entries};
 /// The version of the file that this program writes. It reads no later one.
 pub const FILE_VERSION: u32 = 1;
 
-/// The longest file that earlier releases read.
-#[deprecated = "a node reads every file that it has written, and shared values can make one longer"]
-pub const MAX_FILE_BYTES: u64 = 1 << 30;
-
 /// How the file begins. The version and a line feed follow.
 const MAGIC: &[u8] = b"chinwag state ";
 

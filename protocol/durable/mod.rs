@@ -45,8 +45,6 @@ pub use counts::{StoredCounts, read_counts};
 #[doc(hidden)]
 pub use departures::{GoneMember, StoredDepartures};
 pub use entry::{Change, Entries};
-#[allow(deprecated, reason = "programs still use it")]
-pub use file::MAX_FILE_BYTES;
 pub use file::{Contents, FILE_VERSION, FileError, append, apply, create, read};
 pub use memory::{Memory, RESERVED_LIVES, Service, read_first_life, read_rosters};
 pub use recorder::Recorder;

@@ -75,15 +75,6 @@ pub enum Reason {
     Welcome,
 }
 
-impl Reason {
-    /// Returns whether a node merges a member's view of a group with the one that it has, although it was not started in that group.
-    /// A view that it remembers, or was given since its restart, may differ on purpose.
-    #[deprecated(since = "0.1.4", note = "nodes merge rosters, and compute their views from these")]
-    pub const fn merges_views(self, has_stored_state: bool) -> bool {
-        matches!(self, Reason::Join) && !has_stored_state
-    }
-}
-
 /// How a step has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {

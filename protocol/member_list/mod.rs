@@ -13,6 +13,4 @@ pub use handoff::{Delivery, GroupChange, Handoff};
 #[doc(hidden)]
 pub use handoff::{Membership, MissedEdit};
 
-#[allow(deprecated, reason = "programs still use them")]
-pub use crate::deprecated::member_list::{Arrival, Belonging, MemberList, Removal, Removed};
 pub use crate::peer::known::Known;

@@ -55,7 +55,3 @@ pub use roster::{MAX_ROSTER, read_roster, write_roster};
 pub use roster::{read_accusations, write_accusations};
 pub use sender::{answerer, sender};
 pub use stated::Stated;
-
-/// The most groups in one list of a message.
-#[deprecated(since = "0.1.4", note = "use `MAX_LISTED_GROUPS`; `group::MAX_GROUPS` is the most groups of a node")]
-pub const MAX_GROUPS: usize = MAX_LISTED_GROUPS;

@@ -124,8 +124,6 @@ pub use push::arcs::{Handover, RingView};
 pub use responding::{Reception, Response};
 pub use transit::Transits;
 
-#[allow(deprecated, reason = "programs still use it")]
-pub use crate::deprecated::rumor::Config;
 pub use crate::ring::Ring;
 
 /// The members of a group in the view of a node. Nodes with equal views can share one: the machine keeps no copy.

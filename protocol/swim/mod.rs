@@ -162,5 +162,3 @@ pub use standing::{Claim, Incarnation, Status, Update, supersedes};
 pub use statement::{ClusterId, FORMER_IDS, Relation, Statement};
 pub use sync::{MAX_ENTRIES, PAGE, Page, Sync, SyncError};
 
-#[allow(deprecated, reason = "programs still use them")]
-pub use crate::deprecated::swim::{Config, ConfigError, Event};

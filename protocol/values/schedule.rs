@@ -305,17 +305,6 @@ impl Schedule {
         pulls
     }
 
-    /// Notes the end of the last comparison. `outcome` says whether the replicas differed and whether the peer had caught up, or is `None`
-    /// after a failure.
-    #[deprecated(note = "`ended` tells a peer that is gone from one that is silent")]
-    pub fn end(&mut self, now: Duration, peers: usize, outcome: Option<(bool, bool)>) {
-        let pulled = |(differed, has_caught_up)| Outcome::Pulled { differed, has_caught_up };
-        if let Some(peer) = self.last {
-            self.note(now, peer, outcome.map_or(Outcome::Silent, pulled));
-        }
-        self.conclude(peers);
-    }
-
     /// Notes the end of the comparison with a peer.
     pub fn ended(&mut self, now: Duration, peer: Nid, members: &Group, outcome: Outcome) {
         self.note(now, peer, outcome);

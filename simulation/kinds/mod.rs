@@ -134,13 +134,6 @@ pub enum Kind {
     Rooms,
 }
 
-/// Every kind up to [`Kind::Secrets`].
-#[deprecated(note = "use `Kind::ALL`, which can grow")]
-pub const KINDS: [Kind; 15] = match Kind::ALL.first_chunk() {
-    Some(kinds) => *kinds,
-    None => unreachable!(),
-};
-
 /// The kinds that are drawn by default: all but [`Kind::LargeJoins`], [`Kind::Arrivals`] and [`Kind::Departures`].
 pub fn usual() -> BTreeSet<Kind> {
     Kind::ALL.iter().copied().filter(|kind| kind.recipe().is_usual).collect()

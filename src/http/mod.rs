@@ -44,8 +44,6 @@ use chinwag_protocol::call::{CallError, ErrorKind};
 pub use client::HttpTransport;
 pub use remote_events::RemoteEvents;
 
-#[allow(deprecated, reason = "programs still use it")]
-pub use crate::deprecated::http::PROTOCOL_VERSION;
 
 // these names and values are parsed once and not for every call
 

@@ -70,8 +70,6 @@ use super::{
     streams::{self, Source},
 };
 
-#[allow(deprecated, reason = "programs still use them")]
-pub use crate::deprecated::http::{BODY_TIMEOUT, HEAD_TIMEOUT, KEEP_ALIVE};
 
 /// What a worker needs to answer the requests for a node.
 pub(crate) struct Served {
