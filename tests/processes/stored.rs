@@ -137,6 +137,7 @@ const OF_E211851D: (u64, u64) = (3_649_826_626_452_228_037, 1_798_634_716_964);
 const OF_CA0F0E25: (u64, u64) = (4_869_102_845_148_189_278, 1_798_724_482_414);
 const OF_8BF17145: (u64, u64) = (7_725_986_090_092_954_279, 1_798_846_314_214);
 const OF_EF916847: (u64, u64) = (7_727_029_872_249_344_303, 1_799_089_338_141);
+const OF_D05FFE21: (u64, u64) = (7_728_439_819_001_376_341, 1_799_417_616_508);
 
 /// Checks the part of the state that neither a restart nor time changes.
 fn assert_lasting_state(memory: &Memory, (cluster, life): (u64, u64)) {
@@ -329,6 +330,13 @@ fn a_node_continues_with_the_data_directory_of_ef916847_and_has_its_values() {
     let stored = released("../ef916847/data");
     assert_lasting_state(&memory_with_absent_members(&stored), OF_EF916847);
     run_with_values(&stored, OF_EF916847);
+}
+
+#[test]
+fn a_node_continues_with_the_data_directory_of_d05ffe21_and_has_its_values() {
+    let stored = released("../d05ffe21/data");
+    assert_lasting_state(&memory_with_absent_members(&stored), OF_D05FFE21);
+    run_with_values(&stored, OF_D05FFE21);
 }
 
 #[test]

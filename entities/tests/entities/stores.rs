@@ -163,7 +163,7 @@ pub(crate) async fn check_stored(url: &str, upgrades_first: bool, execute: impl 
 }
 
 /// The releases that have written tables of version 2 into `tests/stored/`.
-pub(crate) const SECOND_TABLES: [&str; 5] = ["4677255b", "e211851d", "ca0f0e25", "8bf17145", "ef916847"];
+pub(crate) const SECOND_TABLES: [&str; 6] = ["4677255b", "e211851d", "ca0f0e25", "8bf17145", "ef916847", "d05ffe21"];
 
 /// Checks the rows of one of them, which also have a watermark and a delayed message.
 pub(crate) async fn check_second_tables(url: &str, execute: impl AsyncFn(&str)) {
