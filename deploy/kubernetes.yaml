@@ -65,7 +65,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: chinwag
-          image: chinwag:0.1.6
+          image: chinwag:0.2.0
           args:
             - "--ip=::"
             - --advertise=$(POD_NAME).chinwag:8080
