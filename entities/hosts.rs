@@ -5,7 +5,7 @@
 
 use std::{
     sync::{
-        Arc, Mutex, PoisonError, Weak,
+        Arc, Weak,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -16,6 +16,7 @@ use chinwag::{
     actors::watch,
     protocol::routing::{hash_key, of_key},
 };
+use chinwag_protocol::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
 use crate::wire::{Envelope, PLACE, Ping, QUERIES, STORE, VERSION, host_name};
@@ -150,12 +151,12 @@ impl Peer {
     }
 
     pub(crate) fn note_answer(&self) {
-        *self.heard.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+        *self.heard.lock() = Instant::now();
     }
 
     /// Pings the host if it has been quiet. `hosts` is told when the host is avoided.
     pub(crate) fn watch(self: &Arc<Peer>, node: &NodeHandle, hosts: &watch::Sender<Arc<Hosts>>) {
-        if self.heard.lock().unwrap_or_else(PoisonError::into_inner).elapsed() >= QUIET {
+        if self.heard.lock().elapsed() >= QUIET {
             self.start_pings(node, hosts);
         }
     }

@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     pin::pin,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, SystemTime},
 };
 
@@ -15,6 +15,7 @@ use chinwag::{
         watch,
     },
 };
+use chinwag_protocol::sync::Mutex;
 use tokio::{
     runtime::Handle,
     sync::oneshot,
@@ -59,7 +60,7 @@ impl Sender {
     pub(crate) fn of(node: &NodeHandle, gid: &Gid, kind: &str) -> Arc<Sender> {
         let senders = node.extension(|node| Senders(node, Mutex::default()));
         let node = &senders.0;
-        let mut groups = senders.1.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut groups = senders.1.lock();
         if let Some(sender) = groups.get(gid).and_then(|kinds| kinds.get(kind)) {
             return sender.clone();
         }

@@ -150,6 +150,7 @@ pub mod tenure;
 pub mod spilling;
 mod stringify;
 pub mod swim;
+pub mod sync;
 mod time;
 pub mod topics;
 pub mod tree;

@@ -1,15 +1,8 @@
 //! [`Records`]: one copy of what is known of each node, for all that refer to it.
 
-use std::{
-    borrow::Borrow,
-    cmp::Ordering,
-    collections::BTreeSet,
-    fmt,
-    ops::Deref,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{borrow::Borrow, cmp::Ordering, collections::BTreeSet, fmt, ops::Deref, sync::Arc};
 
-use crate::identity::Nid;
+use crate::{identity::Nid, sync::Mutex};
 
 /// Something immutable that is known of one node.
 pub(crate) trait OfNode {
@@ -100,7 +93,7 @@ impl<T> fmt::Debug for Records<T> {
 impl<T: OfNode + PartialEq> Records<T> {
     /// Returns a pointer to an equal record, which is this one if there is none yet.
     pub(crate) fn share(&self, record: T) -> SharedRecord<T> {
-        let Latest { records, used } = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let Latest { records, used } = &mut *self.0.lock();
         if let Some(known) = records.get(record.key()).filter(|known| ***known == record) {
             return known.clone();
         }
@@ -135,6 +128,6 @@ mod tests {
             drop(records.share((key(number), 1)));
         }
         assert!(records.share((key(0), 2)).is(&later) && first.1 == 1);
-        assert!(records.0.lock().unwrap().records.len() < 8);
+        assert!(records.0.lock().records.len() < 8);
     }
 }

@@ -6,19 +6,14 @@
 //!
 //! Zones are no second protocol. They give the [`Ring`] another order, and the arcs split at its borders.
 
-use std::{
-    collections::BTreeMap,
-    fmt,
-    str::FromStr,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, fmt, str::FromStr, sync::Arc, time::Duration};
 
 use crate::{
     identity::Nid,
     peer_id::PeerId as _,
     ring::{Ring, ZoneStarts},
     routing::hash_bytes,
+    sync::Mutex,
     value::{Text, Value},
 };
 
@@ -144,7 +139,7 @@ impl Zones {
     }
 
     fn order(&self, members: &Ring<Nid>) -> Ordered {
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last.lock();
         let known = last.take().filter(|last| last.view == members.digest());
         let ordered = known.unwrap_or_else(|| {
             let has_zone = members.iter().any(|member| self.of(&member).is_some());

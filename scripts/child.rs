@@ -11,7 +11,7 @@
 use std::{
     io::{self, Read, Write},
     rc::Rc,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     thread,
     time::{Duration, Instant},
 };
@@ -20,6 +20,7 @@ use chinwag_actors::{
     clock::Clock,
     scripts::{Directory, ScriptSettings},
 };
+use chinwag_protocol::sync::Mutex;
 
 use super::{
     clock::{WallClock, nanoseconds, processor_time_of_process},
@@ -145,7 +146,7 @@ impl<W: Write> Buffered<W> {
 
 /// Writes a message. An answer waits for the end of the turn, which usually follows at once, or for the next tick.
 fn emit<W: Write>(output: &Mutex<Buffered<W>>, message: &Output) {
-    let mut output = output.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut output = output.lock();
     if frames::write(message, &mut output.buffer).is_err() {
         // the limits of the engine keep every message far below the longest frame
         end(1);
@@ -215,7 +216,7 @@ fn watch<W: Write>(turn: &Turn, settings: &ScriptSettings, output: &Mutex<Buffer
                 }
             }
         }
-        if let Ok(mut output) = output.try_lock() {
+        if let Some(mut output) = output.try_lock() {
             output.flush();
         }
         thread::sleep(TICK);

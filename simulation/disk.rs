@@ -7,16 +7,13 @@
 //! The disk holds the bytes of the real file. A node that ends during a write leaves what is on the disk at that moment, and its
 //! next process reads that. When each step happens, and how long the part is, is drawn from the seed.
 
-use std::{
-    io,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{io, sync::Arc, time::Duration};
 
 use chinwag_actors::durable::{Durable, Storage, StoredHistory};
 use chinwag_protocol::{
     durable::{Change, Entries, LeftRumor, Memory, append, create, read, read_rosters, read_rumors, read_values},
     identity::{Gid, NodeAddr},
+    sync::{Mutex, MutexGuard},
 };
 use futures_util::future::BoxFuture;
 use rand::{RngExt as _, rngs::ChaCha8Rng};
@@ -116,7 +113,7 @@ impl Contents {
     }
 
     fn lock(&self) -> MutexGuard<'_, DiskState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Begins the next process of the node, at this time of its clock in milliseconds.

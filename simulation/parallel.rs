@@ -1,9 +1,8 @@
 //! Runs simulations on all cores.
 
-use std::{
-    sync::{Mutex, PoisonError},
-    thread,
-};
+use std::thread;
+
+use chinwag_protocol::sync::Mutex;
 
 /// The stack of a thread that simulates, in bytes: that of a main thread on Linux.
 const STACK: usize = 8 << 20;
@@ -17,7 +16,7 @@ pub fn each<I: Iterator<Item: Send> + Send, T: Send>(
     let cores = thread::available_parallelism().map_or(1, usize::from).min(items.size_hint().1.unwrap_or(usize::MAX));
     let left = Mutex::new(Some(items.enumerate()));
     let done = Mutex::new(Vec::new());
-    let left = || left.lock().unwrap_or_else(PoisonError::into_inner);
+    let left = || left.lock();
     let next = || left().as_mut()?.next();
     let worker = || {
         while let Some((number, item)) = next() {
@@ -25,7 +24,7 @@ pub fn each<I: Iterator<Item: Send> + Send, T: Send>(
             if is_enough(&result) {
                 left().take();
             }
-            done.lock().unwrap_or_else(PoisonError::into_inner).push((number, result));
+            done.lock().push((number, result));
         }
     };
     thread::scope(|scope| {
@@ -36,7 +35,7 @@ pub fn each<I: Iterator<Item: Send> + Send, T: Send>(
         // only this thread's heap grows in large steps, so a single run is on this thread
         worker();
     });
-    let mut done = done.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let mut done = done.into_inner();
     done.sort_by_key(|(number, _)| *number);
     done.into_iter().map(|(_, result)| result).collect()
 }

@@ -58,7 +58,6 @@ use crate::keys::{SecretError, SecretsConfig};
 #[cfg(feature = "tls")]
 use crate::tls::TlsFiles;
 
-
 /// The length of the longest name of a cluster, in bytes. Every request between nodes carries the name.
 const MAX_CLUSTER_BYTES: usize = 64;
 

@@ -10,11 +10,7 @@
 //! A node has this service only if its owner allows it (`--chaos`). `chinwag chaos` calls it on all nodes. The faults concern what the
 //! node sends to others, and the answers. What tools send to the node always arrives, so that faults can also be ended.
 
-use std::{
-    rc::Rc,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{rc::Rc, sync::Arc, time::Duration};
 
 use chinwag_actors::{
     service::{AnyService, Service},
@@ -27,6 +23,7 @@ use chinwag_protocol::{
     link::Lane,
     peer::{self, Outgoing},
     rumor::Ring,
+    sync::{Mutex, MutexGuard},
     value::Value,
 };
 use serde::{Deserialize, Serialize};
@@ -72,7 +69,7 @@ struct Fate {
 
 impl Faults {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn change(&self, change: Change) -> Result<State, CallError> {

@@ -7,12 +7,15 @@ use std::{
     fs, io,
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, PoisonError, RwLock,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
 };
 
-use chinwag_protocol::auth::{Key, KeyId, KeyRole, Keyring, KeyringError};
+use chinwag_protocol::{
+    auth::{Key, KeyId, KeyRole, Keyring, KeyringError},
+    sync::{Mutex, RwLock},
+};
 
 use crate::{replace::replace_file, text::read_text};
 
@@ -185,14 +188,14 @@ impl Keys {
     /// # Errors
     /// [`SecretError`] if a file cannot be read or is not valid. The node then keeps all of its keys.
     pub(crate) fn read_again(&self) -> Result<Vec<PathBuf>, SecretError> {
-        let _changing = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut in_file = self.in_file.lock().unwrap_or_else(PoisonError::into_inner);
+        let _changing = self.changing.lock();
+        let mut in_file = self.in_file.lock();
         let read_now = self.file.as_deref().map(|file| read(file, KeyRole::Cluster)).transpose()?;
         // a file that was not changed can be older than the keys of the node
         let changed_ring = read_now.clone().filter(|ring| Some(ring) != in_file.as_ref());
         let cluster = changed_ring.clone().map_or_else(|| self.cluster(), Arc::new);
         let now = read_others(&cluster, &self.files)?;
-        let mut others = self.others.write().unwrap_or_else(PoisonError::into_inner);
+        let mut others = self.others.write();
         let of = |keys: &[Key], role| keys.iter().filter(|key| key.role() == role).cloned().collect::<Vec<Key>>();
         let changed = self.files.iter().filter(|(_, role)| of(&now, *role) != of(&others, *role));
         let mut changed: Vec<PathBuf> = changed.map(|(file, _)| file.clone()).collect();
@@ -200,7 +203,7 @@ impl Keys {
         if changed_ring.is_some() {
             changed.extend(self.file.clone());
             self.is_saved.store(true, Ordering::Release);
-            *self.cluster.write().unwrap_or_else(PoisonError::into_inner) = cluster;
+            *self.cluster.write() = cluster;
         }
         *in_file = read_now;
         Ok(changed)
@@ -208,15 +211,15 @@ impl Keys {
 
     /// The keys of the cluster. The first one signs.
     pub(crate) fn cluster(&self) -> Arc<Keyring> {
-        self.cluster.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.cluster.read().clone()
     }
 
     /// The key with this id.
     pub(crate) fn find(&self, id: KeyId) -> Option<Key> {
-        if let Some(key) = self.cluster.read().unwrap_or_else(PoisonError::into_inner).find(id) {
+        if let Some(key) = self.cluster.read().find(id) {
             return Some(key.clone());
         }
-        let others = self.others.read().unwrap_or_else(PoisonError::into_inner);
+        let others = self.others.read();
         others.iter().find(|key| key.id() == id).cloned()
     }
 
@@ -225,7 +228,7 @@ impl Keys {
         &self,
         change: impl FnOnce(&mut Keyring) -> Result<T, KeyringError>,
     ) -> Result<(T, bool), KeyringError> {
-        let _changing = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _changing = self.changing.lock();
         let before = self.cluster();
         let mut ring = Keyring::clone(&before);
         let changed = change(&mut ring)?;
@@ -239,10 +242,10 @@ impl Keys {
             }
             let is_saved = matches!(saved, Some(Ok(())));
             if is_saved {
-                *self.in_file.lock().unwrap_or_else(PoisonError::into_inner) = Some(ring.clone());
+                *self.in_file.lock() = Some(ring.clone());
             }
             self.is_saved.store(is_saved, Ordering::Release);
-            *self.cluster.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(ring);
+            *self.cluster.write() = Arc::new(ring);
         }
         Ok((changed, self.is_saved.load(Ordering::Acquire)))
     }

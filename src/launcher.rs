@@ -23,7 +23,7 @@ use std::{
     path::PathBuf,
     process::{ExitStatus, Stdio},
     rc::Rc,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -34,6 +34,7 @@ use chinwag_actors::{
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     identity::NodeAddr,
+    sync::{Mutex, MutexGuard},
     value::Value,
     wire::{self, Limits},
 };
@@ -52,7 +53,6 @@ use crate::{
     output::Output,
     program::Program,
 };
-
 
 /// How many of the last lines that a child wrote to standard error are kept.
 const LAST_LINES: usize = 20;
@@ -117,7 +117,7 @@ impl RunningChildren {
     }
 
     fn lock(&self) -> MutexGuard<'_, AddressesByProcess> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

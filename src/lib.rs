@@ -245,7 +245,6 @@ pub mod actors {
 
         pub use crate::engine::run_without_node;
     }
-
 }
 
 /// The types of the protocols that applications meet. The state machines are in the crate `chinwag-protocol`.
@@ -253,7 +252,6 @@ pub mod protocol {
     #[doc(hidden)]
     pub use chinwag_protocol::assumptions;
     pub use chinwag_protocol::{Chance, auth, call, fanout, group, identity, overlay, routing, swim, value, wire};
-
 
     /// Calls on large groups.
     pub mod tree {

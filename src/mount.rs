@@ -17,13 +17,13 @@
 
 use std::{
     any::Any,
-    sync::{Arc, Mutex, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
 use actix_web::{dev::Extensions, rt::net::TcpStream, web};
 use chinwag_actors::{crossing::Crossing, handle::NodeHandle};
-use chinwag_protocol::identity::NodeAddr;
+use chinwag_protocol::{identity::NodeAddr, sync::Mutex};
 use tokio::{runtime::Handle, sync::watch, time::timeout};
 
 use crate::{
@@ -94,12 +94,12 @@ impl Mount {
 
     /// Makes the first worker start the node.
     pub(crate) fn start_with(&self, plan: Plan) {
-        *self.0.plan.lock().unwrap_or_else(PoisonError::into_inner) = Some(plan);
+        *self.0.plan.lock() = Some(plan);
     }
 
     /// Makes no worker start the node any more.
     pub(crate) fn cancel(&self) {
-        self.0.plan.lock().unwrap_or_else(PoisonError::into_inner).take();
+        self.0.plan.lock().take();
     }
 
     /// Returns the node, if it has been started.
@@ -109,7 +109,7 @@ impl Mount {
 
     /// Starts the node on the current thread, if a worker has to start it and none has.
     fn start_here(&self) {
-        let mut plan = self.0.plan.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut plan = self.0.plan.lock();
         if let Some(plan) = plan.take() {
             self.started(plan.start());
         }

@@ -10,9 +10,11 @@ use std::{
     fmt,
     io::{self, Write},
     mem,
-    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
+
+use chinwag_protocol::sync::{Condvar, Mutex, MutexGuard};
 
 /// How many bytes can wait for the reader: about 10,000 log lines. The number is a guess.
 const CAPACITY: usize = 1 << 20;
@@ -77,8 +79,8 @@ impl Output {
                 dropped: 0,
                 progress: Instant::now(),
             }),
-            queued: Condvar::new(),
-            written: Condvar::new(),
+            queued: Condvar::default(),
+            written: Condvar::default(),
         }))
     }
 
@@ -134,7 +136,7 @@ impl Output {
         while !state.fits(bytes.len()) {
             let Some(left) = stall.checked_sub(state.progress.elapsed()) else { break };
             let waited = self.0.written.wait_timeout(state, left);
-            state = waited.unwrap_or_else(PoisonError::into_inner).0;
+            state = waited.0;
         }
         self.queue(state, bytes);
     }
@@ -158,12 +160,12 @@ impl Output {
             if left.is_zero() {
                 return false;
             }
-            state = self.0.written.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner).0;
+            state = self.0.written.wait_timeout(state, left).0;
         }
     }
 
     fn lock(&self) -> MutexGuard<'_, OutputState> {
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.state.lock()
     }
 
     fn queue(&self, mut state: MutexGuard<'_, OutputState>, bytes: Vec<u8>) {
@@ -216,7 +218,7 @@ impl OutputState {
 impl OutputQueue {
     /// Writes queued pieces until the queue has been empty for a while.
     fn write_to(self: Arc<OutputQueue>, mut writer: Box<dyn Write + Send>) {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         loop {
             let piece = match state.queue.pop_front() {
                 Some(piece) => {
@@ -226,7 +228,7 @@ impl OutputQueue {
                 None => match state.report() {
                     Some(report) => report,
                     None => {
-                        let waited = self.queued.wait_timeout(state, LINGER).unwrap_or_else(PoisonError::into_inner);
+                        let waited = self.queued.wait_timeout(state, LINGER);
                         state = waited.0;
                         if state.queue.is_empty() && waited.1.timed_out() {
                             state.queue = VecDeque::new();
@@ -241,7 +243,7 @@ impl OutputQueue {
             drop(state);
             // the thread goes on without a reader
             let _ = writer.write_all(&piece).and_then(|()| writer.flush());
-            state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+            state = self.state.lock();
             state.writing = false;
             state.progress = Instant::now();
             self.written.notify_all();
@@ -283,7 +285,7 @@ mod tests {
     impl Write for Reader {
         fn write(&mut self, buffer: &[u8]) -> io::Result<usize> {
             self.permits.recv().map_err(|_| io::ErrorKind::BrokenPipe)?;
-            self.read.lock().unwrap().extend_from_slice(buffer);
+            self.read.lock().extend_from_slice(buffer);
             Ok(buffer.len())
         }
 
@@ -299,7 +301,7 @@ mod tests {
     }
 
     fn text(read: &Mutex<Vec<u8>>) -> String {
-        String::from_utf8(read.lock().unwrap().clone()).unwrap()
+        String::from_utf8(read.lock().clone()).unwrap()
     }
 
     #[test]
@@ -341,7 +343,7 @@ mod tests {
         permit.send(()).unwrap();
         output.push(vec![b'x'; 2 * CAPACITY]);
         assert!(output.flush_within(Duration::from_secs(30)));
-        assert_eq!(read.lock().unwrap().len(), 2 * CAPACITY);
+        assert_eq!(read.lock().len(), 2 * CAPACITY);
     }
 
     #[test]
@@ -358,7 +360,7 @@ mod tests {
             permit.send(()).unwrap();
         }
         waiting.join().unwrap();
-        assert_eq!(read.lock().unwrap().len(), 20 * (CAPACITY / 2));
+        assert_eq!(read.lock().len(), 20 * (CAPACITY / 2));
     }
 
     #[test]

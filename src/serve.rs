@@ -11,7 +11,7 @@ use std::{
     io,
     net::{IpAddr, SocketAddr, TcpListener},
     path::PathBuf,
-    sync::{Arc, Mutex, OnceLock, PoisonError, mpsc as mpsc_std},
+    sync::{Arc, OnceLock, mpsc as mpsc_std},
     time::{Duration, Instant},
 };
 
@@ -27,6 +27,7 @@ use chinwag_protocol::{
     host,
     identity::NodeAddr,
     lifecycle::FAREWELL_TIME,
+    sync::Mutex,
     value::{Object, Value},
 };
 use tokio::{
@@ -312,7 +313,7 @@ fn serve(
     let serving = state.clone();
     listen(listener, tls, serving, report, move || {
         // the actors of a worker that died are gone; its successor serves their addresses, whose calls fail with `Crashed`
-        if let Some(Start { plan, ready, closed }) = start.lock().unwrap_or_else(PoisonError::into_inner).take() {
+        if let Some(Start { plan, ready, closed }) = start.lock().take() {
             let node = running.get_or_init(|| plan.start());
             node.set_being_built(true);
             // an error means that nobody waits for the node to start

@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     task::{Context, Poll},
 };
 
@@ -11,6 +11,7 @@ use chinwag_actors::handle::NodeHandle;
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     identity::Gid,
+    sync::Mutex,
     value::Value,
     wire::{self, Limits},
 };
@@ -82,7 +83,7 @@ pub trait Watchable: Send + Sync + 'static {
 type Services = BTreeMap<(Gid, String), Arc<dyn Watchable>>;
 
 fn with_services<T>(node: &NodeHandle, with: impl FnOnce(&mut Services) -> T) -> T {
-    with(&mut node.extension(|_| Mutex::<Services>::default()).lock().unwrap_or_else(PoisonError::into_inner))
+    with(&mut node.extension(|_| Mutex::<Services>::default()).lock())
 }
 
 pub(crate) fn find(node: &NodeHandle, gid: &Gid, service: &str) -> Option<Arc<dyn Watchable>> {

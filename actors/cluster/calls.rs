@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicUsize, Ordering},
     },
     time::Duration,
@@ -13,6 +13,7 @@ use chinwag_protocol::{
     identity::Nid,
     outliers::Outliers,
     spilling::{Silence, Spilling},
+    sync::Mutex,
     value::Text,
 };
 
@@ -20,10 +21,6 @@ use crate::runtime::work::Work;
 
 /// The most methods whose times are kept while nobody has their address. A guess: more than a program calls.
 const MAX_METHODS: usize = 1_024;
-
-pub(crate) fn locked<T>(state: &Mutex<T>) -> MutexGuard<'_, T> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// What the calls of one method have shown.
 #[derive(Default)]
@@ -73,18 +70,18 @@ pub(crate) struct Calls {
 impl Calls {
     /// Returns the calls on a member. Those that go to it although it `drains` count apart, so that its drain does not wait for them.
     pub(crate) fn on(&self, now: Duration, member: Nid, drains: bool) -> Arc<CallsOn> {
-        let mut members = locked(&self.members);
+        let mut members = self.members.lock();
         if let Some(calls) = members.get(&(member, drains)) {
             return calls.clone();
         }
         // members come and go, and their counters with them
-        members.retain(|_, calls| Arc::strong_count(calls) > 1 || locked(&calls.silence).is_shunned(now));
+        members.retain(|_, calls| Arc::strong_count(calls) > 1 || calls.silence.lock().is_shunned(now));
         members.entry((member, drains)).or_default().clone()
     }
 
     /// Returns whether a call has no answer yet.
     pub(crate) fn are_under_way(&self) -> bool {
-        self.of_program.unfinished() > 0 || locked(&self.members).values().any(|calls| calls.under_way() > 0)
+        self.of_program.unfinished() > 0 || self.members.lock().values().any(|calls| calls.under_way() > 0)
     }
 
     /// Returns the members that calls for any member pass over, by actor and method. `name` gives `None` for a member that is gone.
@@ -94,8 +91,8 @@ impl Calls {
         name: impl Fn(&Nid) -> Option<String>,
     ) -> BTreeMap<String, Vec<String>> {
         let mut ejected = BTreeMap::new();
-        for ([actor, method], times) in &*locked(&self.methods) {
-            let members = Vec::from_iter(locked(times).outliers.ejected(now).filter_map(&name));
+        for ([actor, method], times) in &*self.methods.lock() {
+            let members = Vec::from_iter(times.lock().outliers.ejected(now).filter_map(&name));
             if !members.is_empty() {
                 ejected.insert(format!("{actor}.{method}"), members);
             }
@@ -105,7 +102,7 @@ impl Calls {
 
     /// Returns what is known of the times of an actor's method.
     pub(crate) fn of_method(&self, names: [Text; 2]) -> Arc<Mutex<MethodTimes>> {
-        let mut methods = locked(&self.methods);
+        let mut methods = self.methods.lock();
         if methods.len() >= MAX_METHODS && !methods.contains_key(&names) {
             methods.retain(|_, times| Arc::strong_count(times) > 1);
         }

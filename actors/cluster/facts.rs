@@ -20,7 +20,7 @@ use std::{
     collections::{BTreeMap, VecDeque},
     ops::Bound,
     sync::{
-        Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -31,6 +31,7 @@ use chinwag_protocol::{
     facts::{FactStore, MAX_NODE_BYTES, MAX_TOTAL_BYTES},
     identity::{Nid, NodeAddr},
     monitor::{ENDINGS, Endings},
+    sync::{Mutex, MutexGuard, RwLock},
     value::{Text, Value},
     zone::{ZONE, Zone, Zones},
 };
@@ -157,7 +158,7 @@ impl Facts {
     }
 
     fn store(&self) -> MutexGuard<'_, FactStore> {
-        self.store.lock().unwrap_or_else(PoisonError::into_inner)
+        self.store.lock()
     }
 
     fn change<T>(&self, work: impl FnOnce(&mut FactStore) -> (T, Vec<Nid>)) -> T {
@@ -233,19 +234,19 @@ impl Facts {
 
     /// How many calls a member has under way, as it last said; `None` if it has not said.
     pub(crate) fn load_of(&self, member: &Nid) -> Option<u32> {
-        self.loads.read().unwrap_or_else(PoisonError::into_inner).get(member).copied()
+        self.loads.read().get(member).copied()
     }
 
     /// Takes note of how many calls a member has under way.
     pub(crate) fn note_load(&self, member: Nid, calls: Option<u32>) {
         if let Some(calls) = calls {
-            self.loads.write().unwrap_or_else(PoisonError::into_inner).insert(member, calls);
+            self.loads.write().insert(member, calls);
         }
     }
 
     /// Forgets what nodes said that are no members any more.
     pub(crate) fn retain_loads(&self, is_member: impl Fn(&Nid) -> bool) {
-        self.loads.write().unwrap_or_else(PoisonError::into_inner).retain(|nid, _| is_member(nid));
+        self.loads.write().retain(|nid, _| is_member(nid));
     }
 
     /// Returns how much the node holds, by name.

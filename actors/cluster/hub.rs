@@ -6,7 +6,7 @@ use std::{
     collections::BTreeMap,
     pin::pin,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     task::{Context, Poll, Waker},
@@ -17,12 +17,12 @@ use chinwag_protocol::{
     allowance::Allowance,
     call::CallError,
     identity::Gid,
+    sync::Mutex,
     topics::{MOST_STATED_BYTES, TopicAllowances, TopicFigures, Topics, TopicsConfig},
     values::{MOST_BYTES, Replica, Schedule, ValueFigures},
 };
 use tokio::sync::Notify;
 
-use super::calls::locked;
 use crate::{
     limits::load::Fill,
     runtime::{clock::Uptime, errors::stopping, watch},
@@ -98,7 +98,7 @@ impl<M: Machine> Hub<M> {
     }
 
     fn locked<T>(&self, work: impl FnOnce(&mut HubState<M>) -> T) -> T {
-        let mut shared = locked(&self.shared);
+        let mut shared = self.shared.lock();
         let result = work(&mut shared);
         let HubState { machine, readers, .. } = &mut *shared;
         if machine.woken().is_empty() {
@@ -206,22 +206,22 @@ pub(crate) struct ByGroup<M>(Mutex<BTreeMap<Gid, Arc<Hub<M>>>>);
 impl<M> ByGroup<M> {
     /// Returns the hub of a group, and whether it was made now.
     pub(crate) fn find_or(&self, gid: &Gid, make: impl FnOnce() -> Hub<M>) -> (Arc<Hub<M>>, bool) {
-        let mut hubs = locked(&self.0);
+        let mut hubs = self.0.lock();
         let is_new = !hubs.contains_key(gid);
         (hubs.entry(gid.clone()).or_insert_with(|| Arc::new(make())).clone(), is_new)
     }
 
     pub(crate) fn find(&self, gid: &Gid) -> Option<Arc<Hub<M>>> {
-        locked(&self.0).get(gid).cloned()
+        self.0.lock().get(gid).cloned()
     }
 
     pub(crate) fn all(&self) -> Vec<Arc<Hub<M>>> {
-        locked(&self.0).values().cloned().collect()
+        self.0.lock().values().cloned().collect()
     }
 
     /// Removes a hub if only its task holds it. Returns whether it has.
     pub(crate) fn remove_unused(&self, hub: &Arc<Hub<M>>) -> bool {
-        let mut hubs = locked(&self.0);
+        let mut hubs = self.0.lock();
         Arc::strong_count(hub) == 2 && hubs.remove(&hub.gid).is_some()
     }
 }
@@ -274,20 +274,20 @@ impl Hubs {
 
     /// Returns `None` unless the node has had the values of a group in full, and else whether it has been a member ever since.
     pub(crate) fn was_whole(&self, gid: &Gid) -> Option<bool> {
-        locked(&self.whole).get(gid).copied()
+        self.whole.lock().get(gid).copied()
     }
 
     /// Sets what [`was_whole`](Hubs::was_whole) returns.
     pub(crate) fn note_whole(&self, gid: &Gid, whole: Option<bool>) {
         match whole {
-            Some(whole) => locked(&self.whole).insert(gid.clone(), whole),
-            None => locked(&self.whole).remove(gid),
+            Some(whole) => self.whole.lock().insert(gid.clone(), whole),
+            None => self.whole.lock().remove(gid),
         };
     }
 
     /// Notes that the node misses writes from now on, because it leaves its groups.
     pub(crate) fn note_absence(&self) {
-        for whole in locked(&self.whole).values_mut() {
+        for whole in self.whole.lock().values_mut() {
             *whole = false;
         }
     }

@@ -3,10 +3,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
-    sync::{
-        Mutex, MutexGuard,
-        atomic::{AtomicBool, AtomicU64, Ordering},
-    },
+    sync::atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
 use chinwag_protocol::{
@@ -15,11 +12,11 @@ use chinwag_protocol::{
         Down,
         registry::{MAX_NAMES, MAX_REGISTRATIONS, Notice, Registration, Registry},
     },
+    sync::{Mutex, MutexGuard},
     value::Text,
 };
 use tokio::sync::{Notify, oneshot};
 
-use super::calls::locked;
 use crate::limits::load::Fill;
 
 /// What a monitor learns by asking the node of its actor.
@@ -100,7 +97,7 @@ impl Monitors {
     }
 
     pub(crate) fn registry(&self) -> MutexGuard<'_, Registry> {
-        locked(&self.registry)
+        self.registry.lock()
     }
 
     /// Tells the members that monitor an actor of this node that it has ended.
@@ -117,7 +114,7 @@ impl Monitors {
     /// Adds a monitor, and returns its number.
     pub(crate) fn add(&self, host: Nid, actor: &Text, down: oneshot::Sender<Down>) -> u64 {
         let number = self.numbers.fetch_add(1, Ordering::Relaxed);
-        let mut hosts = locked(&self.hosts);
+        let mut hosts = self.hosts.lock();
         let host = hosts.entry(host).or_default();
         host.unmonitored.remove(actor);
         host.monitors.insert((actor.clone(), number), down);
@@ -126,7 +123,7 @@ impl Monitors {
 
     /// Removes a monitor. Returns whether the caller has to start the task that makes the requests to its host.
     pub(crate) fn remove(&self, host: &Nid, actor: &Text, number: u64) -> bool {
-        let mut hosts = locked(&self.hosts);
+        let mut hosts = self.hosts.lock();
         let Some(host) = hosts.get_mut(host) else { return false };
         // a notice ends its registration
         if host.monitors.remove(&(actor.clone(), number)).is_none() {
@@ -138,7 +135,7 @@ impl Monitors {
 
     /// Queues a question. Returns whether the caller has to start that task.
     pub(crate) fn ask(&self, host: Nid, question: Question) -> bool {
-        let mut hosts = locked(&self.hosts);
+        let mut hosts = self.hosts.lock();
         let host = hosts.entry(host).or_default();
         host.questions.push_back(question);
         host.claim_task()
@@ -146,7 +143,7 @@ impl Monitors {
 
     /// Returns the next request to a host, and the questions that it asks. If there is none, the task has to end.
     pub(crate) fn next_request(&self, node: &Nid) -> Option<(Registration, Vec<Question>)> {
-        let mut hosts = locked(&self.hosts);
+        let mut hosts = self.hosts.lock();
         let host = hosts.get_mut(node)?;
         let awaited = std::iter::from_fn(|| host.questions.pop_front()).filter(|question| !question.answer.is_closed());
         let questions = Vec::from_iter(awaited.take(MAX_NAMES));
@@ -166,12 +163,12 @@ impl Monitors {
 
     /// Takes all questions that wait for a host.
     pub(crate) fn take_questions(&self, host: &Nid) -> VecDeque<Question> {
-        locked(&self.hosts).get_mut(host).map(|host| std::mem::take(&mut host.questions)).unwrap_or_default()
+        self.hosts.lock().get_mut(host).map(|host| std::mem::take(&mut host.questions)).unwrap_or_default()
     }
 
     /// Queues removals again that a host may not have got.
     pub(crate) fn repeat_removals(&self, host: &Nid, actors: Vec<Text>) {
-        if let Some(host) = locked(&self.hosts).get_mut(host) {
+        if let Some(host) = self.hosts.lock().get_mut(host) {
             for actor in actors {
                 host.remove_registration(actor);
             }
@@ -180,7 +177,7 @@ impl Monitors {
 
     /// Ends the monitors of the actors that a host has reported.
     pub(crate) fn take_notices(&self, node: &Nid, notices: Vec<Notice>) {
-        let mut hosts = locked(&self.hosts);
+        let mut hosts = self.hosts.lock();
         let Some(host) = hosts.get_mut(node) else { return };
         let mut ended = Vec::new();
         for Notice { actor, why } in notices {

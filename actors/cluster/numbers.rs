@@ -1,14 +1,12 @@
 //! [`Numbers`]: the numbers of a sender's calls, and which of them are still open.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::collections::BTreeMap;
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     identity::NodeAddr,
     routing::mix,
+    sync::{Mutex, MutexGuard},
     value::Value,
 };
 use tokio::sync::Notify;
@@ -96,7 +94,7 @@ impl Numbers {
     }
 
     fn lock(&self) -> MutexGuard<'_, Open> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+        self.open.lock()
     }
 
     /// Opens a call whose number is `least` or higher. Returns `None` if the window of the key is full.

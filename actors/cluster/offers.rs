@@ -6,18 +6,18 @@ use std::{
     any::TypeId,
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
 };
 
-use chinwag_protocol::value::Text;
+use chinwag_protocol::{
+    sync::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard},
+    value::Text,
+};
 use indexmap::IndexMap;
 
-use super::{
-    calls::locked,
-    offered::{Method, Offered},
-};
+use super::offered::{Method, Offered};
 use crate::runtime::owner::Owner;
 
 /// The most actors that one step of a sweep looks at. A guess: they take about a tenth of a millisecond.
@@ -47,13 +47,13 @@ pub(crate) struct Offers {
 
 impl Owner<Offers> {
     fn write(&self) -> RwLockWriteGuard<'_, ByName> {
-        self.offered.write().unwrap_or_else(PoisonError::into_inner)
+        self.offered.write()
     }
 
     /// Adds an actor, in place of one that had its name.
     pub(crate) fn add(&self, offered: Arc<Offered>) {
         if let Some(identity) = offered.identity {
-            locked(&self.unnamed).insert(identity, offered.name.clone());
+            self.unnamed.lock().insert(identity, offered.name.clone());
         }
         self.has_programs.fetch_or(offered.is_program, Ordering::Relaxed);
         let replaced = self.write().insert(offered.name.clone(), offered.clone());
@@ -71,7 +71,7 @@ impl Owner<Offers> {
         }
         drop(offered);
         if let Some(identity) = removed.identity {
-            locked(&self.unnamed).remove(&identity);
+            self.unnamed.lock().remove(&identity);
         }
         removed.withdraw();
     }
@@ -87,7 +87,7 @@ impl Owner<Offers> {
 
 impl Offers {
     fn read(&self) -> RwLockReadGuard<'_, ByName> {
-        self.offered.read().unwrap_or_else(PoisonError::into_inner)
+        self.offered.read()
     }
 
     /// Returns whether a program beside the node has been offered.
@@ -102,12 +102,12 @@ impl Offers {
 
     /// Returns the actor without a name that has an identity.
     pub(crate) fn find_unnamed(&self, identity: u64) -> Option<Arc<Offered>> {
-        self.find(locked(&self.unnamed).get(&identity)?)
+        self.find(self.unnamed.lock().get(&identity)?)
     }
 
     /// Returns the methods that some code lists for unnamed actors. Only the first of these has to `make` them.
     pub(crate) fn table(&self, of: TypeId, make: impl FnOnce() -> Vec<Method>) -> Arc<[Method]> {
-        locked(&self.tables).entry(of).or_insert_with(|| make().into()).clone()
+        self.tables.lock().entry(of).or_insert_with(|| make().into()).clone()
     }
 
     /// Returns the names of all actors.

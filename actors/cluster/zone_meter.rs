@@ -1,12 +1,12 @@
 //! Counts the bytes that a node exchanges with each zone, on the links that it has opened.
 
-use std::{
-    collections::BTreeMap,
-    rc::Rc,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, rc::Rc, sync::Arc};
 
-use chinwag_protocol::{identity::Nid, zone::Zone};
+use chinwag_protocol::{
+    identity::Nid,
+    sync::{Mutex, MutexGuard},
+    zone::Zone,
+};
 
 use super::facts::Facts;
 use crate::{platform::transport::CountBytes, telemetry::metrics::ZoneBytes};
@@ -25,7 +25,7 @@ impl ZoneMeter {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Option<Zone>, ZoneBytes>> {
-        self.bytes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.bytes.lock()
     }
 
     /// Returns what a transport counts with.

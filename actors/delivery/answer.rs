@@ -5,10 +5,11 @@
 
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, Weak},
     task::{Context, Poll, Wake, Waker},
 };
 
+use chinwag_protocol::sync::{Mutex, MutexGuard};
 use futures_util::FutureExt as _;
 use tokio::task::unconstrained;
 
@@ -114,7 +115,7 @@ pub(crate) struct Unanswered(Mutex<Option<Begun>>);
 
 impl Unanswered {
     fn lock(&self) -> MutexGuard<'_, Option<Begun>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn take_if_answered(self: &Arc<Unanswered>) -> Option<(Begun, Option<Outcome>)> {

@@ -2,10 +2,11 @@
 
 use std::{
     future::poll_fn,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, Weak},
     task::{Context, Poll, Waker},
 };
 
+use chinwag_protocol::sync::{Mutex, MutexGuard};
 use futures_util::FutureExt as _;
 
 use super::{
@@ -76,7 +77,7 @@ struct AttendedState {
 
 impl AttendingLine {
     fn lock(&self) -> MutexGuard<'_, AttendedState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn poll_passed(&self, task: &mut Context<'_>) -> Poll<()> {

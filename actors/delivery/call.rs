@@ -3,11 +3,15 @@
 use std::{
     iter::once,
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, Weak},
     task::{Context, Poll, Waker},
 };
 
-use chinwag_protocol::{packed::Packed, value::Value};
+use chinwag_protocol::{
+    packed::Packed,
+    sync::{Mutex, MutexGuard},
+    value::Value,
+};
 
 use super::{
     answer::{Completion, Note, SeriesTarget, Unanswered},
@@ -111,7 +115,7 @@ struct CallerState {
 
 impl WaitingCaller {
     fn lock(&self) -> MutexGuard<'_, CallerState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

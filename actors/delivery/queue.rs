@@ -4,9 +4,11 @@
 
 use std::{
     collections::VecDeque,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError},
+    sync::Arc,
     task::{Context, Poll, Waker},
 };
+
+use chinwag_protocol::sync::{Mutex, MutexGuard};
 
 use super::{
     inlet::Addressee,
@@ -101,20 +103,16 @@ impl ThreadQueue {
     }
 
     fn arrivals(&self) -> MutexGuard<'_, Arrivals> {
-        self.arrivals.lock().unwrap_or_else(PoisonError::into_inner)
+        self.arrivals.lock()
     }
 
     pub(super) fn progress(&self) -> MutexGuard<'_, StepState> {
-        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+        self.progress.lock()
     }
 
     /// Returns `None` if another thread is taking a step.
     pub(super) fn try_progress(&self) -> Option<MutexGuard<'_, StepState>> {
-        match self.progress.try_lock() {
-            Ok(progress) => Some(progress),
-            Err(TryLockError::Poisoned(poisoned)) => Some(poisoned.into_inner()),
-            Err(TryLockError::WouldBlock) => None,
-        }
+        self.progress.try_lock()
     }
 
     /// Returns whether the thread has shown that it runs the loop.

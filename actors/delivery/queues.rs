@@ -5,13 +5,14 @@ use std::{
     future::poll_fn,
     pin::Pin,
     sync::{
-        Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak,
+        Arc, OnceLock, Weak,
         atomic::{AtomicBool, Ordering},
     },
     task::{Context, Poll, Waker},
     time::Duration,
 };
 
+use chinwag_protocol::sync::{Mutex, MutexGuard};
 use tokio::{
     task::yield_now,
     time::{Instant, Sleep, sleep},
@@ -86,7 +87,7 @@ impl Queues {
     }
 
     fn of_others(&self) -> MutexGuard<'_, HashMap<ThreadName, Arc<ThreadQueue>>> {
-        self.of_others.lock().unwrap_or_else(PoisonError::into_inner)
+        self.of_others.lock()
     }
 
     /// Returns the queue of another thread than the node's, and starts its loop if it is new.
@@ -184,7 +185,7 @@ impl Queues {
     }
 
     fn leave_errand(&self, add: impl FnOnce(&mut Errands)) {
-        let mut errands = self.errands.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut errands = self.errands.lock();
         if self.has_ended() {
             return;
         }
@@ -309,7 +310,7 @@ impl Overseer {
         woken: &mut Vec<Waker>,
     ) -> Poll<bool> {
         let is_due = self.timer.take_if(|timer| timer.as_mut().poll(task).is_ready()).is_some();
-        let mut errands = self.queues.errands.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut errands = self.queues.errands.lock();
         asked.append(&mut errands.queues);
         woken.append(&mut errands.woken);
         if is_due || !asked.is_empty() || !woken.is_empty() {
@@ -363,7 +364,7 @@ impl Drop for Overseer {
     fn drop(&mut self) {
         let Queues { of_node, errands, has_ended, .. } = &*self.queues;
         has_ended.store(true, Ordering::Relaxed);
-        let errands = std::mem::take(&mut *errands.lock().unwrap_or_else(PoisonError::into_inner));
+        let errands = std::mem::take(&mut *errands.lock());
         wake_all(errands.woken);
         let of_others = std::mem::take(&mut *self.queues.of_others());
         for queue in of_others.values().chain([of_node]) {

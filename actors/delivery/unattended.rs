@@ -4,13 +4,14 @@
 
 use std::{
     collections::VecDeque,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak, atomic::Ordering},
+    sync::{Arc, Weak, atomic::Ordering},
     task::Waker,
 };
 
 use chinwag_protocol::{
     call::{CallContext, ErrorKind},
     link::posts::Letter,
+    sync::{Mutex, MutexGuard},
     value::Text,
 };
 use tokio::time::Instant;
@@ -172,7 +173,7 @@ impl Holdings {
 
 impl Unattended {
     fn lock(&self) -> MutexGuard<'_, Holdings> {
-        self.holdings.lock().unwrap_or_else(PoisonError::into_inner)
+        self.holdings.lock()
     }
 
     pub(crate) fn unended(&self) -> usize {

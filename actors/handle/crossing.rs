@@ -15,7 +15,7 @@ use std::{
     fmt,
     panic::{AssertUnwindSafe, catch_unwind},
     rc::Rc,
-    sync::{Arc, PoisonError},
+    sync::Arc,
 };
 
 use chinwag_protocol::{
@@ -111,13 +111,7 @@ impl Crossing {
         let wiring = self.0.wiring.clone();
         let gid = request.gid();
         let request = FromPeer { request, arc, origin: Request::new(call, wiring.time.clock).origin() };
-        let here = wiring
-            .shortcuts
-            .gossip_here
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .as_ref()
-            .and_then(ThreadBound::get);
+        let here = wiring.shortcuts.gossip_here.lock().as_ref().and_then(ThreadBound::get);
         let answer = match here {
             // a panic ends this request, and not the link
             Some(gossip) if request.request.method().is_gossip() => {

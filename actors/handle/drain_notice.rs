@@ -1,17 +1,12 @@
 //! Tells the sessions of a program that their node drains, and makes the drain wait until they have closed.
 
-use std::{
-    fmt,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{fmt, sync::Arc, time::Duration};
 
 use actix::{Message, Recipient, WeakRecipient};
-use chinwag_protocol::lifecycle::Lifecycle;
+use chinwag_protocol::{lifecycle::Lifecycle, sync::Mutex};
 
 use super::node::NodeHandle;
 use crate::{
-    cluster::calls::locked,
     runtime::work::WorkToken,
     wiring::{node_wiring::NodeWiring, stage::Stage},
 };
@@ -69,7 +64,7 @@ impl NodeHandle {
         let wiring = self.caller().wiring();
         let actor = actor.into();
         let sessions = wiring.extensions.find_or_add(Sessions::default);
-        let mut list = locked(&sessions.0);
+        let mut list = sessions.0.lock();
         if list.untold.len() == list.untold.capacity() {
             list.untold.retain(runs);
             let living = list.untold.len();
@@ -109,7 +104,7 @@ async fn watch(wiring: Arc<NodeWiring>, sessions: Arc<Sessions>, notice: DrainNo
     loop {
         told.retain(runs);
         let untold = {
-            let mut list = locked(&sessions.0);
+            let mut list = sessions.0.lock();
             list.is_watched = !told.is_empty() || !list.untold.is_empty();
             if !list.is_watched {
                 return;

@@ -129,7 +129,7 @@ impl<'a> Tags<'a> {
     /// Notes which tags the node's settings have now, so that these do not outlive their setting in the data directory.
     #[doc(hidden)]
     pub fn note_configured(&self, tags: BTreeMap<String, Value>) {
-        *crate::cluster::calls::locked(&self.0.wiring().cluster.facts.reloaded_tags) = Some(tags);
+        *self.0.wiring().cluster.facts.reloaded_tags.lock() = Some(tags);
     }
 
     /// Sets a tag, in place of an earlier one of the same name.

@@ -5,7 +5,7 @@
 use std::{
     fmt,
     future::poll_fn,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     task::{Poll, Waker},
 };
 
@@ -13,6 +13,7 @@ use chinwag_protocol::{
     call::Client,
     pool::{Place, Refused},
     routing::mix,
+    sync::{Mutex, MutexGuard},
     turns::Turns,
 };
 use tokio::sync::oneshot;
@@ -46,7 +47,7 @@ impl Limiter {
     }
 
     fn lock(&self) -> MutexGuard<'_, Places> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn permit(&self, place: Place) -> Permit {

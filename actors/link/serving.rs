@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     pin::Pin,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError, Weak,
+        Arc, Weak,
         atomic::{AtomicU64, Ordering},
     },
     task::{Context, Poll},
@@ -20,6 +20,7 @@ use chinwag_protocol::{
     },
     packed::Packed,
     release_if_empty,
+    sync::{Mutex, MutexGuard},
 };
 use futures_util::{
     FutureExt as _, StreamExt as _,
@@ -65,7 +66,7 @@ pub struct Callers(Arc<Mutex<BTreeMap<u64, Weak<AtomicU64>>>>);
 
 impl Callers {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Weak<AtomicU64>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Notes a link, and returns the number of its caller's latest one.

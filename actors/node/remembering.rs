@@ -14,7 +14,6 @@ use futures_util::future::OptionFuture;
 use tokio::sync::Notify;
 
 use crate::{
-    cluster::calls::locked,
     local::{
         gossip::{FormerGossip, GossipState},
         groups::arguments::usable_options,
@@ -167,7 +166,7 @@ pub(super) fn keep_saving(
             membership.borrow().record(recorder, &state);
         }
         if let Some(own) = wiring.cluster.facts.known().members.get(&state.nid) {
-            let reloaded = locked(&wiring.cluster.facts.reloaded_tags);
+            let reloaded = wiring.cluster.facts.reloaded_tags.lock();
             recorder.tags(own, reloaded.as_ref().unwrap_or(&state.settings.membership.tags));
         }
         gossip.record(recorder, &state);

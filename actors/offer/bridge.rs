@@ -7,7 +7,7 @@ use std::{
     any::type_name,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     task::{self, Poll, Wake, Waker},
@@ -20,12 +20,11 @@ use actix::{
         channel::{AddressReceiver, channel},
     },
 };
-use chinwag_protocol::call::CallError;
+use chinwag_protocol::{call::CallError, sync::Mutex};
 use futures_util::{FutureExt as _, StreamExt as _};
 
 use super::{address::RemoteRecipient, receiver::RemoteMessage};
 use crate::{
-    cluster::calls::locked,
     runtime::{errors::crashed, forwarding::Unforwarded, supervise::Delivery},
     telemetry::reports::{MessageKind, Reports},
     wiring::{
@@ -151,7 +150,7 @@ impl<M: RemoteMessage> Wake for BridgeWaker<M> {
 
 impl<M: RemoteMessage> BridgeWaker<M> {
     fn empty(&self, task: &mut task::Context<'_>) {
-        let mut open = locked(&self.open);
+        let mut open = self.open.lock();
         let Some(OpenBridge { mailbox, context }) = &mut *open else { return };
         loop {
             // read first, because a message can come just before its address is dropped

@@ -13,12 +13,7 @@
 //!
 //! [`chinwag_protocol::singleton`] decides. A node is no candidate until it knows who the members are, however long that takes.
 
-use std::{
-    collections::BTreeMap,
-    pin::pin,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeMap, pin::pin, sync::Arc, time::Duration};
 
 use chinwag_protocol::{
     call::{Call, CallContext, CallError},
@@ -27,6 +22,7 @@ use chinwag_protocol::{
     monitor::Down,
     routing::DRAINING,
     singleton::{self, Incumbency, PRESENT, Rival, RollCall, Step, Term},
+    sync::Mutex,
     value::{Text, Value},
 };
 use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
@@ -41,7 +37,6 @@ use super::{
 };
 use crate::{
     cluster::{
-        calls::locked,
         facts::MemberFacts,
         offered::Offered,
         providers::{candidate_key, has_candidate, incumbency_key},
@@ -78,14 +73,14 @@ impl ReportedTerms {
     }
 
     fn subscribe(&self, service: Text) -> watch::Receiver<Option<Term<Nid>>> {
-        let mut terms = locked(&self.0);
+        let mut terms = self.0.lock();
         terms.retain(|_, term| !term.is_closed());
         terms.entry(service).or_default().subscribe()
     }
 
     /// Returns false if the node is no candidate.
     pub(super) fn report(&self, service: &str, term: Term<Nid>) -> bool {
-        let terms = locked(&self.0);
+        let terms = self.0.lock();
         let Some(highest) = terms.get(service).filter(|highest| !highest.is_closed()) else { return false };
         highest.send_modify(|highest| *highest = Some(term).max(*highest));
         true
@@ -273,7 +268,7 @@ impl Candidate {
             Step::Stay => {}
             Step::Wait(until) => return Ok(until.saturating_sub(now).min(POLL_INTERVAL)),
             Step::Start(term) => {
-                *locked(&self.term) = term;
+                *self.term.lock() = term;
                 self.custodian.note_start();
                 self.custody = None;
                 log::info!(target: "chinwag::offers", "this node runs {service} in term {}", term.number);
@@ -400,7 +395,7 @@ impl Candidate {
         let loss = format!("the state of the singleton {} of {} is lost: {why}", self.offer.name(), self.gid);
         log::warn!(target: "chinwag::offers", "{loss}");
         if self.wiring.stage.phase() != Phase::Ready {
-            locked(&Departures::of(&self.wiring).first_loss).get_or_insert(loss);
+            Departures::of(&self.wiring).first_loss.lock().get_or_insert(loss);
         }
     }
 }

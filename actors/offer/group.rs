@@ -4,7 +4,7 @@ use std::{
     borrow::Cow,
     fmt,
     marker::PhantomData,
-    sync::{Arc, Mutex, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
@@ -15,6 +15,7 @@ use chinwag_protocol::{
     packed::Packed,
     peer,
     rumor::Urgency,
+    sync::Mutex,
     value::{ConversionError, Text, Value},
 };
 use serde::Serialize;
@@ -146,7 +147,7 @@ impl ActorInGroup {
 
     /// The members that offer the actor, unless something may have changed since they were read.
     fn known_offering(&self) -> Option<Arc<Offering<Endpoint>>> {
-        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = self.known.lock();
         let is_current =
             |known: &&Known| matches!((known.facts.has_changed(), known.groups.has_changed()), (Ok(false), Ok(false)));
         known.as_ref().filter(is_current).map(|known| known.offering.clone())
@@ -222,8 +223,7 @@ impl ActorInGroup {
         };
         let remote = Remote::new(self.name.clone(), self.method.clone()).of(gid.clone());
         let offering = Arc::new(Offering::find(&self.caller, remote, &self.with, address)?);
-        *self.known.lock().unwrap_or_else(PoisonError::into_inner) =
-            Some(Known { facts, groups, offering: offering.clone() });
+        *self.known.lock() = Some(Known { facts, groups, offering: offering.clone() });
         Ok(offering)
     }
 }

@@ -1,17 +1,12 @@
 //! [`GroupAddr`]: one address for all messages that an actor of a group takes.
 
-use std::{
-    collections::BTreeMap,
-    fmt,
-    marker::PhantomData,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeMap, fmt, marker::PhantomData, sync::Arc, time::Duration};
 
 use actix::Message;
 use chinwag_protocol::{
     call::{CallError, GroupReply},
     identity::NodeAddr,
+    sync::Mutex,
     value::{Text, Value},
 };
 use serde::Serialize;
@@ -22,10 +17,7 @@ use super::{
     receiver::RemoteMessage,
     whole_actor::{RemoteAddr, Takes},
 };
-use crate::{
-    cluster::{calls::locked, providers::Provider},
-    handle::Group,
-};
+use crate::{cluster::providers::Provider, handle::Group};
 
 /// The address of an actor of the type `A` that members of a group offer. Returned by [`Group::addr`].
 ///
@@ -82,7 +74,7 @@ impl Methods {
             let actor = self.group.actor::<NoMessage>(self.name.clone(), method);
             self.with.iter().cloned().fold(actor, |actor, (tag, value)| actor.with(tag, value)).0
         };
-        locked(&self.used).entry(method).or_insert_with(make).clone()
+        self.used.lock().entry(method).or_insert_with(make).clone()
     }
 }
 

@@ -10,7 +10,7 @@
 use std::{
     any::Any,
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 
@@ -18,13 +18,13 @@ use chinwag_protocol::{
     identity::{Gid, Nid},
     keys::{Answer, MAX_STATE_BYTES, Question, Request, Term, fact_key},
     packed::Packed,
+    sync::Mutex,
     value::Text,
 };
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::sync::mpsc;
 
 use crate::{
-    cluster::calls::locked,
     outbound::keys::ask,
     runtime::turn::KeyTurn,
     wiring::{caller::Caller, keys::Asked, node_wiring::NodeWiring, reading::reading_as},
@@ -56,11 +56,11 @@ impl Heritage {
 
     pub(super) fn save(&self, state: &impl Serialize) {
         let state = Packed::new(state).map_err(|why| format!("it cannot be written: {why}"));
-        *locked(&self.saved) = Some(state);
+        *self.saved.lock() = Some(state);
     }
 
     pub(super) fn take_inherited<S: 'static>(&self) -> Option<S> {
-        let state = locked(&self.inherited).take()?;
+        let state = self.inherited.lock().take()?;
         state.downcast().ok().map(|state| *state)
     }
 }
@@ -116,7 +116,7 @@ impl Custodian {
             as_move(|| drop(read));
             return Answer::Refused;
         }
-        *locked(&heritage.inherited) = Some(read);
+        *heritage.inherited.lock() = Some(read);
         self.waiting = Some((term, state));
         self.last_taken = Some(term);
         Answer::Taken
@@ -126,13 +126,13 @@ impl Custodian {
     pub(super) fn note_start(&mut self) {
         self.waiting = None;
         if let Some(heritage) = &self.heritage {
-            *locked(&heritage.saved) = None;
+            *heritage.saved.lock() = None;
         }
     }
 
     /// Returns the state of an instance that has finished.
     pub(super) fn take_saved(&self) -> Result<Packed, String> {
-        let saved = self.heritage.as_ref().and_then(|heritage| locked(&heritage.saved).take());
+        let saved = self.heritage.as_ref().and_then(|heritage| heritage.saved.lock().take());
         let state = saved.ok_or("its instance has stopped or panicked")??;
         match state.bytes().len() {
             0..=MAX_STATE_BYTES => Ok(state),
@@ -143,7 +143,7 @@ impl Custodian {
     /// Returns a state that no instance has started with, which this node then no longer has.
     pub(super) fn take_waiting(&mut self) -> Option<(Term, Packed)> {
         let waiting = self.waiting.take()?;
-        let read = self.heritage.as_ref().and_then(|heritage| locked(&heritage.inherited).take());
+        let read = self.heritage.as_ref().and_then(|heritage| heritage.inherited.lock().take());
         as_move(|| drop(read));
         self.last_taken = None;
         Some(waiting)

@@ -2,10 +2,7 @@
 //!
 //! `candidate.rs` runs the instance, and `outbound/vacancy.rs` lets messages wait for the next one.
 
-use std::{
-    fmt,
-    sync::{Arc, Mutex},
-};
+use std::{fmt, sync::Arc};
 
 use actix::Actor;
 use chinwag_protocol::{
@@ -14,6 +11,7 @@ use chinwag_protocol::{
     keys::fact_key,
     lifecycle::Phase,
     singleton,
+    sync::Mutex,
     value::Text,
 };
 use serde::{Serialize, de::DeserializeOwned};
@@ -29,7 +27,7 @@ use super::{
     whole_actor::RemoteActor,
 };
 use crate::{
-    cluster::{calls::locked, offered::Offered, providers::name_in},
+    cluster::{offered::Offered, providers::name_in},
     handle::Group,
     wiring::messages::AddOffer,
 };
@@ -210,7 +208,7 @@ impl Group {
 
 /// Returns the term of the instance that starts, and holds no lock while its constructor runs.
 fn read_term(slot: &TermSlot) -> Term {
-    *locked(slot)
+    *slot.lock()
 }
 
 fn no_candidate(gid: &Gid, name: &str) -> CallError {

@@ -1,11 +1,13 @@
 //! The singletons of a node as a [`Part`] of its lifecycle.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
-use chinwag_protocol::call::{CallError, ErrorKind};
+use chinwag_protocol::{
+    call::{CallError, ErrorKind},
+    sync::Mutex,
+};
 
 use crate::{
-    cluster::calls::locked,
     lifecycle::{Part, PartReport, Progress},
     runtime::work::Work,
     wiring::node_wiring::NodeWiring,
@@ -48,7 +50,7 @@ impl Part for SingletonsPart {
         let departures = Departures::of(&self.0);
         progress.waits_for("singletons to stop, and their states to move");
         departures.unfinished.until_idle().await;
-        let first_loss = locked(&departures.first_loss).take();
+        let first_loss = departures.first_loss.lock().take();
         first_loss.map_or(Ok(()), |why| Err(CallError::new(ErrorKind::Stopping, why)))
     }
 

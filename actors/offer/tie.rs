@@ -13,7 +13,7 @@ use std::{
     collections::BTreeMap,
     fmt,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -24,6 +24,7 @@ use chinwag_protocol::{
     call::{Answer, Call, CallError, ErrorKind},
     identity::Gid,
     monitor::Down,
+    sync::Mutex,
     value::{Text, Value},
 };
 use futures_util::{
@@ -39,10 +40,7 @@ use tokio::{
 
 use super::endpoint::Endpoint;
 use crate::{
-    cluster::{
-        calls::locked,
-        offered::{Method, Offered, Performer},
-    },
+    cluster::offered::{Method, Offered, Performer},
     handle::NodeHandle,
     request::{Request, Response},
     runtime::{
@@ -117,7 +115,7 @@ struct Breaker {
 
 impl Drop for Breaker {
     fn drop(&mut self) {
-        let mut fate = locked(&self.fate);
+        let mut fate = self.fate.lock();
         fate.broken = Some(self.why);
         fate.hold = None;
         let listeners = std::mem::take(&mut fate.listeners);
@@ -138,7 +136,7 @@ impl Side {
     }
 
     fn listen(&self, listener: impl FnOnce(Down) + Send + 'static) {
-        let mut fate = locked(&self.fate);
+        let mut fate = self.fate.lock();
         if let Some(why) = fate.broken {
             drop(fate);
             return listener(why);
@@ -164,13 +162,13 @@ impl Side {
     }
 
     fn is_broken(&self) -> bool {
-        locked(&self.fate).broken.is_some()
+        self.fate.lock().broken.is_some()
     }
 }
 
 impl Drop for Side {
     fn drop(&mut self) {
-        let fate = std::mem::take(&mut *locked(&self.fate));
+        let fate = std::mem::take(&mut *self.fate.lock());
         drop(fate);
     }
 }

@@ -3,10 +3,7 @@
 //! It passes over the members that [`Outliers`] has ejected, and takes one with little load. On a node with a zone, messages stay there
 //! until [`Spilling`] says that another zone is quicker.
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
@@ -14,6 +11,7 @@ use chinwag_protocol::{
     path::Outcome,
     routing::least_loaded,
     spilling::is_backed_up,
+    sync::Mutex,
     value::Text,
     zone::Zone,
 };
@@ -23,10 +21,7 @@ use chinwag_protocol::{outliers::Outliers, spilling::Spilling};
 
 use super::gauges::{EligibleMember, Gauges};
 use crate::{
-    cluster::{
-        calls::{MethodTimes, locked},
-        providers::Provider,
-    },
+    cluster::{calls::MethodTimes, providers::Provider},
     wiring::{node_time::NodeTime, outboxes::Key},
 };
 
@@ -65,7 +60,7 @@ impl Balancer {
         if count < 2 {
             return count.checked_sub(1);
         }
-        let times = &mut *locked(&self.times);
+        let times = &mut *self.times.lock();
         if !times.outliers.has_ejected() {
             return self.choose_by_load(gauges, times, count, mode, member);
         }
@@ -92,7 +87,7 @@ impl Balancer {
         }
         let now = gauges.time.now();
         let key = |index: usize| &member(index).provider.key;
-        let is_shunned = |index: usize| locked(&member(index).calls.silence).is_shunned(now);
+        let is_shunned = |index: usize| member(index).calls.silence.lock().is_shunned(now);
         let best = |is_near: bool| {
             let fits = |index: &usize| self.is_near(member(*index).provider) == is_near;
             let among = Vec::from_iter((0..count).filter(fits));
@@ -112,7 +107,7 @@ impl Balancer {
         }
         let EligibleMember { provider, calls } = member(near);
         let near_load = gauges.load_of(member(near));
-        let silence = locked(&calls.silence).length(now);
+        let silence = calls.silence.lock().length(now);
         let lag =
             |member: &Provider| gauges.traffic.outboxes.lag(&Key::of_node(&member.node, member.service.clone()), now);
         let posted =
@@ -133,7 +128,7 @@ impl Balancer {
 
     /// Notes that a one-way message goes to `member`, one of `members` candidates.
     pub(super) fn count(&self, member: &Provider, members: usize) -> NumberedCall {
-        locked(&self.times).outliers.begin(member.key, members)
+        self.times.lock().outliers.begin(member.key, members)
     }
 
     /// Begins to time a call on `member`, one of `members` candidates. It is not yet counted among those under way.
@@ -141,7 +136,7 @@ impl Balancer {
         let began = self.zone.as_ref().map(|_| gauges.time.now());
         let ahead = began.map_or(0, |_| gauges.load_of(member));
         if let Some(began) = began {
-            locked(&member.calls.silence).begin(began);
+            member.calls.silence.lock().begin(began);
         }
         Timing {
             time: gauges.time,
@@ -172,7 +167,7 @@ impl Timing<'_> {
     pub(super) fn end(mut self, error: Option<&CallError>) {
         self.is_answered = error.is_none_or(|why| why.is_answer() && why.kind != ErrorKind::DeadlineExceeded);
         let provider = self.member.provider;
-        let MethodTimes { spilling, outliers } = &mut *locked(&self.balancer.times);
+        let MethodTimes { spilling, outliers } = &mut *self.balancer.times.lock();
         if let Some(why) = error {
             if is_fault_of_member(why, provider.is_program) {
                 return outliers.note_failure(self.time.now(), self.call);
@@ -197,6 +192,6 @@ impl Drop for Timing<'_> {
     fn drop(&mut self) {
         let Some(began) = self.began else { return };
         let now = self.time.now();
-        locked(&self.member.calls.silence).end(now, now.saturating_sub(began), self.is_answered);
+        self.member.calls.silence.lock().end(now, now.saturating_sub(began), self.is_answered);
     }
 }

@@ -1,17 +1,13 @@
 //! Waits for the answer to a call that has left behind one-way messages, as a [`Follower`] of their batch.
 
-use std::{
-    future::poll_fn,
-    pin::pin,
-    sync::{Arc, Mutex, PoisonError},
-    task::Poll,
-};
+use std::{future::poll_fn, pin::pin, sync::Arc, task::Poll};
 
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Performed},
     identity::Gid,
     link::posts::{Letter, Post},
     packed::Packed,
+    sync::Mutex,
 };
 use futures_util::FutureExt as _;
 use tokio::{sync::oneshot, time::timeout_at};
@@ -43,7 +39,7 @@ impl Following {
 
     /// Passes the answer on, unless the caller gives up or the call goes back into its queue.
     pub(super) async fn run(self, answer: impl Future<Output = Result<Packed, CallError>>) {
-        let lock = || self.call.lock().unwrap_or_else(PoisonError::into_inner);
+        let lock = || self.call.lock();
         let Some(deadline) = lock().as_ref().map(|call| call.deadline) else { return };
         let settled = self.settled.shared();
         let mut answer = pin!(async {

@@ -7,12 +7,7 @@
 //! The outboxes take turns, and their letters stay in them until the link can take a post. Those with a backlog have only a share of each
 //! post, so a message to an idle actor passes what others have queued.
 
-use std::{
-    collections::VecDeque,
-    pin::pin,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::VecDeque, pin::pin, sync::Arc, time::Duration};
 
 use chinwag_protocol::{
     call::{CallContext, CallError},
@@ -21,6 +16,7 @@ use chinwag_protocol::{
         shared::{MAX_PARTS, MAX_SHARED_BYTES, Position, SHARED, SharedPost, Verdict},
     },
     packed::Packed,
+    sync::Mutex,
     value::Text,
     window::{BatchSize, SendWindow, Ticket},
 };
@@ -34,7 +30,6 @@ use super::{
     pump::{Pump, RAREST_CHECK, TargetOutbox, await_answer, send_now},
 };
 use crate::{
-    cluster::calls::locked,
     platform::transport::Typed,
     runtime::errors::has_stopped,
     wiring::{
@@ -114,10 +109,10 @@ struct InFlight {
 
 impl SharedStream {
     async fn run(mut self) {
-        locked(&self.in_flight).stream = self.with_list(|shared| shared.stream.take());
+        self.in_flight.lock().stream = self.with_list(|shared| shared.stream.take());
         while !self.is_done {
             self.send().await;
-            let mut in_flight = locked(&self.in_flight);
+            let mut in_flight = self.in_flight.lock();
             let is_done = self.with_list(|shared| {
                 shared.listed.extend(in_flight.calling.drain(..));
                 if !shared.listed.is_empty() {
@@ -160,7 +155,7 @@ impl SharedStream {
 
     /// Takes all outboxes that wait for a turn.
     fn take_listed(&self) -> Vec<Arc<Outbox>> {
-        let mut listed = Vec::from(std::mem::take(&mut locked(&self.in_flight).calling));
+        let mut listed = Vec::from(std::mem::take(&mut self.in_flight.lock().calling));
         self.with_list(|shared| listed.extend(shared.listed.drain(..)));
         listed
     }
@@ -315,15 +310,15 @@ impl Mailbag for SharedStream {
     }
 
     fn with_stream<T>(&self, work: impl FnOnce(&mut Stream<SharedBatch>) -> T) -> Option<T> {
-        locked(&self.in_flight).stream.as_mut().map(work)
+        self.in_flight.lock().stream.as_mut().map(work)
     }
 
     fn take_stream(&self) -> Option<Stream<SharedBatch>> {
-        locked(&self.in_flight).stream.take()
+        self.in_flight.lock().stream.take()
     }
 
     fn opening(&self) -> Option<(Post, CallContext)> {
-        if locked(&self.in_flight).stream.is_some() {
+        if self.in_flight.lock().stream.is_some() {
             return None;
         }
         let post = Post { stream: None, first: SHARED, actor: Text::default(), letters: Vec::new() };
@@ -332,13 +327,13 @@ impl Mailbag for SharedStream {
 
     fn note_opened(&self, stream: Stream<SharedBatch>, verdict: Option<Verdict>) {
         match verdict {
-            Some(_) => locked(&self.in_flight).stream = Some(stream),
+            Some(_) => self.in_flight.lock().stream = Some(stream),
             None => self.note_refusal(),
         }
     }
 
     fn next(&self) -> Next {
-        let InFlight { stream: Some(stream), calling } = &mut *locked(&self.in_flight) else { return Next::Wait(None) };
+        let InFlight { stream: Some(stream), calling } = &mut *self.in_flight.lock() else { return Next::Wait(None) };
         let now = self.wiring.time.now();
         loop {
             if stream.window.has_room(now)

@@ -1,9 +1,8 @@
 //! [`Extensions`]: what libraries keep with a node, one value of each type.
 
-use std::{
-    any::Any,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{any::Any, sync::Arc};
+
+use chinwag_protocol::sync::Mutex;
 
 type ExtensionList = Vec<Arc<dyn Any + Send + Sync>>;
 
@@ -18,7 +17,7 @@ impl Default for Extensions {
 
 impl Extensions {
     pub(crate) fn find_or_add<T: Send + Sync + 'static>(&self, make: impl FnOnce() -> T) -> Arc<T> {
-        let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let lock = || self.0.lock();
         let find =
             |values: &Option<ExtensionList>| values.iter().flatten().find_map(|value| value.clone().downcast().ok());
         if let Some(found) = find(&lock()) {
@@ -36,7 +35,7 @@ impl Extensions {
     }
 
     pub(crate) fn close(&self) {
-        let values = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let values = self.0.lock().take();
         super::guest::discard(values);
     }
 }

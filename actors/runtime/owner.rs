@@ -11,8 +11,10 @@
 use std::{
     cell::{Ref, RefCell, RefMut},
     ops::Deref,
-    sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, TryLockError},
+    sync::Arc,
 };
+
+use chinwag_protocol::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 /// The right to change a `T`.
 pub(crate) struct Owner<T>(Arc<T>);
@@ -69,21 +71,17 @@ impl<T> PublishedToAll<T> {
     }
 
     pub(crate) fn borrow(&self) -> RwLockReadGuard<'_, T> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner)
+        self.0.read()
     }
 
     /// Borrows the value, unless it is being changed.
     pub(crate) fn try_borrow(&self) -> Option<RwLockReadGuard<'_, T>> {
-        match self.0.try_read() {
-            Ok(value) => Some(value),
-            Err(TryLockError::Poisoned(value)) => Some(value.into_inner()),
-            Err(TryLockError::WouldBlock) => None,
-        }
+        self.0.try_read()
     }
 }
 
 impl<T> Owner<PublishedToAll<T>> {
     pub(crate) fn borrow_mut(&self) -> RwLockWriteGuard<'_, T> {
-        self.0.0.write().unwrap_or_else(PoisonError::into_inner)
+        self.0.0.write()
     }
 }

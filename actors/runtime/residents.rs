@@ -5,12 +5,13 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     task::Waker,
 };
 
+use chinwag_protocol::sync::{Mutex, MutexGuard};
 use futures_util::task::AtomicWaker;
 use tokio::sync::Notify;
 
@@ -40,7 +41,7 @@ pub(crate) struct Residents {
 
 impl Residents {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Dismissal>>> {
-        self.dismissals.lock().unwrap_or_else(PoisonError::into_inner)
+        self.dismissals.lock()
     }
 
     pub(crate) fn has_had_any(&self) -> bool {
@@ -121,7 +122,7 @@ impl Dismissal {
     }
 
     pub(super) fn replace_roll_call(&self, call: Option<WorkToken>) -> Option<WorkToken> {
-        std::mem::replace(&mut self.roll_call.lock().unwrap_or_else(PoisonError::into_inner), call)
+        std::mem::replace(&mut self.roll_call.lock(), call)
     }
 
     pub(crate) fn request(&self) {

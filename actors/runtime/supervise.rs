@@ -15,7 +15,7 @@ use std::{
     fmt,
     future::poll_fn,
     io,
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
     task::Poll,
     thread,
     time::Duration,
@@ -30,7 +30,11 @@ use actix::{
 };
 #[cfg(any(doc, test))]
 use chinwag_protocol::call::ErrorKind;
-use chinwag_protocol::{call::CallError, monitor::Down};
+use chinwag_protocol::{
+    call::CallError,
+    monitor::Down,
+    sync::{Mutex, MutexGuard},
+};
 use futures_util::future::BoxFuture;
 use tokio::{
     sync::oneshot,
@@ -154,7 +158,7 @@ impl<A: Actor> Supervised<A> {
     }
 
     fn instance(&self) -> Option<MutexGuard<'_, LiveActor<A>>> {
-        self.0.instance.get().map(|instance| instance.lock().unwrap_or_else(PoisonError::into_inner))
+        self.0.instance.get().map(|instance| instance.lock())
     }
 
     /// Puts a message into the mailbox, or returns it if the actor has not been started or has ended.

@@ -4,10 +4,11 @@
 //! them in the order in which they began to wait.
 
 use std::sync::{
-    Arc, PoisonError, RwLock, RwLockReadGuard,
+    Arc,
     atomic::{AtomicUsize, Ordering::SeqCst},
 };
 
+use chinwag_protocol::sync::{RwLock, RwLockReadGuard};
 use tokio::{sync::Notify, task::coop::cooperative};
 
 /// A borrowed value. It blocks the senders, so do not hold it across an `await`.
@@ -30,7 +31,7 @@ struct WatchedValue<T> {
 
 impl<T> WatchedValue<T> {
     fn read(&self) -> Ref<'_, T> {
-        self.value.read().unwrap_or_else(PoisonError::into_inner)
+        self.value.read()
     }
 
     fn release(&self, count: &AtomicUsize) {
@@ -84,7 +85,7 @@ impl<T> Sender<T> {
 
     /// Changes the value, and wakes the receivers if `change` returns true.
     pub fn send_if_modified(&self, change: impl FnOnce(&mut T) -> bool) -> bool {
-        let mut value = self.0.value.write().unwrap_or_else(PoisonError::into_inner);
+        let mut value = self.0.value.write();
         let is_modified = change(&mut value);
         if is_modified {
             self.0.version.fetch_add(1, SeqCst);

@@ -1,11 +1,11 @@
 //! The names of groups, services and methods that shipped code sees, and the configurations of groups.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, PoisonError, RwLock, RwLockReadGuard},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
-use chinwag_protocol::group::GroupConfig;
+use chinwag_protocol::{
+    group::GroupConfig,
+    sync::{RwLock, RwLockReadGuard},
+};
 use serde::{Deserialize, Serialize};
 
 /// The names of groups, services and methods that shipped code sees. The route table writes it and the engine reads it.
@@ -121,7 +121,7 @@ impl Directory {
 
     /// Returns the names.
     pub fn names(&self) -> Ref<'_> {
-        Ref(self.state.read().unwrap_or_else(PoisonError::into_inner))
+        Ref(self.state.read())
     }
 
     /// Returns whether the group need not be added: it is present, or the directory is disabled.
@@ -134,7 +134,7 @@ impl Directory {
         if !self.enabled {
             return;
         }
-        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.write();
         if let Some(log) = &mut state.log {
             log.push(change.clone());
         }
@@ -153,7 +153,7 @@ impl Directory {
             return;
         }
         let gid = config.gid.as_str();
-        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.write();
         if state.configs.get(gid).is_some_and(|known| Arc::ptr_eq(&known.config, config)) {
             return;
         }
@@ -167,13 +167,13 @@ impl Directory {
 
     /// Returns the configuration of a group.
     pub fn configured(&self, gid: &str) -> Option<Configured> {
-        self.state.read().unwrap_or_else(PoisonError::into_inner).configs.get(gid).cloned()
+        self.state.read().configs.get(gid).cloned()
     }
 
     /// Starts recording changes. Returns the changes that turn an empty directory into the present one, except for the
     /// configurations, which [`take_configs`](Directory::take_configs) returns next.
     pub fn record(&self) -> Vec<Change> {
-        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.write();
         state.log = Some(Vec::new());
         state.unsent = state.configs.keys().cloned().collect();
         additions(&state.names).collect()
@@ -181,17 +181,17 @@ impl Directory {
 
     /// Stops recording changes.
     pub fn forget(&self) {
-        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.write();
         state.log = None;
         state.unsent.clear();
     }
 
     /// Returns the configurations of the groups that were configured since this was last called.
     pub fn take_configs(&self) -> Vec<Arc<GroupConfig>> {
-        if self.state.read().unwrap_or_else(PoisonError::into_inner).unsent.is_empty() {
+        if self.state.read().unsent.is_empty() {
             return Vec::new();
         }
-        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.write();
         let unsent = std::mem::take(&mut state.unsent);
         // a group may have been removed since
         unsent.iter().filter_map(|gid| state.configs.get(gid)).map(|known| known.config.clone()).collect()
@@ -199,10 +199,10 @@ impl Directory {
 
     /// Returns the changes since this was last called.
     pub fn take_changes(&self) -> Vec<Change> {
-        if self.state.read().unwrap_or_else(PoisonError::into_inner).log.as_ref().is_none_or(Vec::is_empty) {
+        if self.state.read().log.as_ref().is_none_or(Vec::is_empty) {
             return Vec::new();
         }
-        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.write();
         state.log.as_mut().map(std::mem::take).unwrap_or_default()
     }
 }

@@ -1,6 +1,8 @@
 //! The numbers of what the node holds for the engine, and how the node notices that it holds it no longer.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+
+use chinwag_protocol::sync::Mutex;
 
 /// The numbers of what the node no longer holds, which the engine has not been told yet.
 #[derive(Clone, Debug, Default)]
@@ -9,7 +11,7 @@ pub struct Ended(Arc<Mutex<Vec<u64>>>);
 impl Ended {
     /// Takes the numbers that have been reported.
     pub fn take(&self) -> Vec<u64> {
-        std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.0.lock())
     }
 }
 
@@ -22,6 +24,6 @@ pub(super) struct Numbered {
 
 impl Drop for Numbered {
     fn drop(&mut self) {
-        self.ended.0.lock().unwrap_or_else(PoisonError::into_inner).push(self.number);
+        self.ended.0.lock().push(self.number);
     }
 }

@@ -1,14 +1,12 @@
 //! [`NameInGroup`]: a topic, a map or a counter of a group, as every handle knows it.
 
-use std::{
-    fmt, mem,
-    sync::{Arc, Mutex},
-};
+use std::{fmt, mem, sync::Arc};
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     identity::Gid,
     packed::Packed,
+    sync::Mutex,
     topics::Topics,
     value::{Object, Text, Value},
 };
@@ -97,7 +95,7 @@ impl<M: Machine> NameInGroup<M> {
     /// Keeps what [`bytes_of`](Self::bytes_of) has returned for its next call.
     pub(super) fn recycle(&self, buffer: Vec<u8>) {
         if buffer.capacity() <= MAX_SPARE_BYTES
-            && let Ok(mut spare) = self.spare.try_lock()
+            && let Some(mut spare) = self.spare.try_lock()
         {
             *spare = buffer;
         }

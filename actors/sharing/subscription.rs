@@ -9,7 +9,7 @@ use std::{
     fmt,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{
-        Arc, Mutex, Weak,
+        Arc, Weak,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     task::{Context, Poll, Wake, Waker},
@@ -20,6 +20,7 @@ use actix::{Message, Recipient};
 use chinwag_protocol::{
     call::{CallError, Client},
     packed::Packed,
+    sync::Mutex,
     topics::{Delivery, Topics},
     value::Text,
 };
@@ -32,7 +33,6 @@ use super::{
     place::NameInGroup,
 };
 use crate::{
-    cluster::calls::locked,
     delivery::{
         Addressee, Batch, Completion, Handling, Inlet, Name, Note, Outcome, Rest, SeriesTarget, SlowMessages, Step,
         Unanswered, Written, enqueued,
@@ -66,7 +66,7 @@ impl fmt::Debug for Subscription {
 impl Drop for Subscription {
     fn drop(&mut self) {
         self.0.close();
-        let mut credit = locked(&self.0.credit);
+        let mut credit = self.0.credit.lock();
         credit.is_dropped = true;
         let released = (std::mem::take(&mut credit.permits), credit.work.take());
         let slow = std::mem::take(&mut credit.slow);
@@ -225,13 +225,13 @@ impl SubscribedActor {
 
     /// Takes no further messages from the topic.
     fn close(&self) {
-        let source = locked(&self.source).take();
+        let source = self.source.lock().take();
         drop(source);
     }
 
     /// Gives a step the next messages and gaps.
     fn forward(self: &Arc<SubscribedActor>, source: &mut Forwarding, step: &mut Step<'_>) -> Halt {
-        let mut credit = locked(&self.credit);
+        let mut credit = self.credit.lock();
         let has_answered = std::mem::take(&mut credit.has_answered);
         let unanswered = credit.unanswered;
         drop(credit);
@@ -275,7 +275,7 @@ impl SubscribedActor {
         let mut bytes = 0;
         if let Some(Delivery::Message(message)) = taken.front() {
             bytes = LOCAL_BYTES + message.bytes().len();
-            let mut credit = locked(&self.credit);
+            let mut credit = self.credit.lock();
             credit.is_awaited = !credit.charge(bytes, self.wiring());
             if credit.is_awaited {
                 return Err(Halt::Waiting);
@@ -295,7 +295,7 @@ impl SubscribedActor {
             }
             Err(gap) => {
                 if bytes > 0 {
-                    locked(&self.credit).give_back(bytes);
+                    self.credit.lock().give_back(bytes);
                 }
                 self.gaps.fetch_add(1, Ordering::Relaxed);
                 if let Some(on_gap) = on_gap {
@@ -345,7 +345,7 @@ impl Completion for SubscribedActor {
         {
             self.wiring().reports.message_failed(MessageKind::Shared, &self.name(0), &why);
         }
-        let mut credit = locked(&self.credit);
+        let mut credit = self.credit.lock();
         credit.give_back(note.bytes);
         credit.has_answered = true;
         if std::mem::take(&mut credit.is_awaited) {
@@ -356,7 +356,7 @@ impl Completion for SubscribedActor {
     }
 
     fn keep(&self, message: Weak<Unanswered>) -> bool {
-        let mut credit = locked(&self.credit);
+        let mut credit = self.credit.lock();
         credit.slow.add(message);
         !credit.is_dropped
     }
@@ -370,7 +370,7 @@ impl Batch for SubscriberTurn {
         let Some(subscriber) = self.0.take() else { return Rest::Nothing };
         // first, so that no wake is missed
         subscriber.is_queued.store(false, Ordering::Release);
-        let halt = match &mut *locked(&subscriber.source) {
+        let halt = match &mut *subscriber.source.lock() {
             Some(source) => reading(&subscriber.place.caller, || subscriber.forward(source, step)),
             None => Halt::Ended,
         };
@@ -384,7 +384,7 @@ impl Batch for SubscriberTurn {
             Halt::NextStep | Halt::Waiting => {}
             Halt::Ended => subscriber.close(),
         }
-        subscriber.rest_if_idle(&mut locked(&subscriber.credit));
+        subscriber.rest_if_idle(&mut subscriber.credit.lock());
         Rest::Nothing
     }
 }
@@ -393,7 +393,7 @@ impl Drop for SubscriberTurn {
     /// The node has ended, so the subscription no longer keeps its actor alive.
     fn drop(&mut self) {
         if let Some(subscriber) = self.0.take()
-            && let Ok(mut source) = subscriber.source.try_lock()
+            && let Some(mut source) = subscriber.source.try_lock()
         {
             let ended = source.take();
             drop((source, ended));

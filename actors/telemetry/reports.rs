@@ -1,14 +1,10 @@
 //! Reports what no caller learns: messages that were not run, and handlers that block the node's thread.
 
-use std::{
-    collections::BTreeMap,
-    fmt,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, fmt, time::Duration};
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind, Performed},
+    sync::Mutex,
     value::Text,
 };
 use tokio::time::Instant;
@@ -70,8 +66,7 @@ impl Reports {
             (Performed::No, _) if is_missing(why) => ("missing", "was not performed"),
             (Performed::No, _) => ("refused", "was not performed"),
         };
-        *self.failures.lock().unwrap_or_else(PoisonError::into_inner).entry((kind, reason)).or_default() +=
-            count as u64;
+        *self.failures.lock().entry((kind, reason)).or_default() += count as u64;
         if let Some(method) = self.due(reason, method) {
             log::warn!(target: "chinwag::messages", cause:% = why; "a {} for {method} {what}: {why}", kind.name());
         }
@@ -79,12 +74,7 @@ impl Reports {
 
     /// Counts and logs rumors that this node can no longer get.
     pub(crate) fn rumors_missed(&self, gid: &dyn fmt::Display, origin: &dyn fmt::Display, count: u64) {
-        *self
-            .failures
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .entry((MessageKind::Rumor, "gap"))
-            .or_default() += count;
+        *self.failures.lock().entry((MessageKind::Rumor, "gap")).or_default() += count;
         log::warn!(
             target: "chinwag::messages", sid:% = origin;
             "this node has missed {count} rumors of {origin} in {gid}, which no member retains any more"
@@ -93,7 +83,7 @@ impl Reports {
 
     /// Notes whether an offered function has refused a message, and logs when that changes.
     pub(crate) fn note_refusal(&self, name: (Text, Text), refusal: Option<&CallError>) {
-        let mut refusing = self.refusing.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut refusing = self.refusing.lock();
         let (service, method) = &name;
         match refusal {
             None if refusing.remove(&name).is_some() => {
@@ -111,13 +101,13 @@ impl Reports {
 
     /// Returns the offered functions that have refused their last message, each with its reason.
     pub(crate) fn refusing(&self) -> BTreeMap<String, String> {
-        let refusing = self.refusing.lock().unwrap_or_else(PoisonError::into_inner);
+        let refusing = self.refusing.lock();
         refusing.iter().map(|((service, method), why)| (format!("{service}.{method}"), why.clone())).collect()
     }
 
     /// Notes whether a singleton lacks members, and logs when that changes.
     pub(crate) fn note_idle(&self, singleton: &Text, why: Option<String>) {
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut idle = self.idle.lock();
         match why {
             None if idle.remove(singleton).is_some() => {
                 log::info!(target: "chinwag::offers", "the singleton {singleton} no longer waits for members");
@@ -134,7 +124,7 @@ impl Reports {
 
     /// Returns why singletons do not run, if there are such.
     pub(crate) fn idle(&self) -> Option<String> {
-        let idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        let idle = self.idle.lock();
         (!idle.is_empty()).then(|| Vec::from_iter(idle.values().map(String::as_str)).join("; "))
     }
 
@@ -176,7 +166,7 @@ impl Reports {
     fn due(&self, warning: &'static str, method: &dyn fmt::Display) -> Option<String> {
         let escaped = |letter: char| if letter == '"' { "\"".into() } else { letter.escape_debug().to_string() };
         let method: String = method.to_string().chars().take(160).map(escaped).collect();
-        let mut warned = self.warned.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut warned = self.warned.lock();
         warned.retain(|_, last| last.elapsed() < WARNING_INTERVAL);
         let alike = warned.keys().filter(|(other, _)| *other == warning).count();
         // thousands of sessions end together, and would leave no warning for other actors
@@ -190,7 +180,7 @@ impl Reports {
 
     /// Returns how many messages have failed since the node started.
     pub(crate) fn failures(&self) -> Vec<MessageFailures> {
-        let failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let failures = self.failures.lock();
         let read = |((kind, reason), count): (&(MessageKind, &str), &u64)| MessageFailures {
             kind: kind.name().to_owned(),
             reason: (*reason).to_owned(),

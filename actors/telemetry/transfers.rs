@@ -2,15 +2,12 @@
 //!
 //! The membership reports members that do not answer.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     identity::{Gid, Nid},
+    sync::Mutex,
 };
 use tokio::time::Instant;
 
@@ -40,7 +37,7 @@ struct FailureRun {
 impl FailingTransfers {
     /// Notes how a transfer has ended. `what` is a plural, such as "rumors".
     pub(crate) fn note<T>(&self, what: &'static str, gid: &Gid, peer: Nid, outcome: &Result<T, CallError>) {
-        let mut failing = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut failing = self.0.lock();
         let key = TransferKey { what, gid: gid.clone(), peer };
         let Err(why) = outcome else {
             failing.remove(&key);
@@ -61,7 +58,7 @@ impl FailingTransfers {
 
     /// Describes one transfer that keeps failing, if there is any.
     pub(crate) fn trouble(&self) -> Option<String> {
-        let failing = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let failing = self.0.lock();
         let run = failing.values().find(|run| run.count >= MIN_FAILURES && run.last.elapsed() < FAILURE_LIFETIME)?;
         Some(run.text.clone())
     }

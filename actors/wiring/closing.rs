@@ -1,11 +1,11 @@
 //! [`Closing`]: whether an actor without a name has ended. No other actor ever gets its address, so that is final.
 
 use std::sync::{
-    Arc, Mutex, Weak,
+    Arc, Weak,
     atomic::{AtomicBool, Ordering},
 };
 
-use crate::cluster::calls::locked;
+use chinwag_protocol::sync::Mutex;
 
 /// An address that has to be told, because it is not asked.
 pub(crate) trait OnClose: Send + Sync {
@@ -27,7 +27,7 @@ impl Closing {
     /// Notes that the actor's own node has said that the actor has ended. Silence is no such word.
     pub(crate) fn close(&self) {
         self.is_closed.store(true, Ordering::Relaxed);
-        let observers = std::mem::take(&mut *locked(&self.observers));
+        let observers = std::mem::take(&mut *self.observers.lock());
         for observer in observers.iter().filter_map(Weak::upgrade) {
             observer.close();
         }
@@ -35,7 +35,7 @@ impl Closing {
 
     /// Tells an address when the actor ends, or now if it has.
     pub(crate) fn observe(&self, observer: Weak<dyn OnClose>) {
-        let mut observers = locked(&self.observers);
+        let mut observers = self.observers.lock();
         if observers.len() == observers.capacity() {
             observers.retain(|observer| observer.strong_count() > 0);
             let living = observers.len();

@@ -4,7 +4,7 @@
 
 use std::{
     rc::Rc,
-    sync::{Arc, Mutex, OnceLock},
+    sync::{Arc, OnceLock},
 };
 
 use actix::Recipient;
@@ -15,6 +15,7 @@ use chinwag_protocol::{
     monitor::Endings,
     packed::Packed,
     peer,
+    sync::Mutex,
     value::{Text, Value},
 };
 use tokio::{

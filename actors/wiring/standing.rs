@@ -3,13 +3,13 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
 
-use chinwag_protocol::{call::CallError, identity::Nid, lifecycle::Phase};
+use chinwag_protocol::{call::CallError, identity::Nid, lifecycle::Phase, sync::Mutex};
 
 use super::{group_changes::GroupChanges, stage::Stage};
 use crate::runtime::owner::Owner;
@@ -72,12 +72,12 @@ impl OwnStanding {
 
     /// Returns the refusal of a node that is in a cluster with another name.
     pub(crate) fn refusal_of_foreigner(&self, node: &Nid) -> Option<CallError> {
-        self.foreigners.lock().unwrap_or_else(PoisonError::into_inner).get(node).cloned()
+        self.foreigners.lock().get(node).cloned()
     }
 
     /// Returns the members that have left since a time of this node. They may be back.
     pub(crate) fn left_since(&self, time: Duration) -> Vec<Nid> {
-        let farewells = self.farewells.lock().unwrap_or_else(PoisonError::into_inner);
+        let farewells = self.farewells.lock();
         farewells.iter().rev().take_while(|(at, _)| *at >= time).map(|(_, member)| *member).collect()
     }
 }
@@ -96,7 +96,7 @@ impl Owner<OwnStanding> {
     }
 
     pub(crate) fn note_farewell(&self, now: Duration, member: Nid) {
-        let mut farewells = self.farewells.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut farewells = self.farewells.lock();
         if farewells.len() == MAX_FAREWELLS {
             farewells.pop_front();
         }
@@ -105,7 +105,7 @@ impl Owner<OwnStanding> {
 
     /// Notes whether a node has refused a probe for the name of its cluster.
     pub(crate) fn note_foreigner(&self, node: Nid, refusal: Option<&CallError>) {
-        let mut foreigners = self.foreigners.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut foreigners = self.foreigners.lock();
         foreigners.remove(&node);
         if let Some(refusal) = refusal {
             if foreigners.len() == MAX_FOREIGNERS {

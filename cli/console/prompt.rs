@@ -5,10 +5,7 @@
 
 use std::{
     io::IsTerminal,
-    sync::{
-        Mutex, PoisonError,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::atomic::{AtomicBool, Ordering},
     time::Duration,
 };
 
@@ -16,6 +13,7 @@ use chinwag::{
     CallError, Script,
     actors::{handle::NodeHandle, scripts::ConsoleLevel},
 };
+use chinwag_protocol::sync::Mutex;
 use futures_util::FutureExt as _;
 use tokio::sync::{Notify, mpsc};
 
@@ -167,7 +165,7 @@ impl Prompt {
 
     /// Returns the terminal to the shell, although the reader may still wait for a key.
     pub(super) fn leave(&self) {
-        self.terminal.lock().unwrap_or_else(PoisonError::into_inner).take();
+        self.terminal.lock().take();
         if self.outputs.screen.rests().is_some() {
             // the line that was not finished remains visible, and pasted text is not marked any more
             self.outputs.out.push("\x1b[?2004l\n");

@@ -12,11 +12,12 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 use chinwag::{CallError, ErrorKind, Scope, Service};
+use chinwag_protocol::sync::{Mutex, MutexGuard};
 use log::{
     Level, LevelFilter, Metadata, Record,
     kv::{self, Key, VisitSource},
@@ -161,7 +162,7 @@ impl State {
 
 impl Lines {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.state.lock()
     }
 
     /// Sets the least important level that the program writes.

@@ -3,15 +3,10 @@
 //! The library only names records by the facade `log`. This program installs the logger, which also keeps the latest lines for
 //! clients (`log_lines.rs`). Its level and its format can change while the program runs.
 
-use std::{
-    backtrace::BacktraceStatus,
-    fmt,
-    io::Write,
-    sync::{Arc, PoisonError, RwLock},
-    time::SystemTime,
-};
+use std::{backtrace::BacktraceStatus, fmt, io::Write, sync::Arc, time::SystemTime};
 
 use chinwag::Output;
+use chinwag_protocol::sync::RwLock;
 use chinwag_simulation::Moment;
 use clap::{Args, ValueEnum};
 use log::{Level, LevelFilter, Metadata, Record};
@@ -137,7 +132,7 @@ impl Log {
 
     /// The present logger. It is not locked while it writes, because writing a record can log another one.
     fn logger(&self) -> Arc<Logger> {
-        self.0.logger.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.logger.read().clone()
     }
 
     /// The latest lines.
@@ -171,7 +166,7 @@ impl Log {
         let written = writing(self.0.out.clone(), &args.filter(default), args.log_format);
         self.0.lines.written_up_to(written.filter());
         let logger = Arc::new(Logger { default, args, written });
-        *self.0.logger.write().unwrap_or_else(PoisonError::into_inner) = logger;
+        *self.0.logger.write() = logger;
     }
 }
 

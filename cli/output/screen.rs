@@ -7,9 +7,10 @@
 use std::{
     fmt::Write as _,
     io::{self, Write},
-    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
+use chinwag_protocol::sync::{Condvar, Mutex, MutexGuard};
 use unicode_width::UnicodeWidthChar;
 
 /// The width of a terminal that does not state its own.
@@ -46,7 +47,7 @@ struct Position {
 
 impl Screen {
     fn lock(&self) -> MutexGuard<'_, Option<Typing>> {
-        self.typing.lock().unwrap_or_else(PoisonError::into_inner)
+        self.typing.lock()
     }
 
     /// Notes the line that is being typed, and the place of the cursor in it, in bytes.
@@ -94,7 +95,7 @@ impl<W: Write> Write for ScreenWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         // the lock is held so that the outputs of this program do not mix
         let typing = self.screen.rested.wait_while(self.screen.lock(), |typing| is_entered(typing));
-        let typing = typing.unwrap_or_else(PoisonError::into_inner);
+        let typing = typing;
         match typing.as_ref() {
             Some(typing) if self.is_terminal => self.inner.write_all(&typing.below(bytes, columns()))?,
             _ => self.inner.write_all(bytes)?,

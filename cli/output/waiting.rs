@@ -3,10 +3,10 @@
 use std::{
     io::{self, IsTerminal as _, Write as _},
     pin::pin,
-    sync::{Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
+use chinwag_protocol::sync::Mutex;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use tokio::time::timeout;
 
@@ -69,7 +69,7 @@ impl Steps {
 
     pub(crate) fn advance(&self, steps: u64) {
         self.bar.inc(steps);
-        let mut noted = self.noted.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut noted = self.noted.lock();
         if self.bar.is_hidden() && noted.elapsed() >= NOTE_INTERVAL {
             *noted = Instant::now();
             let of_count = self.bar.length().map(|count| format!(" of {count}")).unwrap_or_default();

@@ -7,10 +7,11 @@ use std::{
     collections::BTreeSet,
     io,
     process::{ExitCode, Stdio},
-    sync::{self, Arc, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
+use chinwag_protocol::sync;
 use tokio::{
     io::AsyncWriteExt as _,
     process::{Child, Command},
@@ -69,13 +70,13 @@ pub(crate) fn serve() -> Option<ExitCode> {
     std::thread::spawn(move || {
         loop {
             std::thread::sleep(PRUNE_INTERVAL);
-            shared.lock().unwrap_or_else(PoisonError::into_inner).retain(|group| group_exists(*group));
+            shared.lock().retain(|group| group_exists(*group));
         }
     });
     for group in io::stdin().lines().map_while(Result::ok).filter_map(|line| line.parse().ok()) {
-        groups.lock().unwrap_or_else(PoisonError::into_inner).insert(group);
+        groups.lock().insert(group);
     }
-    groups.lock().unwrap_or_else(PoisonError::into_inner).iter().copied().for_each(kill_group);
+    groups.lock().iter().copied().for_each(kill_group);
     Some(ExitCode::SUCCESS)
 }
 

@@ -2,11 +2,12 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
 use chinwag::{CallError, actors::sharing::OpenTopics};
+use chinwag_protocol::sync::Mutex;
 use tokio::time::timeout;
 
 use super::status::{COMMITS, PURGES, STORE, Status, count};
@@ -46,18 +47,14 @@ pub(crate) struct Setup {
     pub stated: Mutex<Option<Identity>>,
 }
 
-fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
-    value.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Setup {
     pub(crate) fn state(&self, identity: Option<Identity>) {
-        *lock(&self.stated) = identity;
+        *self.stated.lock() = identity;
     }
 
     /// Whether the store is no longer the one that the host has stated.
     pub(crate) fn is_replaced(&self) -> bool {
-        lock(&self.stated).is_some_and(|stated| stated != self.store.identity())
+        self.stated.lock().is_some_and(|stated| stated != self.store.identity())
     }
 
     /// Refuses a method that only entities may call.
@@ -79,7 +76,7 @@ impl Setup {
 
     /// Ends the host's use of the store and of topics.
     pub(crate) async fn close(&self) -> Result<(), StoreError> {
-        let Some((in_use, topics)) = lock(&self.in_use).take() else { return Ok(()) };
+        let Some((in_use, topics)) = self.in_use.lock().take() else { return Ok(()) };
         drop(topics);
         in_use.end().await
     }
@@ -87,7 +84,7 @@ impl Setup {
     /// Waits for an operation of the store, and notes whether the store works.
     pub(super) async fn ask<T>(&self, subject: &'static str, operation: Pending<'_, T>) -> Result<T, StoreError> {
         let late = |_| Err(StoreError::new(format!("it has not answered within {STORE_TIME:?}")));
-        if lock(&self.in_use).is_none() {
+        if self.in_use.lock().is_none() {
             return Err(StoreError::new("the host has ended"));
         }
         let outcome = match timeout(STORE_TIME, operation).await.unwrap_or_else(late) {

@@ -4,13 +4,14 @@ use std::{
     collections::BTreeMap,
     fmt::Display,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
     },
     time::Duration,
 };
 
 use chinwag::{PartReport, actors::meters::Times};
+use chinwag_protocol::sync::{Mutex, MutexGuard};
 use tokio::{sync::Notify, time::Instant};
 
 use super::{stuck::Stuck, watchers::MAX_LEASES};
@@ -112,11 +113,11 @@ impl Status {
     }
 
     fn times(&self) -> MutexGuard<'_, Times> {
-        self.times.lock().unwrap_or_else(PoisonError::into_inner)
+        self.times.lock()
     }
 
     pub(super) fn stuck(&self) -> MutexGuard<'_, Stuck> {
-        self.stuck.lock().unwrap_or_else(PoisonError::into_inner)
+        self.stuck.lock()
     }
 
     pub(super) fn note_call(&self, took: Duration) {
@@ -134,7 +135,7 @@ impl Status {
     }
 
     fn troubles(&self) -> MutexGuard<'_, BTreeMap<&'static str, (String, Instant)>> {
-        let mut troubles = self.troubles.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut troubles = self.troubles.lock();
         troubles.retain(|_, (_, last)| last.elapsed() < TROUBLE_TIME);
         troubles
     }

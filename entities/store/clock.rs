@@ -3,12 +3,10 @@
 //! The store reads its clock at some moment between a request and its answer, so each answer gives a range. An alarm is set from the end
 //! of that range, and fires by its beginning. It is thus never early, however late an answer is.
 
-use std::{
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::time::Duration;
 
 use chinwag::actors::Uptime;
+use chinwag_protocol::sync::Mutex;
 
 /// The two clocks may drift apart by one part in this number, which is the most by which NTP changes the rate of a clock.
 const DRIFT: i64 = 2_000;
@@ -19,7 +17,7 @@ pub(crate) struct Clock(Mutex<Option<([i64; 2], Uptime)>>);
 
 impl Clock {
     fn range(&self) -> Option<[i64; 2]> {
-        let ([earliest, latest], at) = (*self.0.lock().unwrap_or_else(PoisonError::into_inner))?;
+        let ([earliest, latest], at) = (*self.0.lock())?;
         let passed = at.read().as_micros() as i64;
         Some([earliest.saturating_add(passed - passed / DRIFT), latest.saturating_add(passed + passed / DRIFT)])
     }
@@ -31,7 +29,7 @@ impl Clock {
         let both = self.range().map(|known| [earliest.max(known[0]), latest.min(known[1])]);
         // ranges that do not meet show that the clock of the store has been set
         let range = both.filter(|[earliest, latest]| earliest <= latest).unwrap_or([earliest, latest]);
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some((range, asked.restarted()));
+        *self.0.lock() = Some((range, asked.restarted()));
     }
 
     /// Returns a time that the store has reached, in milliseconds since 1970.

@@ -1,13 +1,9 @@
 //! [`MemoryStore`]: a store for tests and for the simulator.
 
-use std::{
-    collections::BTreeMap,
-    ops::Bound,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, ops::Bound, sync::Arc, time::Duration};
 
 use chinwag::protocol::routing::{STEP, mix};
+use chinwag_protocol::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep};
 
 use super::backend::{
@@ -82,7 +78,7 @@ impl MemoryStore {
     }
 
     fn lock(&self) -> MutexGuard<'_, Memory> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     async fn travel(&self) -> Result<(), StoreError> {

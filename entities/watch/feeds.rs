@@ -1,13 +1,9 @@
 //! [`Feeds`]: the feeds of a node for one kind, and the tasks that keep them current.
 
-use std::{
-    collections::BTreeMap,
-    future::ready,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, future::ready, sync::Arc, time::Duration};
 
 use chinwag::{AnyOffer, CallError, ErrorKind, Gid, Nid, Value, actors::watch, protocol::call::DEFAULT_DEADLINE};
+use chinwag_protocol::sync::{Mutex, MutexGuard};
 use futures_util::future::{join, join_all};
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::{sync::Semaphore, time::sleep};
@@ -67,12 +63,12 @@ impl Feeds {
             let _ = sender.node.spawn_own_task(feeds.clone().run());
             feeds
         };
-        let mut all = all.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = all.lock();
         all.entry((sender.gid.clone(), sender.kind.clone())).or_insert_with(start).clone()
     }
 
     fn open(&self) -> MutexGuard<'_, BTreeMap<FeedName, Arc<Feed>>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+        self.open.lock()
     }
 
     /// Returns the feed of a call, which stays open while the receiver exists.

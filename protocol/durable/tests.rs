@@ -172,7 +172,7 @@ fn a_state_is_the_same_in_the_next_process() {
     assert_eq!(hear(&mut machine, 2), Answer::Fresh);
 
     let mut record = |recorder: &mut Recorder, groups: &Groups| {
-        assert_eq!(recorder.groups(groups, None), []);
+        assert_eq!(recorder.views(groups, |_| Default::default()), []);
         recorder.members(&swim);
         recorder.tags(facts.facts_of(&me.key()).unwrap(), &configured);
         recorder.gossip(&gid, &mut machine);
@@ -224,7 +224,7 @@ fn a_state_is_the_same_in_the_next_process() {
 
     // the group is deleted, with its services and what was seen there
     groups.del(&gid).unwrap();
-    recorder.groups(&groups, None);
+    recorder.views(&groups, |_| Default::default());
     recorder.forget_gossip(|_| false);
     apply(&recorder.take(), &mut entries);
     assert_eq!(entries.keys().filter(|key| key.contains("/town")).count(), 0, "{entries:?}");

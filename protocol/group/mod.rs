@@ -34,7 +34,7 @@ pub use config::GroupConfig;
 pub use map::Era;
 pub use map::{Entry, Groups, MAX_GROUPS, MAX_OPTION_BYTES, MAX_TOTAL_MEMBERS, MAX_TOTAL_OPTION_BYTES};
 pub use members::{Group, MAX_MEMBERS};
-pub(crate) use seat::{Seat, is_named_by};
+pub(crate) use seat::Seat;
 pub use sharing::Sharing;
 pub use table::Member;
 pub(crate) use table::SharedMembers;

@@ -62,7 +62,7 @@ pub(super) fn is_index(key: &Sid) -> bool {
 
 /// Returns whether `sid` names the node that is listed under `key`. Either both are equal, or `key` is an index of an array and `sid`
 /// is the node's own SID.
-pub(crate) fn is_named_by(sid: &str, key: &Sid, node: &NodeAddr) -> bool {
+pub(super) fn is_named_by(sid: &str, key: &Sid, node: &NodeAddr) -> bool {
     if key.as_str() == sid {
         return true;
     }

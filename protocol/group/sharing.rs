@@ -1,14 +1,12 @@
 //! Sharing sets between the nodes of one program, even after changes.
 
-use std::{
-    collections::VecDeque,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::VecDeque, sync::Arc};
 
 use super::{members::Group, seat::Seat};
 use crate::{
     call::CallError,
     identity::{Nid, NodeAddr},
+    sync::Mutex,
     value::Text,
 };
 
@@ -67,7 +65,7 @@ pub(super) enum SetChange {
 impl Sharing {
     /// Reads a set, unless another node has just done so.
     pub(super) fn read(&self, text: &Text) -> Result<Arc<Group>, CallError> {
-        let last = &mut self.0.lock().unwrap_or_else(PoisonError::into_inner).read;
+        let last = &mut self.0.lock().read;
         if let Some((known, set)) = last
             && known == text
         {
@@ -83,7 +81,7 @@ impl Sharing {
         if let Some(own) = Arc::get_mut(members) {
             return make(own);
         }
-        let remembered = &mut self.0.lock().unwrap_or_else(PoisonError::into_inner).changes;
+        let remembered = &mut self.0.lock().changes;
         let same = |known: &&RememberedChange| Arc::ptr_eq(&known.before, members) && known.change == change;
         if let Some(known) = remembered.iter().rev().find(same) {
             *members = known.after.clone();

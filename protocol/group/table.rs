@@ -1,11 +1,12 @@
 //! [`SharedMembers`]: the members and rings that groups have in common.
 
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use crate::{
     identity::{Nid, NodeAddr, Sid},
     records::{OfNode, Records, SharedRecord},
     ring::Ring,
+    sync::Mutex,
 };
 
 /// The most rings that are remembered for sharing. A guess: the views that the nodes of a simulation have at about the same time.
@@ -57,7 +58,7 @@ impl SharedMembers {
 
     /// Returns a ring that has this digest and length. It is made if no group has one.
     pub(super) fn ring(&self, wanted: (u64, usize), make: impl FnOnce() -> Ring<Nid>) -> Arc<Ring<Nid>> {
-        let mut rings = self.0.rings.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut rings = self.0.rings.lock();
         let known = rings.iter().rev().filter_map(Weak::upgrade).find(|ring| (ring.digest(), ring.len()) == wanted);
         if let Some(ring) = known {
             return ring;

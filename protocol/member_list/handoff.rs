@@ -15,7 +15,7 @@
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet, BinaryHeap},
-    sync::{Arc, Mutex, PoisonError, Weak},
+    sync::{Arc, Weak},
 };
 
 use crate::{
@@ -25,6 +25,7 @@ use crate::{
     group::{Group, GroupConfig, Groups},
     identity::{Gid, Nid, NodeAddr},
     swim::{Status, Swim},
+    sync::Mutex,
     value::Value,
 };
 
@@ -114,7 +115,7 @@ impl Hint {
     /// Returns those of some nodes that an admitted one has yet to meet, each of them once.
     fn strangers<'a>(&self, nodes: impl IntoIterator<Item = &'a NodeAddr>) -> Vec<&'a NodeAddr> {
         let GroupChange::Admit(newcomer) = &self.change else { return Vec::new() };
-        let mut introduced = self.introduced.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut introduced = self.introduced.lock();
         nodes.into_iter().filter(|node| node.key() != newcomer.key() && introduced.insert(node.key())).collect()
     }
 }

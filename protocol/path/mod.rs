@@ -22,7 +22,7 @@ mod tests;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -36,6 +36,7 @@ use crate::{
     pause,
     peer_id::PeerId,
     ring::ZoneStarts,
+    sync::{Mutex, MutexGuard},
     time::{Micros, micros},
     zone::Zones,
 };
@@ -130,7 +131,7 @@ impl<P> Paths<P> {
 
 impl<P: PeerId> Paths<P> {
     fn table(&self) -> MutexGuard<'_, PathTable<P>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Notes how a direct request has ended that was sent at `sent`.

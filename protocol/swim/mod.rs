@@ -161,4 +161,3 @@ pub use seeds::SeedStanding;
 pub use standing::{Claim, Incarnation, Status, Update, supersedes};
 pub use statement::{ClusterId, FORMER_IDS, Relation, Statement};
 pub use sync::{MAX_ENTRIES, PAGE, Page, Sync, SyncError};
-

@@ -3,14 +3,14 @@
 //! Every simulated node runs a service `record`, whose method `hear(message)` adds to this log. The method has no other
 //! effect, so a message that is sent to `record.hear` shows which nodes it has reached.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use chinwag_actors::service::{AnyService, Service};
-use chinwag_protocol::{value::Value, wire};
+use chinwag_protocol::{
+    sync::{Mutex, MutexGuard},
+    value::Value,
+    wire,
+};
 use serde::Serialize;
 use tokio::{sync::Notify, time::Instant};
 
@@ -140,7 +140,7 @@ impl Recorder {
     }
 
     fn lock(&self) -> MutexGuard<'_, Records> {
-        self.records.lock().unwrap_or_else(PoisonError::into_inner)
+        self.records.lock()
     }
 
     /// The service `record` of a node in this life.

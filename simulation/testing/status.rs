@@ -6,9 +6,10 @@
 use std::{
     fmt::Display,
     io::{Write as _, stderr},
-    sync::{Mutex, PoisonError},
     time::{Duration, Instant},
 };
+
+use chinwag_protocol::sync::Mutex;
 
 /// The least time between two lines on the progress. A guess: most tests end without one.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -43,7 +44,7 @@ impl Status<'_> {
 
     /// Counts a step. From time to time, it writes the number of steps, followed by `what`.
     pub(super) fn step(&self, what: impl Display) {
-        if let Some(steps) = self.tally.lock().unwrap_or_else(PoisonError::into_inner).step(Instant::now()) {
+        if let Some(steps) = self.tally.lock().step(Instant::now()) {
             self.say(format_args!("{steps} {what}"));
         }
     }

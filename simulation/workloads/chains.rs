@@ -4,11 +4,7 @@
 //! client -> the runner of the next node -> itself -> the runner of any member -> the client's session, which stops early
 //! ```
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use actix::{Actor, ActorContext as _, AsyncContext as _, Context, Handler, Message, WrapFuture as _};
 use chinwag_actors::{
@@ -18,6 +14,7 @@ use chinwag_actors::{
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     identity::NodeAddr,
+    sync::{Mutex, MutexGuard},
 };
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
@@ -88,7 +85,7 @@ impl Chains {
     }
 
     pub(crate) fn record(&self) -> MutexGuard<'_, ChainRecord> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Records a message. `send` gets the index of its leg.

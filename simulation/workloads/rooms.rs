@@ -2,13 +2,17 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
 use actix::{Actor, ActorContext as _, AsyncContext as _, Context, Handler, Message, WrapFuture as _};
 use chinwag_actors::{offer::RemoteAddr, takes};
-use chinwag_protocol::{call::CallError, link::shared::MAX_SHARED_BYTES};
+use chinwag_protocol::{
+    call::CallError,
+    link::shared::MAX_SHARED_BYTES,
+    sync::{Mutex, MutexGuard},
+};
 use rand::{RngExt as _, rngs::ChaCha8Rng};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
@@ -58,7 +62,7 @@ pub(crate) struct RoomRecords {
 
 impl Rooms {
     pub(crate) fn lock(&self) -> MutexGuard<'_, RoomRecords> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -1,18 +1,17 @@
 //! The actors of a server with sessions. Each node has a supervised *desk*, which opens unnamed actors, waits for replies to their
 //! addresses, and says goodbye when it stops.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use actix::{Actor, AsyncContext as _, Context, Handler, Message, ResponseFuture, WrapFuture as _};
 use chinwag_actors::{
     handle::NodeHandle,
     offer::{Offer, RemoteMessage, RemoteRecipient},
 };
-use chinwag_protocol::call::{CallError, ErrorKind};
+use chinwag_protocol::{
+    call::{CallError, ErrorKind},
+    sync::{Mutex, MutexGuard},
+};
 use serde::{Deserialize, Serialize};
 use tokio::{
     sync::Notify,
@@ -64,7 +63,7 @@ pub(crate) struct RefusedGoodbyes(Arc<Mutex<BTreeSet<ProcessId>>>);
 
 impl RefusedGoodbyes {
     pub(crate) fn lock(&self) -> MutexGuard<'_, BTreeSet<ProcessId>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

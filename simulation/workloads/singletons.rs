@@ -1,18 +1,16 @@
 //! The singleton that clients call, and the record of its instances.
 
-use std::{
-    cell::RefCell,
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{cell::RefCell, collections::BTreeMap, sync::Arc, time::Duration};
 
 use actix::{Actor, AsyncContext as _, Context, Handler, WrapFuture as _};
 use chinwag_actors::{
     handle::Group,
     offer::{RemoteRecipient, Term},
 };
-use chinwag_protocol::call::{CallError, ErrorKind};
+use chinwag_protocol::{
+    call::{CallError, ErrorKind},
+    sync::{Mutex, MutexGuard},
+};
 use tokio::time::sleep;
 
 use super::handlers::{Record, Work, batch};
@@ -47,7 +45,7 @@ pub(crate) struct Tenures(Arc<Mutex<Vec<Tenure>>>);
 
 impl Tenures {
     pub(crate) fn lock(&self) -> MutexGuard<'_, Vec<Tenure>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

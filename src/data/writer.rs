@@ -5,7 +5,7 @@ use std::{
     fs::{File, OpenOptions, TryLockError},
     io,
     path::Path,
-    sync::{Arc, Mutex, PoisonError, mpsc},
+    sync::{Arc, mpsc},
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
@@ -14,6 +14,7 @@ use chinwag_protocol::{
     durable::{Change, Entries, LeftRumor, Memory, read_rosters, read_rumors, read_values},
     identity::{Gid, NodeAddr},
     roster::StoredRoster,
+    sync::Mutex,
     values::Saved,
 };
 use tokio::sync::oneshot;
@@ -52,11 +53,11 @@ impl Storage for Writer {
     }
 
     fn take_rumors(&self) -> Vec<LeftRumor> {
-        std::mem::take(&mut self.rumors.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.rumors.lock())
     }
 
     fn take_history(&self) -> StoredHistory {
-        std::mem::take(&mut self.history.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.history.lock())
     }
 
     fn close(&self) -> StorageFuture<()> {

@@ -18,7 +18,7 @@
 use std::{
     net::{IpAddr, SocketAddr},
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
 };
@@ -38,6 +38,7 @@ use chinwag_protocol::{
     call::{CallError, ErrorKind, Rights},
     host,
     identity::NodeAddr,
+    sync::Mutex,
     wire::Form,
 };
 use futures_util::StreamExt as _;
@@ -167,7 +168,7 @@ impl Gate {
 
     /// How many requests were refused, and how many sessions there are.
     pub(crate) fn fills(&self) -> [(&'static str, Fill); 2] {
-        let sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner).len() as u64;
+        let sessions = self.sessions.lock().len() as u64;
         [
             ("unauthorizedRequests", Fill { held: self.refused.load(Ordering::Relaxed), most: MAX_SAFE_INTEGER }),
             ("sessions", Fill { held: sessions, most: MAX_SESSIONS as u64 }),
@@ -178,7 +179,7 @@ impl Gate {
     pub(super) fn check(&self, request: Head<'_>, stated: &Stated<'_>, prefix: &str) -> Result<Admitted, Unauthorized> {
         let admitted = self.check_signature(request, stated, prefix)?;
         if let Some(stamp) = &admitted.stamp {
-            let sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
+            let sessions = self.sessions.lock();
             let checked = sessions.check(stamp.session, stamp.number, stamp.time, self.began.elapsed());
             drop(sessions);
             checked.map_err(|why| self.challenge(why, stamp))?;
@@ -355,7 +356,7 @@ impl Gate {
         if hash != stamp.body {
             return Err(self.refuse("the body is not the one that was signed"));
         }
-        let mut sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sessions = self.sessions.lock();
         let noted = sessions.admit(stamp.session, stamp.number, stamp.time, self.began.elapsed());
         drop(sessions);
         noted.map_err(|why| self.challenge(why, stamp))
@@ -388,7 +389,7 @@ impl Gate {
         if !why.is_challenged() {
             return self.refuse(why.to_string());
         }
-        let challenge = self.sessions.lock().unwrap_or_else(PoisonError::into_inner).challenge(self.began.elapsed());
+        let challenge = self.sessions.lock().challenge(self.began.elapsed());
         let now = milliseconds();
         let off = now.abs_diff(stamp.time);
         let clock = if off > MAX_AGE.as_millis() as u64 {

@@ -44,7 +44,6 @@ use chinwag_protocol::call::{CallError, ErrorKind};
 pub use client::HttpTransport;
 pub use remote_events::RemoteEvents;
 
-
 // these names and values are parsed once and not for every call
 
 /// How long the caller still waits, in milliseconds.

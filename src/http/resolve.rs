@@ -14,13 +14,14 @@
 use std::{
     io,
     net::{IpAddr, SocketAddr, ToSocketAddrs as _},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     task::{Context, Poll},
     time::Duration,
 };
 
 use actix_tls::connect::{ConnectError, ConnectInfo, Connection, Connector};
 use actix_web::{dev::Service, http::Uri, rt::net::TcpStream};
+use chinwag_protocol::sync::{Mutex, MutexGuard};
 use futures_util::{StreamExt as _, future::LocalBoxFuture, stream::FuturesUnordered};
 use lru::LruCache;
 use tokio::{
@@ -92,7 +93,7 @@ impl Resolver {
     }
 
     fn names(&self) -> MutexGuard<'_, LruCache<String, Name>> {
-        self.names.lock().unwrap_or_else(PoisonError::into_inner)
+        self.names.lock()
     }
 
     /// Returns the addresses at which to try a host, in order.
@@ -283,7 +284,7 @@ mod tests {
     fn resolver() -> (Resolver, mpsc::Sender<Found>) {
         let (sender, results) = mpsc::channel();
         let results = Mutex::new(results);
-        (Resolver::with(move |_| results.lock().unwrap().recv().unwrap_or_else(|_| down())), sender)
+        (Resolver::with(move |_| results.lock().recv().unwrap_or_else(|_| down())), sender)
     }
 
     fn down() -> Found {
@@ -344,11 +345,11 @@ mod tests {
         let v6 = |last: u16| IpAddr::from([0xfd00, 0, 0, 0, 0, 0, 0, last]);
         let tried = Mutex::new(Vec::new());
         let connect = async |to: IpAddr| {
-            tried.lock().unwrap().push(to);
+            tried.lock().push(to);
             if to.is_ipv6() { std::future::pending().await } else { Ok(to) }
         };
         assert_eq!(first_of(vec![v6(1), v6(2), v6(3), ip(1)], &connect).await.unwrap(), ip(1));
-        assert_eq!(*tried.lock().unwrap(), [v6(1), ip(1)]);
+        assert_eq!(*tried.lock(), [v6(1), ip(1)]);
     }
 
     #[tokio::test]

@@ -70,7 +70,6 @@ use super::{
     streams::{self, Source},
 };
 
-
 /// What a worker needs to answer the requests for a node.
 pub(crate) struct Served {
     pub node: NodeHandle,

@@ -8,7 +8,7 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     task::{Context, Poll},
@@ -19,6 +19,7 @@ use chinwag_actors::settings::Settings;
 use chinwag_protocol::{
     backlog::{Backlog, Entry, Full},
     call::Client,
+    sync::{Mutex, MutexGuard},
     wire::Limits,
 };
 use futures_util::task::AtomicWaker;
@@ -76,7 +77,7 @@ impl SlowClients {
     }
 
     fn inner(&self) -> MutexGuard<'_, SlowState> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 
     fn now(&self) -> Duration {

@@ -3,7 +3,7 @@
 use std::{
     fmt,
     ops::Range,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -11,7 +11,7 @@ use chinwag_actors::{
     handle::NodeHandle,
     load::{Fill, is_expiring},
 };
-use chinwag_protocol::identity::NodeAddr;
+use chinwag_protocol::{identity::NodeAddr, sync::Mutex};
 use tokio_rustls::rustls::{
     self, ClientConfig, DigitallySignedStruct, RootCertStore, ServerConfig, SignatureScheme,
     client::{
@@ -90,7 +90,7 @@ impl Tls {
     /// Records that a name stands for these hosts, so that the nodes there may have certificates for the name. A node joins through
     /// a name by calling one host after another.
     pub(crate) fn resolved(&self, name: &str, hosts: impl IntoIterator<Item = String>) {
-        let mut named = self.0.named.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut named = self.0.named.lock();
         let now = Instant::now();
         named.retain(|(_, _, since)| now.saturating_duration_since(*since) < NAME_TRUST_TIME);
         for host in hosts {
@@ -103,7 +103,7 @@ impl Tls {
 
     /// Returns the name that a host was resolved from lately.
     pub(super) fn name_of(&self, host: &str) -> Option<String> {
-        let named = self.0.named.lock().unwrap_or_else(PoisonError::into_inner);
+        let named = self.0.named.lock();
         let (_, name, _) = named.iter().find(|(other, _, since)| other == host && since.elapsed() < NAME_TRUST_TIME)?;
         Some(name.clone())
     }
@@ -115,7 +115,7 @@ impl Tls {
 
     /// Returns what the files contain. If they have changed and cannot be used, it is what they contained before.
     pub(super) fn credentials(&self) -> Arc<TlsCredentials> {
-        let mut loaded = self.0.loaded.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut loaded = self.0.loaded.lock();
         if loaded.looked.elapsed() >= MIN_CHECK_INTERVAL {
             loaded.looked = Instant::now();
             let stamp = self.0.files.stamp();

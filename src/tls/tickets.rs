@@ -2,11 +2,9 @@
 //!
 //! rustls looks a ticket up by the host alone. Several nodes can be on one host, and a ticket of one means nothing to the others.
 
-use std::{
-    fmt,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{fmt, sync::Arc};
 
+use chinwag_protocol::sync::Mutex;
 use lru::LruCache;
 use tokio_rustls::rustls::{
     NamedGroup,
@@ -56,7 +54,7 @@ impl ClientSessionStore for TicketsOf {
     fn remove_tls12_session(&self, _: &ServerName<'static>) {}
 
     fn insert_tls13_ticket(&self, _: ServerName<'static>, ticket: Tls13ClientSessionValue) {
-        let mut tickets = self.tickets.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tickets = self.tickets.0.lock();
         tickets.put((self.host.clone(), self.port), ticket);
         if tickets.len() > MAX_TICKETS {
             tickets.pop_lru();
@@ -65,6 +63,6 @@ impl ClientSessionStore for TicketsOf {
 
     fn take_tls13_ticket(&self, _: &ServerName<'static>) -> Option<Tls13ClientSessionValue> {
         // a ticket is used once, because others could otherwise recognize the client by it
-        self.tickets.0.lock().unwrap_or_else(PoisonError::into_inner).pop(&(self.host.clone(), self.port))
+        self.tickets.0.lock().pop(&(self.host.clone(), self.port))
     }
 }

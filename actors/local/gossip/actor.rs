@@ -1,6 +1,6 @@
 //! The actor that drives the gossip of all groups.
 
-use std::{rc::Rc, sync::PoisonError, time::Duration};
+use std::{rc::Rc, time::Duration};
 
 use actix::{Actor, AsyncContext, Context, Handler};
 use chinwag_protocol::{
@@ -282,8 +282,7 @@ impl Actor for Gossip {
         }
         self.take_over();
         let for_links = Rc::new(self.clone());
-        *self.caller.wiring().shortcuts.gossip_here.lock().unwrap_or_else(PoisonError::into_inner) =
-            Some(ThreadBound::new(for_links.clone()));
+        *self.caller.wiring().shortcuts.gossip_here.lock() = Some(ThreadBound::new(for_links.clone()));
         self.for_links = Some(for_links);
         self.search_groups(context);
         self.start_polling(context);

@@ -26,7 +26,7 @@ use super::{
     threads::Threads,
 };
 use crate::{
-    cluster::{calls::locked, offered::Method},
+    cluster::offered::Method,
     offer::parting::until_heard,
     outbound::keys::ask,
     runtime::{backoff::Backoff, task::spawn},
@@ -125,13 +125,13 @@ pub(super) async fn keep_hosting(wiring: Arc<NodeWiring>, plan: Plan, hosting: A
     let mut groups = wiring.cluster.group_changes.subscribe();
     let mut number = 0;
     hosting.figures.send_modify(|figures| figures.max_instances = plan.config.max_keys);
-    while !locked(&hosting.wishes).has_resigned {
+    while !hosting.wishes.lock().has_resigned {
         if wish_of(&wiring, &plan.gid, &hosting) == Wish::Host {
             number = wiring.time.time_of_day().max(number + 1);
             HostTask::new(wiring.clone(), plan.clone(), hosting.clone(), number).run().await;
             // an error means that the node has ended
             let _ = wiring.set_fact(&fact, None).await;
-            if locked(&hosting.wishes).has_resigned {
+            if hosting.wishes.lock().has_resigned {
                 break;
             }
         }
@@ -163,7 +163,7 @@ fn is_in_group(wiring: &NodeWiring, gid: &Gid) -> bool {
 
 /// Returns what the node wants of a host. Resigning and a removal from the group are drains.
 fn wish_of(wiring: &NodeWiring, gid: &Gid, hosting: &Hosting) -> Wish {
-    let wishes = locked(&hosting.wishes);
+    let wishes = hosting.wishes.lock();
     if wishes.has_resigned || !is_in_group(wiring, gid) { Wish::End } else { wishes.of_lifecycle }
 }
 
@@ -272,7 +272,7 @@ impl HostTask {
         if wish == Wish::End {
             machine.borrow_mut().end();
         }
-        let reported = std::mem::take(&mut locked(&self.hosting.wishes).reported);
+        let reported = std::mem::take(&mut self.hosting.wishes.lock().reported);
         for (key, term) in reported {
             machine.borrow_mut().note_term(&key, term);
         }

@@ -2,20 +2,20 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex},
+    sync::Arc,
 };
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     keys::Term,
     lifecycle::Phase,
+    sync::Mutex,
     value::Text,
 };
 use futures_util::FutureExt as _;
 use tokio::sync::Notify;
 
 use crate::{
-    cluster::calls::locked,
     lifecycle::{Part, PartReport, Progress},
     runtime::watch,
     wiring::node_wiring::NodeWiring,
@@ -74,7 +74,7 @@ pub(crate) struct Hosting {
 
 impl Hosting {
     fn wish(&self, change: impl FnOnce(&mut Wishes)) {
-        change(&mut locked(&self.wishes));
+        change(&mut self.wishes.lock());
         self.has_wishes.notify_one();
     }
 
@@ -116,12 +116,12 @@ impl Hostings {
     }
 
     pub(crate) fn find(&self, fact: &str) -> Option<Arc<Hosting>> {
-        locked(&self.running).get(fact).cloned()
+        self.running.lock().get(fact).cloned()
     }
 
     /// Adds a name, unless the node hosts it already.
     pub(super) fn add(&self, fact: &Text) -> Option<Arc<Hosting>> {
-        let mut running = locked(&self.running);
+        let mut running = self.running.lock();
         if running.contains_key(fact) {
             return None;
         }
@@ -129,12 +129,12 @@ impl Hostings {
     }
 
     pub(super) fn remove(&self, fact: &str) {
-        locked(&self.running).remove(fact);
+        self.running.lock().remove(fact);
     }
 
     /// Returns the part of a name, unless the node has it already.
     pub(super) fn new_part(self: &Arc<Hostings>, fact: &Text) -> Option<KeysPart> {
-        locked(&self.with_part).insert(fact.clone()).then(|| KeysPart { hostings: self.clone(), fact: fact.clone() })
+        self.with_part.lock().insert(fact.clone()).then(|| KeysPart { hostings: self.clone(), fact: fact.clone() })
     }
 }
 
@@ -165,7 +165,7 @@ impl Part for KeysPart {
 
     async fn hand_over(&self, progress: &Progress) -> Result<(), CallError> {
         let Some(hosting) = self.hostings.find(&self.fact) else { return Ok(()) };
-        if locked(&hosting.wishes).of_lifecycle == Wish::Host {
+        if hosting.wishes.lock().of_lifecycle == Wish::Host {
             hosting.figures.send_modify(|figures| (figures.first_loss, figures.recent_losses) = (None, 0));
         }
         hosting.wish(|wishes| wishes.of_lifecycle = if progress.is_last() { Wish::End } else { Wish::Drain });

@@ -7,7 +7,7 @@
 //! ```
 
 use std::sync::{
-    Arc, Mutex, MutexGuard,
+    Arc,
     atomic::{AtomicBool, Ordering},
 };
 
@@ -15,12 +15,13 @@ use chinwag_protocol::{
     call::{CallError, ErrorKind, Performed},
     identity::Nid,
     keys::{KeyName, Term},
+    sync::{Mutex, MutexGuard},
     value::Text,
 };
 use tokio::sync::Notify;
 
 use crate::{
-    cluster::calls::{CallsOn, locked},
+    cluster::calls::CallsOn,
     runtime::work::Work,
     wiring::outboxes::{CallBounds, Item, Outbox, Queue, Target},
 };
@@ -134,7 +135,7 @@ impl KeyLine {
 
     /// Locks the line. One that has had a refusal has left its instance.
     pub(crate) fn lock(&self) -> MutexGuard<'_, LineState> {
-        let mut state = locked(&self.state);
+        let mut state = self.state.lock();
         if self.has_refusals() {
             state.leave();
         }
@@ -152,7 +153,7 @@ impl KeyLine {
 
     /// Keeps a message for the next instance. Returns it if later messages may have gone there already.
     pub(crate) fn note_refusal(&self, refused: Refused) -> Option<Refused> {
-        let mut refusals = locked(&self.refusals);
+        let mut refusals = self.refusals.lock();
         if refused.number < refusals.first_current {
             return Some(refused);
         }
@@ -163,14 +164,14 @@ impl KeyLine {
 
     /// Takes back what is refused of the messages from now on, which go to a new instance.
     pub(crate) fn expect_refusals(&self, state: &LineState) {
-        locked(&self.refusals).first_current = state.next;
+        self.refusals.lock().first_current = state.next;
     }
 
     /// Gives up the instance, and puts the messages that it has refused before those that wait. Returns those that cannot keep their order.
     ///
     /// An instance that has refused a message refuses all later ones. A host that was unreachable for one may have taken the next.
     pub(crate) fn give_up_instance(&self, state: &mut LineState) -> Vec<Refused> {
-        let mut refusals = locked(&self.refusals);
+        let mut refusals = self.refusals.lock();
         let mut refused = std::mem::replace(&mut *refusals, Refusals::NONE).refused;
         self.has_refusals.store(false, Ordering::Release);
         drop(refusals);
@@ -191,15 +192,15 @@ impl KeyLine {
 
     pub(super) fn has_letters_under_way(&self) -> bool {
         match self.state.try_lock().as_deref() {
-            Ok(LineState { route: LineRoute::Open(instance), .. }) => !instance.outbox.is_idle(),
-            Ok(_) => false,
-            Err(_) => true,
+            Some(LineState { route: LineRoute::Open(instance), .. }) => !instance.outbox.is_idle(),
+            Some(_) => false,
+            None => true,
         }
     }
 
     pub(super) fn close(&self) {
-        let refused = std::mem::replace(&mut *locked(&self.refusals), Refusals::NONE);
-        let waiting = locked(&self.state).waiting.take();
+        let refused = std::mem::replace(&mut *self.refusals.lock(), Refusals::NONE);
+        let waiting = self.state.lock().waiting.take();
         drop((refused, waiting));
     }
 }

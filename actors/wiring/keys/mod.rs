@@ -6,7 +6,7 @@ mod line;
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, Weak,
+        Arc, Weak,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -15,6 +15,7 @@ use chinwag_protocol::{
     call::CallError,
     identity::Nid,
     keys::{Answer, KeyName, Request},
+    sync::Mutex,
     value::Text,
 };
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
@@ -24,7 +25,7 @@ pub(crate) use self::{
     line::{KeyLine, LineRoute, LineState, Located, Refused, is_gone},
 };
 use super::outboxes::{CallBounds, Item, Outbox, Outgoing};
-use crate::{cluster::calls::locked, runtime::watch};
+use crate::runtime::watch;
 
 /// The most lines that a node keeps although no address uses them. A guess: as many as it may have unnamed actors.
 const MAX_UNUSED_LINES: usize = 131_072;
@@ -74,7 +75,7 @@ impl Keys {
     pub(crate) fn line(&self, name: &KeyName) -> Arc<KeyLine> {
         let may_start = true;
         let service = name.service(may_start);
-        let (lines, most) = &mut *locked(&self.lines);
+        let (lines, most) = &mut *self.lines.lock();
         if let Some(line) = lines.get(&service) {
             line.is_used.store(true, Ordering::Relaxed);
             return line.clone();
@@ -90,30 +91,30 @@ impl Keys {
 
     /// Returns the lines for which something holds.
     pub(crate) fn lines(&self, holds: impl Fn(&KeyLine) -> bool) -> Vec<Arc<KeyLine>> {
-        locked(&self.lines).0.values().filter(|line| holds(line)).cloned().collect()
+        self.lines.lock().0.values().filter(|line| holds(line)).cloned().collect()
     }
 
     /// Drops the lines that nobody has used since the last call.
     pub(crate) fn forget_unused(&self) {
-        locked(&self.lines).0.retain(|_, line| line.is_used.swap(false, Ordering::Relaxed) || is_needed(line));
+        self.lines.lock().0.retain(|_, line| line.is_used.swap(false, Ordering::Relaxed) || is_needed(line));
     }
 
     /// Gives a line a task, unless it has one.
     pub(crate) fn summon(&self, line: &Arc<KeyLine>) {
         if !line.is_tended.swap(true, Ordering::AcqRel) {
-            locked(&self.summoned).push(line.clone());
+            self.summoned.lock().push(line.clone());
             self.has_summoned.notify_one();
         }
     }
 
     pub(crate) fn take_summoned(&self) -> Vec<Arc<KeyLine>> {
-        std::mem::take(&mut locked(&self.summoned))
+        std::mem::take(&mut self.summoned.lock())
     }
 
     /// Gives letters that have not been run back to their line, if they are for a key whose instance is gone. Returns the others.
     pub(crate) fn take_back(&self, outbox: &Outbox, letters: Vec<Outgoing>, why: &CallError) -> Vec<Outgoing> {
         let service = outbox.line.get().filter(|_| is_gone(why));
-        let Some(line) = service.and_then(|service| locked(&self.lines).0.get(&**service).cloned()) else {
+        let Some(line) = service.and_then(|service| self.lines.lock().0.get(&**service).cloned()) else {
             return letters;
         };
         let mut others = Vec::new();
@@ -135,7 +136,7 @@ impl Keys {
     /// Lets a task answer the questions about a name, until it drops the receiver.
     pub(crate) fn host(&self, fact_key: Text) -> mpsc::UnboundedReceiver<Asked> {
         let (ask, asked) = mpsc::unbounded_channel();
-        let mut hosted = locked(&self.hosted);
+        let mut hosted = self.hosted.lock();
         hosted.retain(|_, task| !task.is_closed());
         hosted.insert(fact_key, ask);
         asked
@@ -143,7 +144,7 @@ impl Keys {
 
     /// Passes a question to the task of a name. Returns it if there is none.
     pub(crate) fn ask_host(&self, fact_key: &str, asked: Asked) -> Option<Asked> {
-        match locked(&self.hosted).get(fact_key) {
+        match self.hosted.lock().get(fact_key) {
             Some(task) => task.send(asked).err().map(|refused| refused.0),
             None => Some(asked),
         }
@@ -151,7 +152,7 @@ impl Keys {
 
     /// Returns the places of the questions of a kind to a member.
     pub(crate) fn turns(&self, member: Nid, kind: &'static str) -> Arc<Semaphore> {
-        let mut turns = locked(&self.turns);
+        let mut turns = self.turns.lock();
         if let Some(known) = turns.get(&(member, kind)).and_then(Weak::upgrade) {
             return known;
         }
@@ -163,7 +164,7 @@ impl Keys {
 
     /// Drops the messages that wait, because the node has ended. They hold its wiring.
     pub(crate) fn close(&self) {
-        let lines = std::mem::take(&mut locked(&self.lines).0);
+        let lines = std::mem::take(&mut self.lines.lock().0);
         for line in lines.into_values().chain(self.take_summoned()) {
             line.close();
         }

@@ -1,11 +1,12 @@
 //! What waits in an outbox, and what has left it without an acknowledgement.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use chinwag_protocol::{
     call::{CallContext, CallError},
     link::posts::{Letter, LetterRun},
     packed::Packed,
+    sync::Mutex,
     value::{Text, Value},
     window::SendWindow,
 };

@@ -1,8 +1,11 @@
 //! [`Outbox`]: the queues of the messages to one actor.
 
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::OnceLock;
 
-use chinwag_protocol::value::Text;
+use chinwag_protocol::{
+    sync::{Mutex, MutexGuard},
+    value::Text,
+};
 use tokio::sync::oneshot;
 
 use super::{
@@ -45,7 +48,7 @@ impl Outbox {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, Vec<Queue>> {
-        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queues.lock()
     }
 
     /// Works on a queue.
@@ -126,7 +129,7 @@ fn queue_of_thread(queues: &[Queue], transport_id: Option<usize>, may_change_que
 impl Tidy for Outbox {
     /// Does nothing if the outbox is locked, possibly by this thread, because the holder of the lock tidies it.
     fn tidy(&self) {
-        if let Ok(mut queues) = self.queues.try_lock() {
+        if let Some(mut queues) = self.queues.try_lock() {
             self.drop_if_blank(&mut queues);
         }
     }

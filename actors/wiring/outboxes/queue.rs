@@ -1,6 +1,6 @@
 //! [`Queue`]: the messages of an outbox that one thread sends.
 
-use std::{collections::VecDeque, sync::PoisonError, time::Duration};
+use std::{collections::VecDeque, time::Duration};
 
 use chinwag_protocol::{
     link::posts::{MOST_BYTES, MOST_LETTERS},
@@ -300,7 +300,7 @@ impl Queue {
 
     /// Puts a follower back at the front, unless it has ended.
     pub(crate) fn put_call_back(&mut self, follower: &Follower) {
-        let Some(mut call) = follower.call.lock().unwrap_or_else(PoisonError::into_inner).take() else { return };
+        let Some(mut call) = follower.call.lock().take() else { return };
         call.replier.permit = None;
         self.push_front(Item::Call(Box::new(call)));
     }

@@ -2,10 +2,11 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 
+use chinwag_protocol::sync::Mutex;
 use tokio::sync::oneshot;
 
 use super::{
@@ -14,7 +15,6 @@ use super::{
     outbox::Outbox,
     sharing::PartSize,
 };
-use crate::cluster::calls::locked;
 
 /// How many peers a node remembers although nothing waits for them. A guess; a new stream costs a round trip.
 const MAX_IDLE_PEERS: usize = 1_024;
@@ -77,7 +77,7 @@ pub(crate) struct SharedQueues(Mutex<BTreeMap<Key, SharedQueue>>);
 impl SharedQueues {
     /// Works on the queue of a peer. No outbox may be locked meanwhile.
     pub(crate) fn with<T>(&self, peer: &Key, work: impl FnOnce(&mut SharedQueue) -> T) -> T {
-        let mut queues = locked(&self.0);
+        let mut queues = self.0.lock();
         if let Some(queue) = queues.get_mut(peer) {
             return work(queue);
         }

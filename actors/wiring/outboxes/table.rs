@@ -3,13 +3,17 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
 
-use chinwag_protocol::{identity::NodeAddr, value::Text};
+use chinwag_protocol::{
+    identity::NodeAddr,
+    sync::{Mutex, MutexGuard},
+    value::Text,
+};
 use tokio::sync::oneshot;
 
 use super::{
@@ -58,7 +62,7 @@ impl Outboxes {
     }
 
     fn lock(&self) -> MutexGuard<'_, OutboxTable> {
-        self.boxes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.boxes.lock()
     }
 
     pub(crate) fn of(&self, key: &Key) -> Arc<Outbox> {
@@ -108,7 +112,7 @@ impl Outboxes {
 
     /// Notes for how long a queue has been stuck, or that it is not.
     pub(crate) fn note_stuck(&self, queue: (&Key, usize), time: Option<Duration>) {
-        let mut stuck = self.stuck.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut stuck = self.stuck.lock();
         let queue = (queue.0.clone(), queue.1);
         match time {
             Some(time) => stuck.insert(queue, time),
@@ -123,13 +127,13 @@ impl Outboxes {
 
     /// Returns for how long the one-way messages to an actor have been stuck.
     pub(crate) fn stuck_for(&self, key: &Key) -> Duration {
-        let stuck = self.stuck.lock().unwrap_or_else(PoisonError::into_inner);
+        let stuck = self.stuck.lock();
         stuck.range((key.clone(), 0)..=(key.clone(), usize::MAX)).map(|(_, time)| *time).max().unwrap_or_default()
     }
 
     /// Returns all actors whose messages are stuck, each with that time.
     pub(crate) fn stuck(&self) -> BTreeMap<Key, Duration> {
-        let stuck = self.stuck.lock().unwrap_or_else(PoisonError::into_inner);
+        let stuck = self.stuck.lock();
         stuck.iter().map(|((key, _), time)| (key.clone(), *time)).collect()
     }
 
@@ -159,7 +163,7 @@ impl Outboxes {
     /// Returns the limiter of the streams that start to an actor's node. A stream holds a permit until its first messages have an answer.
     pub(crate) fn start_limiter(&self, actor: &Key) -> Arc<Limiter> {
         let node = actor.of_its_node();
-        let mut starts = self.starts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut starts = self.starts.lock();
         if !starts.contains_key(&node) {
             starts.retain(|_, places| Arc::strong_count(places) > 1);
         }

@@ -9,11 +9,9 @@ mod statements;
 mod tls;
 mod url;
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
+use chinwag_protocol::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, timeout};
 use tokio_postgres::{
     error::SqlState,
@@ -88,7 +86,7 @@ impl Postgres {
     }
 
     fn tables(&self) -> MutexGuard<'_, Tables> {
-        self.tables.lock().unwrap_or_else(PoisonError::into_inner)
+        self.tables.lock()
     }
 
     fn note_tables(&self, stated: &tokio_postgres::Row) -> Result<(), StoreError> {

@@ -14,13 +14,9 @@
 //! Statements wait in line for a connection. The first one starts a new connection, and takes whichever is free first. So a server
 //! or a pooler that gives no more connections leaves the host those that it has.
 
-use std::{
-    collections::BTreeSet,
-    pin::pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeSet, pin::pin, sync::Arc, time::Duration};
 
+use chinwag_protocol::sync::Mutex;
 use tokio::{
     runtime::{Builder, Handle},
     sync::{Mutex as FairMutex, Notify, OwnedSemaphorePermit, Semaphore, oneshot, watch},
@@ -126,8 +122,8 @@ struct Openings {
 impl Server {
     fn give_back(&self, counted: Option<Counted>) {
         if let Some(idle) = counted.filter(|(connection, _)| connection.is_idle) {
-            *lock(&self.answered) = Some(Instant::now());
-            lock(&self.idle).push((idle, Instant::now()));
+            *self.answered.lock() = Some(Instant::now());
+            self.idle.lock().push((idle, Instant::now()));
         }
         self.freed.notify_one();
     }
@@ -145,10 +141,6 @@ impl Drop for Lease {
     fn drop(&mut self) {
         self.shared.servers[self.server].give_back(self.counted.take());
     }
-}
-
-fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
-    value.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn ended() -> StoreError {
@@ -193,7 +185,7 @@ impl Pool {
     }
 
     pub(super) fn place(&self) -> Option<[u64; 2]> {
-        lock(&self.shared.home).place
+        self.shared.home.lock().place
     }
 
     pub(super) fn close_idle(&self) {
@@ -231,7 +223,7 @@ impl Pool {
 impl PoolState {
     fn close_idle(&self, time: Duration) {
         for server in &self.servers {
-            lock(&server.idle).retain(|(_, since)| since.elapsed() < time);
+            server.idle.lock().retain(|(_, since)| since.elapsed() < time);
         }
     }
 
@@ -315,7 +307,7 @@ impl PoolState {
     }
 
     fn take_idle(&self, server: usize) -> Option<Counted> {
-        let home = lock(&self.home);
+        let home = self.home.lock();
         let mut idle = lock(&self.servers[server].idle);
         let is_fit = |(idle, _): &Counted| !idle.is_closed() && idle.place == home.place && !home.is_outdated(idle);
         std::iter::from_fn(|| idle.pop()).map(|(idle, _)| idle).find(is_fit)
@@ -329,7 +321,7 @@ impl PoolState {
         let opened = match timeout(CONNECT_PATIENCE, &mut opening).await {
             Ok(opened) => opened,
             Err(_) => {
-                if *lock(answered) < Some(began) {
+                if *answered.lock() < Some(began) {
                     self.leave(server);
                 }
                 opening.await
@@ -338,7 +330,7 @@ impl PoolState {
         let late = |_| StoreError::new(format!("it has not answered within {:?}", target.connect_time));
         match opened.map_err(late) {
             // a pooler that is full lets a connection wait, and serves the others
-            Err(_) if *lock(answered) > Some(Instant::now() - PERIOD) => {}
+            Err(_) if *answered.lock() > Some(Instant::now() - PERIOD) => {}
             opened => self.servers[server].give_back(Some((self.check_place(server, opened??)?, slot))),
         }
         Ok(())
@@ -347,7 +339,7 @@ impl PoolState {
     /// Takes another database only where it has replaced the known one. On another server of the URL it is a copy, which lacks writes.
     /// So does a former primary that runs again.
     fn check_place(&self, server: usize, connection: Connection) -> Result<Connection, StoreError> {
-        let mut home = lock(&self.home);
+        let mut home = self.home.lock();
         if home.place != connection.place {
             if !home.servers.is_empty() && !home.servers.contains(&server) {
                 return Err(StoreError::new(

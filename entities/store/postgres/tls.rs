@@ -14,10 +14,10 @@ use std::{
     error::Error,
     fs,
     path::{Path, PathBuf},
-    sync::{Mutex, PoisonError},
     time::SystemTime,
 };
 
+use chinwag_protocol::sync::Mutex;
 use openssl::{
     nid::Nid,
     pkey::PKey,
@@ -122,7 +122,7 @@ impl Tls {
     pub(super) fn connector(&self) -> Result<MakeTlsConnector, StoreError> {
         let files = [&self.authorities, &self.revoked, &self.certificate, &self.key];
         let times: Vec<_> = files.iter().map(|file| file.as_ref()?.metadata().ok()?.modified().ok()).collect();
-        let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut made = self.made.lock();
         let connector = match made.as_ref().filter(|(known, _)| *known == times) {
             Some((_, connector)) => connector.clone(),
             None => made.insert((times, self.build().map_err(StoreError::new)?)).1.clone(),

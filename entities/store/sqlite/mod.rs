@@ -5,13 +5,14 @@ mod sharing;
 use std::{
     path::{Path, PathBuf},
     sync::{
-        Arc, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU32, Ordering::Relaxed},
     },
     time::{Duration, SystemTime},
 };
 
 use chinwag::protocol::routing::mix;
+use chinwag_protocol::sync;
 use rusqlite::{Connection, ErrorCode, OpenFlags, OptionalExtension, TransactionBehavior, params};
 use tokio::{sync::Mutex, task::spawn_blocking};
 
@@ -86,25 +87,21 @@ struct File {
     path: PathBuf,
     inode: Option<u64>,
     /// It is `None` while the connections are closed.
-    sharing: std::sync::Mutex<Option<Sharing>>,
+    sharing: sync::Mutex<Option<Sharing>>,
     /// The place of the last one.
-    place: std::sync::Mutex<[u64; 2]>,
-}
-
-fn lock<T>(value: &std::sync::Mutex<T>) -> MutexGuard<'_, T> {
-    value.lock().unwrap_or_else(PoisonError::into_inner)
+    place: sync::Mutex<[u64; 2]>,
 }
 
 impl File {
     fn connect(&self) -> Result<Connection, StoreError> {
         self.check()?;
         let mut connection = connect(&self.path).map_err(StoreError::new)?;
-        let mut sharing = lock(&self.sharing);
+        let mut sharing = self.sharing.lock();
         if sharing.is_none() {
             let joined = Sharing::join(&mut connection, &self.path);
             let failed =
                 |why| StoreError::new(format!("{} cannot be locked: {why}", beside(&self.path, "-hosts").display()));
-            *lock(&self.place) = sharing.insert(joined.map_err(failed)?).place;
+            *self.place.lock() = sharing.insert(joined.map_err(failed)?).place;
         }
         Ok(connection)
     }
@@ -328,7 +325,7 @@ impl Backend for Sqlite {
     }
 
     fn place(&self) -> Option<[u64; 2]> {
-        Some(*lock(&self.file.place))
+        Some(*self.file.place.lock())
     }
 
     fn tables_version(&self) -> u32 {
@@ -453,7 +450,7 @@ impl Backend for Sqlite {
                 }
                 let mut open = connections.each_ref().map(|connection| connection.blocking_lock());
                 let [writer, reader] = open.each_mut().map(|connection| connection.take());
-                let _sharing = lock(&file.sharing).take();
+                let _sharing = file.sharing.lock().take();
                 match writer.or(reader) {
                     Some(mut last) if file.check().is_ok() => empty_log(&mut last, CLOSE_TIME),
                     _ => Ok(()),

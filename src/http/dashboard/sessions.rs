@@ -1,15 +1,12 @@
 //! The sessions of browsers that have signed in.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
 use actix_web::http::header::COOKIE;
 use chinwag_protocol::{
     auth::{BodyHasher, Digest, KeyId},
     call::Rights,
+    sync::Mutex,
 };
 use tokio::time::Instant;
 
@@ -47,7 +44,7 @@ impl Sessions {
     /// Opens a session, and returns the text `NAME=TOKEN` for the browser.
     pub(super) fn open(&self, rights: Rights, key: KeyId) -> String {
         let token = format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>());
-        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open.lock();
         let now = Instant::now();
         open.retain(|_, session| session.until > now);
         if open.len() >= MOST
@@ -67,14 +64,14 @@ impl Sessions {
 
     /// The session whose token has this hash, unless it has ended.
     pub(super) fn get(&self, hash: &Digest) -> Option<Session> {
-        let open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let open = self.open.lock();
         open.get(hash).filter(|session| session.until > Instant::now()).copied()
     }
 
     /// Ends the session of the browser that sends a request.
     pub(super) fn close(&self, request: Head<'_>) {
         if let Some(hash) = self.hash(request) {
-            self.open.lock().unwrap_or_else(PoisonError::into_inner).remove(&hash);
+            self.open.lock().remove(&hash);
         }
     }
 
@@ -119,6 +116,6 @@ mod tests {
         for _ in 0..=MOST {
             drop(sessions.open(Rights::READ, KeyId::from_bytes([1; 4])));
         }
-        assert_eq!(sessions.open.lock().unwrap().len(), MOST);
+        assert_eq!(sessions.open.lock().len(), MOST);
     }
 }

@@ -5,7 +5,7 @@
 
 use std::{
     cell::Cell,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     task::Poll,
     time::{Duration, Instant},
 };
@@ -14,6 +14,7 @@ use actix_web::web::Bytes;
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     packed::Packed,
+    sync::Mutex,
     value::Value,
 };
 use lru::LruCache;
@@ -74,7 +75,7 @@ impl Encodings {
     /// Returns the JSON of a value, or `None` if that is too long.
     fn json(&self, value: &Packed) -> Result<Option<Bytes>, CallError> {
         // other threads wait for the lock, instead of encoding the value as well
-        let mut recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recent = self.0.lock();
         let address = (value.bytes().as_ptr().addr(), value.bytes().len());
         let used = Instant::now();
         if let Some(known) = recent.entries.get_mut(&address) {
@@ -107,11 +108,11 @@ impl Encodings {
 
     /// Drops the entries that are no longer used.
     pub(super) fn expire(&self) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).trim(Instant::now());
+        self.0.lock().trim(Instant::now());
     }
 
     pub(super) fn clear(&self) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).trim(Instant::now() + 2 * KEPT_TIME);
+        self.0.lock().trim(Instant::now() + 2 * KEPT_TIME);
     }
 }
 
@@ -129,6 +130,6 @@ mod tests {
             let text = format!("{number:60000}");
             assert_eq!(encodings.json(&Packed::new(&text).unwrap()).unwrap().unwrap(), format!("{text:?}"));
         }
-        assert!(encodings.0.lock().unwrap().bytes < MAX_BYTES + 130_000);
+        assert!(encodings.0.lock().bytes < MAX_BYTES + 130_000);
     }
 }

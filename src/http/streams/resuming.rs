@@ -7,7 +7,7 @@ use std::{
     collections::{BTreeMap, VecDeque},
     net::SocketAddr,
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     task::{Context, Poll, ready},
     time::Duration,
 };
@@ -16,6 +16,7 @@ use chinwag_actors::sharing::{Messages, Topic};
 use chinwag_protocol::{
     call::CallError,
     identity::Gid,
+    sync::{Mutex, MutexGuard},
     value::{Object, Value},
 };
 use futures_util::Stream;
@@ -58,7 +59,7 @@ impl std::fmt::Debug for Resumable {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }
 
 fn event(name: &str, missed: Option<Value>) -> Value {
