@@ -26,9 +26,7 @@ mod table;
 #[doc(hidden)]
 pub use self::sponsor::{SponsorCheck, SponsorVerdict};
 pub use self::{
-    admission::{
-        Host, STRANGER, check_newcomer, failed_call_back, is_clock_ahead, is_other_name, other_cluster, other_name,
-    },
+    admission::{Host, STRANGER, check_newcomer, failed_call_back, other_cluster, other_name},
     machine::{Heard, Joining},
     settling::{Finding, LINGER, LINGER_ALONE, Report, Settling, Stage},
     steps::{Failure, Join, MAX_CANDIDATES, Outcome, Reason, Start, Step},

@@ -165,6 +165,10 @@ pub mod zone;
 pub use chance::Chance;
 pub use peer_id::PeerId;
 
+/// The version of the protocol between nodes. Nodes of different versions refuse each other.
+// It is never a whole number, because nodes of the versions 1 and 2 accept every such number.
+pub const PROTOCOL_VERSION: &str = "3.0";
+
 /// Frees the memory of a map without entries, which would keep room for eleven. That matters in a process with many nodes.
 #[doc(hidden)]
 pub fn release_if_empty<K, V>(map: &mut std::collections::BTreeMap<K, V>) {

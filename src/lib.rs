@@ -261,6 +261,8 @@ pub mod protocol {
 
 /// What the program `chinwag` needs beside its nodes, for programs like it.
 pub mod tools {
+    pub use chinwag_protocol::PROTOCOL_VERSION;
+
     #[doc(hidden)]
     pub use crate::seeds::read_seed_file;
     pub use crate::{files::raise_file_limit, signals::shutdown_signal, text::read_text};
@@ -276,9 +278,6 @@ pub mod tools {
     pub fn recording_page(title: &str, recording: &str) -> String {
         chinwag_actors::page::recording_page(title, recording)
     }
-
-    /// The version of the protocol between nodes. Nodes work with their own version and the one before it.
-    pub const PROTOCOL_VERSION: &str = crate::http::CURRENT_VERSION;
 }
 
 pub use builder::Builder;

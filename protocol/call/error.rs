@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::ErrorCode;
 use crate::{
     identity::{AddrError, NameError},
     value::{ConversionError, ErrorValue, Object, Value},
@@ -86,7 +87,7 @@ pub enum ErrorKind {
     Unreachable,
     /// The connection broke before the answer arrived.
     Interrupted,
-    /// The node does not know who calls: the request has no valid signature.
+    /// The node does not admit the caller: the request has no valid signature, or is of another version of the protocol.
     Unauthorized,
     /// The caller may not make this call.
     Forbidden,
@@ -123,8 +124,8 @@ pub enum Performed {
 
 const LIMIT_EXCEEDED: &str = "LimitExceeded";
 
-/// The code of a refused connection.
-const REFUSED_CODE: &str = "ECONNREFUSED";
+/// The key of a cause that has an [`ErrorCode`], as in the errors of Node.js.
+const CODE_KEY: &str = "code";
 
 /// The key of a cause that says whether the call was run.
 const PERFORMED_KEY: &str = "performed";
@@ -241,7 +242,7 @@ impl ErrorKind {
     pub const fn is_answer(&self) -> bool {
         match self.performed() {
             Performed::Yes => true,
-            // a node that does not accept this node's key is no member of the same cluster
+            // a node that does not accept this node's key or version is no member of the same cluster
             Performed::No => !matches!(self, ErrorKind::Unreachable | ErrorKind::Unauthorized),
             Performed::Unknown => false,
         }
@@ -354,29 +355,34 @@ impl CallError {
         }
     }
 
+    /// Returns the error with a cause that has this code.
+    #[must_use]
+    pub fn with_code(self, code: ErrorCode) -> CallError {
+        self.caused_by(Value::Object([(CODE_KEY, code.name())].into_iter().collect()))
+    }
+
+    /// Returns whether the error's cause has this code.
+    pub fn has_code(&self, code: ErrorCode) -> bool {
+        self.cause.get(CODE_KEY).and_then(Value::as_str) == Some(code.name())
+    }
+
     /// Creates the error for a refused connection: nobody listens at the node's address. As in Node.js, the cause names
     /// the code.
     pub fn refused(message: impl Into<String>) -> CallError {
-        let cause = Value::Object([("code", Value::from(REFUSED_CODE))].into_iter().collect());
-        CallError::new(ErrorKind::Unreachable, message).caused_by(cause)
+        CallError::new(ErrorKind::Unreachable, message).with_code(ErrorCode::ConnectionRefused)
     }
 
     /// Returns whether the host refused the connection, which is evidence that no node runs at the address. The reason
     /// for any other [`ErrorKind::Unreachable`] may be on this side, such as too many open files.
     pub fn is_refusal(&self) -> bool {
-        self.is_refused_as(&ErrorKind::Unreachable)
-            && self.cause.get("code").and_then(Value::as_str) == Some(REFUSED_CODE)
+        self.is_refused_as(&ErrorKind::Unreachable) && self.has_code(ErrorCode::ConnectionRefused)
     }
 
     /// Returns whether another node has refused the request, because it has the address and not the name of the one that was called.
     #[doc(hidden)]
     pub fn is_misdirected(&self) -> bool {
-        self.is_refused_as(&ErrorKind::BadCall) && self.message.contains(CallError::NOT_THIS_NODE)
+        self.is_refused_as(&ErrorKind::BadCall) && self.has_code(ErrorCode::Misdirected)
     }
-
-    /// The words of such a refusal. Every release says them, and earlier ones have no other mark.
-    #[doc(hidden)]
-    pub const NOT_THIS_NODE: &str = "which is not this node";
 
     /// Returns whether the error shows that the node which was called runs.
     #[doc(hidden)]

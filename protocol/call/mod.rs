@@ -13,6 +13,7 @@
 
 mod arguments;
 mod client;
+mod code;
 mod error;
 mod methods;
 pub(crate) mod outcome;
@@ -25,6 +26,7 @@ use std::{net::SocketAddr, time::Duration};
 pub use self::{
     arguments::{FromArguments, IntoArguments},
     client::Client,
+    code::ErrorCode,
     error::{CallError, ErrorKind, Performed},
     methods::PROTOCOL_METHODS,
     outcome::{reply_from_result, result_from_reply},

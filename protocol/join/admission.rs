@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::{
-    call::{CallError, ErrorKind},
+    call::{CallError, ErrorCode, ErrorKind},
     identity::{Nid, NodeAddr},
     life::LIFE_AHEAD,
     swim::{Relation, Statement, Swim},
@@ -12,16 +12,6 @@ use crate::{
 
 /// The name of the error for a node of another cluster.
 pub const STRANGER: &str = "Stranger";
-
-/// The words of such an error that tell another name from another id.
-const BEFORE_CLUSTER_NAME: &str = " is in the cluster ";
-
-/// How the refusal of a clock ends. Nodes of earlier releases mark that error in no other way.
-const CLOCK_ERROR_SUFFIX: &str = "at most an hour is accepted";
-
-/// How the errors of a failed call back end, in every release.
-const CALL_BACK_SUFFIX: &str = "--advertise must name an address that other nodes reach";
-const SECRET_SUFFIX: &str = "all nodes of a cluster need the same secret";
 
 /// The node through which another one wants to join.
 #[derive(Clone, Copy, Debug)]
@@ -71,8 +61,8 @@ pub fn check_newcomer(
     let latest = if known.is_some_and(|known| known.life > limits.claimed) { limits.stated } else { limits.claimed };
     if stated.incarnation.life > latest {
         let seconds = stated.incarnation.life.saturating_sub(limits.claimed) / 1_000 + LIFE_AHEAD.as_secs();
-        let why = format!("the clock of {newcomer} is {seconds} s ahead of this node's; {CLOCK_ERROR_SUFFIX}");
-        return Err(CallError::new(ErrorKind::BadArgument, why));
+        let why = format!("the clock of {newcomer} is {seconds} s ahead of this node's; at most an hour is accepted");
+        return Err(CallError::new(ErrorKind::BadArgument, why).with_code(ErrorCode::ClockAhead));
     }
     if known.is_none() && swim.is_full() {
         let members = swim.present();
@@ -89,13 +79,7 @@ fn stranger(why: String) -> CallError {
 
 /// Returns the error for a node whose cluster has another name than that of `me`.
 pub fn other_name(me: &NodeAddr, own: &str, name: &str) -> CallError {
-    stranger(format!("{me}{BEFORE_CLUSTER_NAME}{own:?}, not {name:?}"))
-}
-
-/// Returns whether an error is that of [`other_name`].
-#[doc(hidden)]
-pub fn is_other_name(error: &CallError) -> bool {
-    error.kind.name() == STRANGER && error.message.contains(BEFORE_CLUSTER_NAME)
+    stranger(format!("{me} is in the cluster {own:?}, not {name:?}")).with_code(ErrorCode::OtherClusterName)
 }
 
 /// Returns the error for a node whose cluster has another id than that of `me`.
@@ -106,20 +90,15 @@ pub fn other_cluster(me: &NodeAddr) -> CallError {
 /// Returns the error for a newcomer that does not answer at the address that it states.
 #[doc(hidden)]
 pub fn failed_call_back(newcomer: &NodeAddr, why: &CallError) -> CallError {
-    let message = if why.kind == ErrorKind::Unauthorized {
-        format!("{newcomer} refuses the call of the node through which it joins ({why}); {SECRET_SUFFIX}")
+    let message = if why.kind == ErrorKind::Unauthorized && !why.has_code(ErrorCode::OtherVersion) {
+        format!(
+            "{newcomer} refuses the call of the node through which it joins ({why}); all nodes of a cluster need the same secret"
+        )
     } else {
-        format!("no node answers at {newcomer}, the address that this node states ({why}); {CALL_BACK_SUFFIX}")
+        format!(
+            "no node answers at {newcomer}, the address that this node states ({why}); \
+             --advertise must name an address that other nodes reach"
+        )
     };
-    CallError::new(ErrorKind::Unreachable, message)
-}
-
-pub(super) fn is_failed_call_back(error: &CallError) -> bool {
-    error.kind == ErrorKind::Unreachable
-        && [CALL_BACK_SUFFIX, SECRET_SUFFIX].iter().any(|end| error.message.ends_with(end))
-}
-
-/// Returns whether a newcomer was refused because its clock is ahead.
-pub fn is_clock_ahead(error: &CallError) -> bool {
-    error.kind == ErrorKind::BadArgument && error.message.ends_with(CLOCK_ERROR_SUFFIX)
+    CallError::new(ErrorKind::Unreachable, message).with_code(ErrorCode::NoCallBack)
 }

@@ -10,12 +10,11 @@ use rand::seq::SliceRandom as _;
 use super::{
     Finding, Join, LINGER, Lead, Outcome, Reason, Report, SAMPLE, SeedRow, SeedState, Settling, SponsorCheck, Stage,
     Start, Step,
-    admission::is_failed_call_back,
     table::{SeedTable, SeedTableRow},
 };
 use crate::{
     Chance,
-    call::{CallError, ErrorKind},
+    call::{CallError, ErrorCode, ErrorKind},
     identity::{Nid, NodeAddr},
 };
 
@@ -428,7 +427,7 @@ impl Joining {
     /// Notes why joining through a node has failed in this round.
     #[doc(hidden)]
     pub fn note_failed_join(&mut self, node: &NodeAddr, why: &CallError) {
-        if self.settling.stage() == Stage::Returning && is_failed_call_back(why) {
+        if self.settling.stage() == Stage::Returning && why.has_code(ErrorCode::NoCallBack) {
             self.unsettled.round.failed_call_back = Some(format!("a call back from {node}: {why}"));
         }
     }

@@ -4,9 +4,9 @@ use std::{cmp::Reverse, collections::BTreeMap, fmt, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Finding, MAX_CANDIDATES, STRANGER, is_clock_ahead};
+use super::{Finding, MAX_CANDIDATES, STRANGER};
 use crate::{
-    call::{CallError, ErrorKind},
+    call::{CallError, ErrorCode, ErrorKind},
     identity::NodeAddr,
 };
 
@@ -38,7 +38,7 @@ pub enum SeedState {
     Silent,
     /// Its name, its file or its function gives an error, so nobody knows which nodes it stands for.
     Unresolved,
-    /// It has another secret, or is in a cluster with another name.
+    /// It has another secret or version of the protocol, or is in a cluster with another name.
     Foreign,
     /// It is a member, and refuses this node's clock.
     WrongClock,
@@ -53,7 +53,7 @@ impl SeedState {
     pub(super) fn of_error(why: &CallError) -> SeedState {
         match &why.kind {
             _ if why.is_refusal() => SeedState::Refused,
-            _ if is_clock_ahead(why) => SeedState::WrongClock,
+            _ if why.has_code(ErrorCode::ClockAhead) => SeedState::WrongClock,
             ErrorKind::Unauthorized => SeedState::Foreign,
             ErrorKind::Other(name) if name == STRANGER => SeedState::Foreign,
             _ => SeedState::Silent,

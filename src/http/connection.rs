@@ -27,6 +27,7 @@ use actix_web::{
     http::{Uri, header::HeaderMap},
     rt::net::{ActixStream, Ready, TcpStream},
 };
+use chinwag_protocol::call::ErrorCode;
 use futures_util::future::LocalBoxFuture;
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
@@ -188,10 +189,13 @@ impl Wire for TcpStream {
     }
 }
 
-/// The other end refused the connection, and has read no request. The text says why.
+/// The other end refused the connection, and has read no request.
 #[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub(crate) struct NotAdmitted(pub String);
+#[error("{why}")]
+pub(crate) struct NotAdmitted {
+    pub code: ErrorCode,
+    pub why: String,
+}
 
 /// A connection of the client.
 #[derive(Debug)]
@@ -221,7 +225,10 @@ impl AsyncRead for Socket {
         let more = &buf.filled()[before..];
         if !more.is_empty() && !self.state.answered.replace(true) && self.stream.is_refusal(more) {
             let why = "it requires TLS and a certificate (--tls-cert, --tls-key and --tls-ca)";
-            return Poll::Ready(Err(io::Error::other(NotAdmitted(why.to_owned()))));
+            return Poll::Ready(Err(io::Error::other(NotAdmitted {
+                code: ErrorCode::TlsMismatch,
+                why: why.to_owned(),
+            })));
         }
         read
     }

@@ -7,7 +7,11 @@
 use std::{borrow::Cow, net::IpAddr};
 
 use actix_web::http::{StatusCode, header::HeaderValue};
-use chinwag_protocol::{call::CallError, host, identity::NodeAddr};
+use chinwag_protocol::{
+    call::{CallError, ErrorCode, ErrorKind},
+    host,
+    identity::NodeAddr,
+};
 
 use super::{pages::Origins, request::Head, stated::Stated};
 
@@ -65,14 +69,15 @@ pub(super) fn from_browser(
     stated: &Stated<'_>,
     hosts: &Hosts,
     node: &NodeAddr,
-) -> Option<(StatusCode, String)> {
+) -> Option<(StatusCode, CallError)> {
+    let bad = |why: &str| CallError::new(ErrorKind::BadCall, why);
     if hosts.is_usual(request, stated) {
         return None;
     }
     let host = stated.host.lossy();
     if stated.host.repeated {
         // nobody can tell which of them a proxy or a browser meant
-        return Some((StatusCode::BAD_REQUEST, "the request has more than one Host header".to_owned()));
+        return Some((StatusCode::BAD_REQUEST, bad("the request has more than one Host header")));
     }
     // a request line can name a host, too (`PUT http://HOST/…`), which then counts more than the header
     let authority = request.uri().authority().map(|authority| Cow::Borrowed(authority.as_str()));
@@ -80,14 +85,14 @@ pub(super) fn from_browser(
         if let Some(name) = name.as_ref().filter(|name| !hosts.admits(name)) {
             let shown: String = name.chars().take(64).collect();
             let message =
-                format!("the {place} names {shown:?}, {} ({node}); --allow-host adds a name", CallError::NOT_THIS_NODE);
-            return Some((StatusCode::FORBIDDEN, message));
+                format!("the {place} names {shown:?}, which is not this node ({node}); --allow-host adds a name");
+            return Some((StatusCode::FORBIDDEN, bad(&message).with_code(ErrorCode::Misdirected)));
         }
     }
     (is_of_another_site(stated, host.or(authority).as_deref()) && hosts.origins.of(request).is_none()).then(|| {
         let message =
             "the request comes from a web page of another site, which may make no calls; --allow-origin admits one";
-        (StatusCode::FORBIDDEN, message.to_owned())
+        (StatusCode::FORBIDDEN, bad(message))
     })
 }
 

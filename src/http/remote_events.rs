@@ -18,12 +18,12 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
-    THIS_VERSION, VERSION,
     client::HttpTransport,
     connection::Exchange,
     requests::{refused, unreachable},
     signer,
     streams::EVENTS,
+    version::{self, THIS_VERSION, VERSION},
 };
 
 /// How long a node may say nothing. It sends a comment every few seconds while nothing happens, so one that says nothing for as long as
@@ -135,6 +135,7 @@ impl HttpTransport {
         let signer = self.signer().map(|signer| &**signer);
         let sending = signer::send(signer, &exchange, of, &head, HeaderMap::new, &nothing, limits.bytes);
         let mut response = exchange.run(sending).await.map_err(|why| refused(of, &why))?;
+        version::check_answerer(of, response.headers().get(&VERSION))?;
         if response.status().is_success() {
             exchange.stream();
             return Ok(RemoteEvents { parts: response.boxed_local(), text: Vec::new(), searched: 0 });

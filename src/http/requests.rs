@@ -1,4 +1,4 @@
-//! Calls as plain HTTP requests: to reference nodes, to nodes of earlier releases, and at a first or rare contact.
+//! Calls as plain HTTP requests: to reference nodes, and at a first or rare contact.
 //!
 //! The bounds of awc are switched off: its connection limit spans all hosts, and its timer stops at the head of the answer. Instead, the
 //! actor that sends the calls bounds those to each peer, and the call's deadline bounds the whole exchange. awc closes the idle connections
@@ -38,7 +38,7 @@ use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use tokio::time::{Instant, timeout_at};
 
 use super::{
-    DEADLINE, DEPTH, JSON, REQUEST, RIGHTS, THIS_VERSION, TRACE, TRACE_STATE, VERSION,
+    DEADLINE, DEPTH, JSON, REQUEST, RIGHTS, TRACE, TRACE_STATE,
     answers::{AnswerBytes, PeerBounds},
     connection::{Connect, Exchange, NotAdmitted, Wire},
     identity::{Identity, check_answerer},
@@ -46,6 +46,7 @@ use super::{
     response::LARGE,
     signer::{self, Signer},
     slow::{Charge, SlowClients},
+    version::{self, THIS_VERSION, VERSION},
 };
 use crate::tls::Tls;
 
@@ -187,6 +188,7 @@ impl Requests {
         let headers = || headers(call, deadline);
         let sending = signer::send(signer, exchange, to, head, headers, body, self.bounds.limits.bytes);
         let mut response = sending.await.map_err(|why| refused(to, &why))?;
+        version::check_answerer(to, response.headers().get(&VERSION))?;
         let status = response.status();
         if matches!(status.as_u16(), 502..=504) && !response.headers().contains_key(&VERSION) {
             return Err(CallError::of_proxy(to, status.as_u16(), status.canonical_reason().unwrap_or_default()));
@@ -311,7 +313,7 @@ pub(super) fn refused(to: &NodeAddr, why: &SendRequestError) -> CallError {
         _ => None,
     };
     if let Some(why) = broken.and_then(|why| why.get_ref()?.downcast_ref::<NotAdmitted>()) {
-        return CallError::new(ErrorKind::Unreachable, format!("{to}: {why}"));
+        return CallError::new(ErrorKind::Unreachable, format!("{to}: {why}")).with_code(why.code);
     }
     let kind = match why {
         SendRequestError::Connect(ConnectError::Disconnected) => ErrorKind::Interrupted,

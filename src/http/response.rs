@@ -15,7 +15,10 @@ use chinwag_protocol::{
     wire::{self, Form, Limits},
 };
 
-use super::{JSON, THIS_VERSION, VERSION};
+use super::{
+    JSON,
+    version::{THIS_VERSION, VERSION},
+};
 
 /// The largest body, in bytes, after which a connection is kept. The buffers at each end grow to the largest body, and stay so
 /// large for as long as the connection is kept: after a burst of answers of 8 MB, each idle connection would hold as much. A
@@ -24,9 +27,6 @@ pub(super) const LARGE: usize = 64 << 10;
 
 /// The header of each response with the status 503.
 pub(super) const RETRY_SOON: (HeaderName, &str) = (header::RETRY_AFTER, "1");
-
-/// The protocol that a response with the status 426 asks for.
-const UPGRADE: &str = "chinwag/2";
 
 /// Runs a call, and logs how it ended.
 pub(super) fn perform(node: &Crossing, call: Call) -> Response {
@@ -59,7 +59,7 @@ pub(super) fn refuse(status: StatusCode, error: CallError, form: Form) -> HttpRe
     let mut response = respond(status, Err(error), form, &Limits::default());
     let required = match status {
         StatusCode::SERVICE_UNAVAILABLE => Some(RETRY_SOON),
-        StatusCode::UPGRADE_REQUIRED => Some((header::UPGRADE, UPGRADE)),
+        StatusCode::UPGRADE_REQUIRED => Some((header::UPGRADE, "chinwag")),
         _ => None,
     };
     if let Some((name, value)) = required {

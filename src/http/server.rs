@@ -53,7 +53,6 @@ use futures_util::{FutureExt as _, future::LocalBoxFuture};
 
 use super::{
     accepted::RequestGuard,
-    check_version,
     gate::{Admitted, Unauthorized},
     health,
     hosts::{from_browser, is_of_another_site},
@@ -68,6 +67,7 @@ use super::{
     state::{ServerState, UnderWay},
     stated::Stated,
     streams::{self, Source},
+    version,
 };
 
 /// What a worker needs to answer the requests for a node.
@@ -279,15 +279,15 @@ fn refuse_at_once(
     state: &ServerState,
 ) -> Option<HttpResponse> {
     // this comes first, because a browser sends these requests for pages that know nothing of the node
-    if let Some((status, message)) = from_browser(request, stated, &state.hosts, node.addr()) {
-        return Some(refuse(status, CallError::new(ErrorKind::BadCall, message), Form::Plain));
+    if let Some((status, error)) = from_browser(request, stated, &state.hosts, node.addr()) {
+        return Some(refuse(status, error, Form::Plain));
     }
     if state.closed.load(Ordering::Acquire) {
         let error = CallError::stopping("the node is stopping");
         return Some(refuse(StatusCode::SERVICE_UNAVAILABLE, error, request.form()));
     }
-    let too_old = stated.version.first.and_then(|version| check_version(version).err())?;
-    Some(refuse(StatusCode::UPGRADE_REQUIRED, too_old, request.form()))
+    let other_version = version::check_caller(stated.version.first).err()?;
+    Some(refuse(StatusCode::UPGRADE_REQUIRED, other_version, request.form()))
 }
 
 /// Answers a request that is no call. `prefix` is `None` on the node's own server.

@@ -87,7 +87,7 @@ mod tests {
     use actix_web::http::header::HeaderName;
 
     use super::*;
-    use crate::http::{DEADLINE, DEPTH, REQUEST, SIGNED, TRACE, VERSION};
+    use crate::http::{DEADLINE, DEPTH, REQUEST, SIGNED, TRACE, version::VERSION};
 
     #[test]
     fn each_header_is_found_under_its_name_and_repetitions_are_noted() {

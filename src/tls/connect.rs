@@ -9,7 +9,7 @@ use std::{
 
 use actix_tls::connect::{ConnectError, ConnectInfo, Connection as Connected};
 use actix_web::{dev::Service, http::Uri, rt::net::TcpStream};
-use chinwag_protocol::host;
+use chinwag_protocol::{call::ErrorCode, host};
 use futures_util::future::LocalBoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_rustls::{
@@ -38,7 +38,7 @@ pub(crate) struct ClientStream {
 impl Tls {
     /// Runs the handshake with the node at this host and port.
     async fn connect(&self, tcp: TcpStream, host: &str, port: u16) -> io::Result<ClientStream> {
-        let refused = |why: String| io::Error::other(NotAdmitted(why));
+        let refused = |why: String| io::Error::other(NotAdmitted { code: ErrorCode::BadCertificate, why });
         // an IPv6 address has brackets in a URL
         let host = host.trim_start_matches('[').trim_end_matches(']');
         let name = ServerName::try_from(host.to_owned())
@@ -77,10 +77,12 @@ impl Tls {
 
 /// Returns an error of rustls in other words. The other end has not read a request, if it is about a certificate.
 fn explained(why: io::Error) -> io::Error {
-    match why.get_ref().and_then(|why| why.downcast_ref::<rustls::Error>()) {
-        Some(inner) => io::Error::new(why.kind(), NotAdmitted(reason(inner))),
-        None => why,
-    }
+    let Some(inner) = why.get_ref().and_then(|why| why.downcast_ref::<rustls::Error>()) else { return why };
+    let code = match inner {
+        rustls::Error::InvalidMessage(_) => ErrorCode::TlsMismatch,
+        _ => ErrorCode::BadCertificate,
+    };
+    io::Error::new(why.kind(), NotAdmitted { code, why: reason(inner) })
 }
 
 /// Opens connections with TLS.

@@ -226,7 +226,7 @@ fn a_connection_is_not_used_after_the_time_that_its_server_states() {
 #[test]
 fn a_node_that_takes_no_link_is_asked_once_and_called_by_requests() {
     run(async {
-        let (there, serving) = server(vec![vec![Action::Answers("Chinwag-Version: 2\r\n"); 8], vec![QUIET]]);
+        let (there, serving) = server(vec![vec![Action::Answers("Chinwag-Version: 3.0\r\n"); 8], vec![QUIET]]);
         let transport = HttpTransport::new(Limits::default());
         for _ in 0..8 {
             assert_eq!(transport.call(&there, call("status", "get")).await, seven());

@@ -107,9 +107,9 @@ SID  ADDRESS  STATUS  SINCE  LIFE  TAGS
 d3272  127.0.0.1:8081  alive  -  AGE";
     prints("members", 60, narrow);
     let version = env!("CARGO_PKG_VERSION");
-    let versions = format!("SID  ADDRESS  STATUS  VERSION  PROTOCOL\n8bc87  127.0.0.1:8080  alive  {version}  2");
+    let versions = format!("SID  ADDRESS  STATUS  VERSION  PROTOCOL\n8bc87  127.0.0.1:8080  alive  {version}  3.0");
     prints("members --versions --tag zone=b", 60, &versions);
-    prints("--version", 60, &format!("chinwag {version} (protocol 2)"));
+    prints("--version", 60, &format!("chinwag {version} (protocol 3.0)"));
     for columns in [60, 120] {
         prints(
             "members --tag zone=b --tag disks=2 --status alive",
@@ -125,7 +125,7 @@ d3272  127.0.0.1:8081  alive  -  AGE";
     prints("routes ls", 30, "SERVICE  GROUP  METHODS\nmath  local  double half");
     let well = "
 ok  the clocks agree, and all members may open enough files
-ok  all members run version VERSION (protocol 2)
+ok  all members run version VERSION (protocol 3.0)
 ok  other members reach the node at 127.0.0.1:8080, the address that it tells them
 ok  2 of 2 members are alive, and none has failed
 ok  all members see the same nodes in all, town

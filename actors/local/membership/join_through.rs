@@ -4,10 +4,10 @@ use std::{collections::BTreeMap, time::Duration};
 
 use actix::{Context, Handler, Message, MessageResult};
 use chinwag_protocol::{
-    call::{Call, CallError, ErrorKind},
+    call::{Call, CallError, ErrorCode, ErrorKind},
     group::{Group, GroupConfig},
     identity::{Gid, Nid, NodeAddr},
-    join::{MAX_CANDIDATES, is_clock_ahead},
+    join::MAX_CANDIDATES,
     peer::{self, Part},
     value::Value,
 };
@@ -73,7 +73,7 @@ pub(super) async fn join_through_member(
     let mut answerer;
     let facts = loop {
         let answer = match compared(state.ask(seed, request, state.patience(seed).long_timeout()).await) {
-            Err(why) if is_clock_ahead(&why) && handle.ask(LifeRefused).await? => {
+            Err(why) if why.has_code(ErrorCode::ClockAhead) && handle.ask(LifeRefused).await? => {
                 SyncRequest { sync, request } = handle.ask(BeginJoining { seed: seed.key(), through }).await?;
                 continue;
             }

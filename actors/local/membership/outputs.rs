@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use chinwag_protocol::{
+    call::ErrorCode,
     identity::Nid,
-    join::is_other_name,
     path,
     peer::{self, Body, Entry, Ping, Relay},
     swim::{Input, Outcome, Output},
@@ -59,7 +59,7 @@ impl Membership {
                     if reply.as_ref().is_err_and(|why| wire::is_named(why, wire::STRANGER)) {
                         shared.borrow_mut().swim.note_stranger(&peer);
                     }
-                    let refusal = reply.as_ref().err().filter(|why| is_other_name(why));
+                    let refusal = reply.as_ref().err().filter(|why| why.has_code(ErrorCode::OtherClusterName));
                     shared.borrow().owned.standing.note_foreigner(peer, refusal);
                     let outcome = Input::Outcome { token, outcome: wire::ping_outcome(&reply) };
                     Some(Inputs::with_entry([outcome], entry_in(reply)))

@@ -158,7 +158,11 @@ mod tests {
         assert_eq!(ping_outcome(&failed(ErrorKind::DeadlineExceeded)), Outcome::Lost);
         assert_eq!(ping_outcome(&failed(ErrorKind::Other(STRANGER.into()))), Outcome::Refused);
         let of_another_name = r#"the Host header names "old.test:8080", which is not this node (new.test:8080)"#;
-        assert_eq!(ping_outcome(&Err(CallError::new(ErrorKind::BadCall, of_another_name))), Outcome::Refused);
+        assert_eq!(
+            ping_outcome(&Err(CallError::new(ErrorKind::BadCall, of_another_name)
+                .with_code(chinwag_protocol::call::ErrorCode::Misdirected))),
+            Outcome::Refused
+        );
 
         let probed = Stated { statement: Statement::of(Incarnation::of_life(4)), ..Stated::default() };
         let reached = Relayed { stated: stated.clone(), reached: true, peer: Some(probed.clone()) };

@@ -1,6 +1,7 @@
 //! What the doctor has found.
 
 use chinwag::{CallError, ErrorKind};
+use chinwag_protocol::call::ErrorCode;
 
 /// The status of a member that counts as alive, and has not answered within that time. It is not waited for again.
 pub(super) const SILENT: &str = "silent";
@@ -36,23 +37,21 @@ pub(super) fn some_of(names: &[String]) -> String {
     }
 }
 
-/// What to do about a call that failed because of a certificate or a secret.
+/// What to do about a call that failed because of a version, a certificate or a secret.
 pub(super) fn remedy_for_access(why: &CallError) -> Option<&'static str> {
     match why.kind {
+        _ if why.has_code(ErrorCode::OtherVersion) => Some(
+            "Stop all nodes of the older version, and start them with the newer program, as docs/upgrading.md describes.",
+        ),
         ErrorKind::Unauthorized => Some(
             "The nodes have different secrets, or one has none. If one was down while the secret was changed, copy the secret file of another member to \
              it, and restart it.",
         ),
-        // the error has crossed the wire, where only its text tells a refused handshake from a closed port
-        ErrorKind::Unreachable
-            if why.message.contains("does not speak TLS") || why.message.contains("requires TLS") =>
-        {
-            Some(
-                "Nodes with TLS and nodes without it cannot call each other. Undo the change on the restarted nodes, and then change all \
+        _ if why.has_code(ErrorCode::TlsMismatch) => Some(
+            "Nodes with TLS and nodes without it cannot call each other. Undo the change on the restarted nodes, and then change all \
              nodes at once, as docs/secrets.md describes.",
-            )
-        }
-        ErrorKind::Unreachable if why.message.contains("certificate") => {
+        ),
+        _ if why.has_code(ErrorCode::BadCertificate) => {
             Some("Renew or correct the certificate. The node reads the new files by itself.")
         }
         _ => None,

@@ -176,7 +176,7 @@ async fn about(client: &Client, members: &[Member], findings: &mut Findings) -> 
         if why.is_answer() && remedy_for_access(why).is_none() {
             findings.wrong(
                 format!("{sid} does not say its version"),
-                "It is an older one, or of the JavaScript reference. Upgrade it.",
+                "It is a node of the JavaScript reference, or no node.",
             )
         } else {
             findings.wrong(
@@ -191,8 +191,7 @@ async fn about(client: &Client, members: &[Member], findings: &mut Findings) -> 
         1 => findings.well(format!("all members run version {}", Vec::from_iter(versions).join(""))),
         _ => findings.wrong(
             format!("members run different versions: {}", Vec::from_iter(versions).join(", ")),
-            "Finish the upgrade; `chinwag members --versions` shows the version of each. \
-             Nodes work with the version of the protocol before their own, and with no older one.",
+            "Finish the upgrade; `chinwag members --versions` shows the version of each.",
         ),
     }
     Ok(())

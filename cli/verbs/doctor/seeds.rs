@@ -40,7 +40,9 @@ pub(super) fn examine(members: &[(String, Metrics)], findings: &mut Findings) {
                 "Repair the file or the name. Newcomers with no other seed are not ready meanwhile."
             }
             SeedState::WrongClock => "Synchronize the clocks of all machines.",
-            _ => "It has another secret or another --cluster. Correct that, or take it out of the seeds.",
+            _ => {
+                "It has another secret, another version of the protocol or another --cluster. Correct that, or take it out of the seeds."
+            }
         };
         findings.wrong(format!("{} cannot use {text}", some_of(&sids)), remedy);
     }

@@ -24,7 +24,7 @@ use chinwag_actors::{
     link::{Dialled, Network, Peer, Socket},
     transport::{Replier, TransportFuture, Typed},
 };
-use chinwag_protocol::{auth::Messages, call::ErrorKind, identity::NodeAddr, link::Frames};
+use chinwag_protocol::{PROTOCOL_VERSION, auth::Messages, call::ErrorKind, identity::NodeAddr, link::Frames};
 use tokio::time::Instant;
 
 use super::{
@@ -34,12 +34,12 @@ use super::{
 };
 use crate::{
     http::{
-        CURRENT_VERSION, VERSION,
         answers::PeerBounds,
         connection::Wire,
         identity::Identity,
         requests::{Requests, refused},
         slow::Charge,
+        version::VERSION,
     },
     keys::Keys,
 };
@@ -136,7 +136,7 @@ async fn upgrade(requests: Requests, to: NodeAddr, url: &Uri, wire: Box<dyn Wire
     let protocols = PROTOCOLS.map(|(name, _)| name).join(", ");
     let mut request = format!(
         "GET {} HTTP/1.1\r\nhost: {host}\r\nconnection: upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\n\
-         sec-websocket-key: {key}\r\nsec-websocket-protocol: {protocols}\r\n{VERSION}: {CURRENT_VERSION}\r\n",
+         sec-websocket-key: {key}\r\nsec-websocket-protocol: {protocols}\r\n{VERSION}: {PROTOCOL_VERSION}\r\n",
         url.path()
     )
     .into_bytes();

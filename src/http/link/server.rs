@@ -42,7 +42,13 @@ use super::{
     messages::Reader,
     stream::{LinkSource, Stream},
 };
-use crate::http::{THIS_VERSION, VERSION, accepted::RequestGuard, request::Head, response::refuse, state::ServerState};
+use crate::http::{
+    accepted::RequestGuard,
+    request::Head,
+    response::refuse,
+    state::ServerState,
+    version::{THIS_VERSION, VERSION},
+};
 
 /// A link on the node that is called.
 pub(in crate::http) struct ServedLink {

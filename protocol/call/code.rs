@@ -1,0 +1,40 @@
+//! The codes by which a program tells errors of one kind apart.
+
+/// What exactly has failed, where the [kind](super::ErrorKind) does not say enough. The code is in the error's cause, so it crosses the
+/// wire, and no program has to read the message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ErrorCode {
+    /// The host has refused the connection.
+    ConnectionRefused,
+    /// Only one end of the connection uses TLS.
+    TlsMismatch,
+    /// One end of the connection does not accept the other's certificate.
+    BadCertificate,
+    /// Another node has the address, and not the name that the request states.
+    Misdirected,
+    /// The two ends speak different versions of the protocol.
+    OtherVersion,
+    /// The node's cluster has another name.
+    OtherClusterName,
+    /// The clock of a newcomer is too far ahead.
+    ClockAhead,
+    /// A newcomer does not answer at the address that it states.
+    NoCallBack,
+}
+
+impl ErrorCode {
+    /// Returns the code as it is on the wire.
+    pub const fn name(self) -> &'static str {
+        match self {
+            ErrorCode::ConnectionRefused => "ECONNREFUSED",
+            ErrorCode::TlsMismatch => "TLS_MISMATCH",
+            ErrorCode::BadCertificate => "BAD_CERTIFICATE",
+            ErrorCode::Misdirected => "MISDIRECTED",
+            ErrorCode::OtherVersion => "OTHER_VERSION",
+            ErrorCode::OtherClusterName => "OTHER_CLUSTER_NAME",
+            ErrorCode::ClockAhead => "CLOCK_AHEAD",
+            ErrorCode::NoCallBack => "NO_CALL_BACK",
+        }
+    }
+}
