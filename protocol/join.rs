@@ -23,7 +23,6 @@ mod sponsor;
 mod steps;
 mod table;
 
-#[doc(hidden)]
 pub use self::sponsor::{SponsorCheck, SponsorVerdict};
 pub use self::{
     admission::{Host, STRANGER, check_newcomer, failed_call_back, other_cluster, other_name},

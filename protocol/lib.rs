@@ -94,11 +94,9 @@
 #![forbid(unsafe_code)]
 
 pub mod allowance;
-#[doc(hidden)]
 pub mod assumptions;
 pub mod auth;
 pub mod backlog;
-#[doc(hidden)]
 pub mod bounds;
 mod bridge;
 pub mod call;
@@ -115,18 +113,15 @@ pub mod group;
 pub mod host;
 pub mod identity;
 pub mod join;
-#[doc(hidden)]
 pub mod keys;
 pub mod life;
 pub mod lifecycle;
 pub mod link;
 pub mod member_list;
 pub mod monitor;
-#[doc(hidden)]
 pub mod outliers;
 pub mod overlay;
 pub mod packed;
-#[doc(hidden)]
 pub mod path;
 mod pause;
 pub mod peer;
@@ -138,13 +133,11 @@ pub mod prelude;
 mod properties;
 mod records;
 mod ring;
-#[doc(hidden)]
 pub mod roster;
 pub mod routing;
 pub mod rumor;
 pub mod shedding;
 pub mod singleton;
-#[doc(hidden)]
 pub mod tenure;
 
 pub mod spilling;
@@ -170,7 +163,6 @@ pub use peer_id::PeerId;
 pub const PROTOCOL_VERSION: &str = "3.0";
 
 /// Frees the memory of a map without entries, which would keep room for eleven. That matters in a process with many nodes.
-#[doc(hidden)]
 pub fn release_if_empty<K, V>(map: &mut std::collections::BTreeMap<K, V>) {
     if map.is_empty() {
         map.clear();

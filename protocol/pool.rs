@@ -95,7 +95,6 @@ impl Pool {
     }
 
     /// Adds an amount to what was taken, if its client could take it. Returns whether it has.
-    #[doc(hidden)]
     pub fn take_more(&mut self, place: &Place, amount: usize) -> bool {
         let is_granted = self.places.get(place.0).is_some_and(|(client, _)| self.check(*client, amount).is_ok());
         if is_granted {
@@ -148,7 +147,6 @@ impl Pool {
     }
 
     /// Moves what a place holds beyond an amount to a new place, unless that is nothing.
-    #[doc(hidden)]
     pub fn split_off(&mut self, Place(number): &Place, amount: usize) -> Option<Place> {
         let (client, held) = self.places.get_mut(*number)?;
         let client = *client;
@@ -181,7 +179,6 @@ impl Pool {
     }
 
     /// Returns the client that holds a place.
-    #[doc(hidden)]
     pub fn holder(&self, place: &Place) -> Client {
         self.places.get(place.0).map_or(Client::NODE, |(client, _)| *client)
     }

@@ -66,7 +66,6 @@ pub enum Step<P> {
 }
 
 /// What a candidate states of the instances that have started.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Incumbency<P> {
     /// The number of the term of its last instance, for as long as it has been chosen since.
@@ -79,7 +78,6 @@ pub struct Incumbency<P> {
 }
 
 /// What another candidate states.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct Rival<P> {
     pub highest: Option<Term<P>>,
@@ -145,13 +143,11 @@ impl<P: PeerId> Singleton<P> {
     }
 
     /// Returns what the node has to state beside the highest term.
-    #[doc(hidden)]
     pub fn incumbency(&self) -> Incumbency<P> {
         self.incumbency
     }
 
     /// Notes that the node cannot run the actor for now, and so is no incumbent when it returns.
-    #[doc(hidden)]
     pub fn stand_down(&mut self) {
         self.stopped();
         self.incumbency.seat = None;
@@ -159,7 +155,6 @@ impl<P: PeerId> Singleton<P> {
     }
 
     /// Makes this node the incumbent, because it has the state of the instance of this term. Returns false if a later one has started.
-    #[doc(hidden)]
     pub fn inherit(&mut self, term: Term<P>) -> bool {
         if Some(term) < self.incumbency.started || self.is_running {
             return false;
@@ -172,7 +167,6 @@ impl<P: PeerId> Singleton<P> {
     }
 
     /// Notes that a resource has seen this term. The next step stops an instance of a lower one.
-    #[doc(hidden)]
     pub fn note_higher(&mut self, now: Duration, term: Term<P>) {
         if Some(term) <= self.incumbency.started {
             return;
@@ -186,7 +180,6 @@ impl<P: PeerId> Singleton<P> {
 
     /// Returns, once after a claim, a candidate that may be about to start an instance itself, and that claim. Tell it directly, because
     /// gossip can take longer than [`STEADY`]. No instance starts until [`note_told`](Self::note_told).
-    #[doc(hidden)]
     pub fn next_to_tell(&mut self) -> Option<(P, Term<P>)> {
         let (claim, _) = self.claim?;
         let rival = self.untold.pop_first()?;
@@ -195,7 +188,6 @@ impl<P: PeerId> Singleton<P> {
     }
 
     /// Notes that a candidate has heard of a claim, or cannot be reached. It is then on the other side of a partition.
-    #[doc(hidden)]
     pub fn note_told(&mut self, rival: P, claim: Term<P>) {
         if self.claim.is_some_and(|(present, _)| present == claim) {
             self.being_told.remove(&rival);
@@ -223,7 +215,6 @@ impl<P: PeerId> Singleton<P> {
     }
 
     /// Returns whether this node is to run the actor.
-    #[doc(hidden)]
     pub fn is_chosen(&self, rivals: &BTreeMap<P, Rival<P>>) -> bool {
         let seats = rivals.iter().filter_map(|(id, rival)| Some((rival.incumbency?.seat?, *id)));
         match seats.chain(self.incumbency.seat.map(|seat| (seat, self.me))).max() {
@@ -240,7 +231,6 @@ impl<P: PeerId> Singleton<P> {
     }
 
     /// Decides as [`step`](Self::step) does, and keeps an incumbent.
-    #[doc(hidden)]
     pub fn step_among(&mut self, now: Duration, life: u64, rivals: &BTreeMap<P, Rival<P>>) -> Step<P> {
         for rival in rivals.values() {
             let started = rival.incumbency.map_or(rival.highest, |incumbency| incumbency.started);

@@ -74,7 +74,6 @@ impl Spilling {
     }
 
     /// Returns the time of a call on a near member without its wait behind `ahead` other calls.
-    #[doc(hidden)]
     pub fn without_wait(&self, ahead: u64, took: Duration) -> Duration {
         took.saturating_sub(Duration::try_from_secs_f64(self.each() * ahead as f64).unwrap_or_default())
     }

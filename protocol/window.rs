@@ -78,7 +78,6 @@ impl Ticket {
 }
 
 /// What a sender knows of the size of its next batch.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BatchSize {
     /// It may be small.
@@ -164,7 +163,6 @@ impl<B> SendWindow<B> {
     }
 
     /// Returns the first number that is not acknowledged.
-    #[doc(hidden)]
     pub fn first_unacknowledged(&self) -> u64 {
         self.batches.front().map_or(self.end, |first| first.numbers.first)
     }
@@ -200,7 +198,6 @@ impl<B> SendWindow<B> {
     }
 
     /// Returns whether a batch of this size may leave now.
-    #[doc(hidden)]
     pub fn has_room_for(&self, now: Duration, size: BatchSize) -> bool {
         let most = match size {
             BatchSize::Any => MAX_BATCHES,
@@ -218,7 +215,6 @@ impl<B> SendWindow<B> {
     }
 
     /// Does what [`send`](Self::send) does, for a sender that knows the size of its next batch.
-    #[doc(hidden)]
     pub fn send_sized(
         &mut self,
         now: Duration,

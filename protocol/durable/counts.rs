@@ -15,11 +15,9 @@ use crate::{
 };
 
 /// The counts of each group, by origin and life.
-#[doc(hidden)]
 pub type StoredCounts = BTreeMap<Gid, BTreeMap<(Nid, u64), MessageCount>>;
 
 /// Reads the counts among the entries of a file.
-#[doc(hidden)]
 pub fn read_counts(entries: &Entries) -> StoredCounts {
     let mut counts = StoredCounts::new();
     for (gid, stream, count) in entries.iter().filter_map(|(key, value)| read(key, value)) {

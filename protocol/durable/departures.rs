@@ -84,7 +84,6 @@ impl StoredDepartures {
     }
 
     /// Iterates over the members that have left shortly before this node ended, as in a stop of the whole cluster.
-    #[doc(hidden)]
     pub fn left_lately(&self) -> impl Iterator<Item = &NodeAddr> {
         let lately = self.gone.values().filter(|gone| gone.departure.has_left && gone.departure.since > -LATELY);
         lately.map(|gone| &gone.node)

@@ -23,7 +23,6 @@ pub const RESERVED_LIVES: u64 = 16;
 const FIRST_LIFE: &str = "first-life";
 
 /// Reads the life in which the data directory began. Peers may know the node in any life since.
-#[doc(hidden)]
 pub fn read_first_life(entries: &Entries) -> Option<u64> {
     entries.get(FIRST_LIFE)?.parse().ok()
 }
@@ -32,7 +31,6 @@ pub fn read_first_life(entries: &Entries) -> Option<u64> {
 ///
 /// # Errors
 /// [`FileError::Invalid`], which names the entry.
-#[doc(hidden)]
 pub fn read_rosters(entries: &Entries) -> Result<BTreeMap<Gid, StoredRoster>, FileError> {
     let read = |name: &str, text: &str| {
         let gid = Gid::new(name).ok()?;

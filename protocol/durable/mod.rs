@@ -42,7 +42,6 @@ mod tests;
 mod values;
 
 pub use counts::{StoredCounts, read_counts};
-#[doc(hidden)]
 pub use departures::{GoneMember, StoredDepartures};
 pub use entry::{Change, Entries};
 pub use file::{Contents, FILE_VERSION, FileError, append, apply, create, read};

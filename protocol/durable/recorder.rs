@@ -111,14 +111,12 @@ impl Recorder {
     }
 
     /// Returns the recorder of a file that has these [stays](super::read_stays).
-    #[doc(hidden)]
     #[must_use]
     pub fn with_stays(self, stays: &BTreeMap<Gid, StoredStay<Nid>>) -> Recorder {
         Recorder { stays: StayLog::of(stays), ..self }
     }
 
     /// Returns the recorder of a file that has these departures, and the rosters of these groups.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_history<'a>(self, departures: &StoredDepartures, rosters: impl Iterator<Item = &'a Gid>) -> Recorder {
         let rosters = rosters.map(|gid| (gid.clone(), (None, None))).collect();
@@ -167,7 +165,6 @@ impl Recorder {
     }
 
     /// Records the members that have failed or left. `clock` is the time of day in microseconds.
-    #[doc(hidden)]
     pub fn departures(&mut self, swim: &Swim<Nid>, addresses: &AddressBook, now: Duration, clock: u64) {
         for change in self.departures.changes(swim, addresses, now, UnixMicros::new(clock)) {
             self.take_in(change);
@@ -176,7 +173,6 @@ impl Recorder {
 
     /// Records only the members that have failed. A node that is stopping keeps those that stop with it, and later joins through them.
     /// `clock` is the time of day in microseconds.
-    #[doc(hidden)]
     pub fn failures(&mut self, swim: &Swim<Nid>, addresses: &AddressBook, now: Duration, clock: u64) {
         for change in self.departures.failures(swim, addresses, now, UnixMicros::new(clock)) {
             self.take_in(change);
@@ -184,7 +180,6 @@ impl Recorder {
     }
 
     /// Records the rosters and their views. Returns the groups that are too large to be stored.
-    #[doc(hidden)]
     pub fn rosters(&mut self, rosters: &Rosters, groups: &Groups) -> Vec<Gid> {
         let seen = self.rosters_seen.replace(rosters.version());
         if seen == self.rosters_seen {

@@ -17,7 +17,6 @@ use crate::{
 const MAX_ERROR: i64 = 20_000;
 
 /// Reads the node's stays, whose beginnings are in microseconds since 1970.
-#[doc(hidden)]
 pub fn read_stays(entries: &Entries) -> BTreeMap<Gid, StoredStay<Nid>> {
     let mut stays = BTreeMap::from_iter(entries.iter().filter_map(|(key, time)| read_beginning(key, time)));
     for (gid, prehistory) in entries.iter().filter_map(|(key, value)| read_prehistory(key, value, entries)) {

@@ -55,7 +55,6 @@ pub fn read_values(entries: &Entries) -> Result<BTreeMap<Gid, Saved>, FileError>
 }
 
 /// Reads when the eras of the shared values began, by group and write.
-#[doc(hidden)]
 pub fn read_eras(entries: &Entries) -> BTreeMap<Gid, BTreeMap<Dot, u64>> {
     let mut groups = BTreeMap::<Gid, BTreeMap<Dot, u64>>::new();
     for (gid, dot, era) in entries.iter().filter_map(|(key, value)| read_era(key, value)) {

@@ -46,7 +46,6 @@ impl Entry {
 }
 
 /// The times that decide which values of a group outlast its deletion, in microseconds since 1970. 0 stands for an unknown one.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Era {
     /// The put or the declaration by which the node is in the group, or the last deletion if that is later.
@@ -100,7 +99,6 @@ impl Groups {
     }
 
     /// Returns the map with other bounds, which also hold for its rosters.
-    #[doc(hidden)]
     #[must_use]
     pub fn within(self, bounds: Bounds) -> Groups {
         Groups { bounds, ..self }
@@ -111,7 +109,6 @@ impl Groups {
     }
 
     /// Returns the most groups.
-    #[doc(hidden)]
     pub fn capacity(&self) -> usize {
         self.bounds.or(Bounded::Groups, MAX_GROUPS)
     }
@@ -151,7 +148,6 @@ impl Groups {
     }
 
     /// Returns the era of a group.
-    #[doc(hidden)]
     pub fn era(&self, gid: &Gid) -> Era {
         self.eras.get(gid).copied().unwrap_or_default()
     }
@@ -263,7 +259,6 @@ impl Groups {
     }
 
     /// Returns whether a node is in the view of a group.
-    #[doc(hidden)]
     pub fn lists(&self, gid: &Gid, nid: &Nid) -> bool {
         self.entries.get(gid).is_some_and(|entry| entry.members.contains(nid))
     }

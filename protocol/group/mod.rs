@@ -30,7 +30,6 @@ mod spelling;
 mod tests;
 
 pub use config::GroupConfig;
-#[doc(hidden)]
 pub use map::Era;
 pub use map::{Entry, Groups, MAX_GROUPS, MAX_OPTION_BYTES, MAX_TOTAL_MEMBERS, MAX_TOTAL_OPTION_BYTES};
 pub use members::{Group, MAX_MEMBERS};

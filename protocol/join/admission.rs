@@ -88,7 +88,6 @@ pub fn other_cluster(me: &NodeAddr) -> CallError {
 }
 
 /// Returns the error for a newcomer that does not answer at the address that it states.
-#[doc(hidden)]
 pub fn failed_call_back(newcomer: &NodeAddr, why: &CallError) -> CallError {
     let message = if why.kind == ErrorKind::Unauthorized && !why.has_code(ErrorCode::OtherVersion) {
         format!(

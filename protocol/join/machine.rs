@@ -136,7 +136,6 @@ impl Joining {
     }
 
     /// Returns that table without what a settled node has found wrong with seeds that have since become its members.
-    #[doc(hidden)]
     pub fn seeds_except_members(&self, now: Duration, is_member: impl Fn(&NodeAddr) -> bool) -> Vec<SeedRow> {
         self.table.shown(now, |lead| !self.is_settled() || !matches!(lead, Lead::Address(node, _) if is_member(node)))
     }
@@ -165,7 +164,6 @@ impl Joining {
     }
 
     /// Notes that one of the nodes behind a seed is silent. The rounds do not wait until the step has tried all others in turn.
-    #[doc(hidden)]
     pub const fn note_silent_address(&mut self) {
         self.has_attempted = true;
     }
@@ -249,13 +247,11 @@ impl Joining {
 
     /// Returns whether a settled node that gives this report may become the sponsor of this one. Nodes that have lost their
     /// sponsors must not become each other's, because none of them would then wait for a silent seed.
-    #[doc(hidden)]
     pub fn accepts_sponsor(&self, report: &Report) -> bool {
         !self.unsettled.has_lost_sponsor || report.sponsor.is_none()
     }
 
     /// Returns what the node answers to `gossip.settled`.
-    #[doc(hidden)]
     pub fn own_report(&self, now: Duration, has_left: bool, from: String, name: String, seeds: Vec<String>) -> Report {
         let Some(sponsor) = &self.sponsor else { return self.settling.report(now, has_left, from, name, seeds) };
         let report = self.settling.report(now, has_left, from, name, Vec::new());
@@ -369,7 +365,6 @@ impl Joining {
     }
 
     /// Notes that the answer which was last [heard](Self::hear) from a lead is that of a former member.
-    #[doc(hidden)]
     pub fn note_former_member(&mut self, now: Duration, lead: &Lead, member: &NodeAddr) {
         let row = self.table.row(now, lead);
         let refusers = &mut self.unsettled.refusers;
@@ -381,7 +376,6 @@ impl Joining {
     }
 
     /// Returns the former members that have refused this node. Each round asks them, even if the membership has removed them.
-    #[doc(hidden)]
     pub fn refusers(&self) -> impl Iterator<Item = &NodeAddr> {
         self.unsettled.refusers.values().map(|(member, _)| member)
     }
@@ -415,7 +409,6 @@ impl Joining {
     }
 
     /// Returns an unsettled member through which a returning node has to join before its round ends, if nobody has reached it yet.
-    #[doc(hidden)]
     pub fn member_to_call_back(&self) -> Option<NodeAddr> {
         let round = &self.unsettled.round;
         round
@@ -425,7 +418,6 @@ impl Joining {
     }
 
     /// Notes why joining through a node has failed in this round.
-    #[doc(hidden)]
     pub fn note_failed_join(&mut self, node: &NodeAddr, why: &CallError) {
         if self.settling.stage() == Stage::Returning && why.has_code(ErrorCode::NoCallBack) {
             self.unsettled.round.failed_call_back = Some(format!("a call back from {node}: {why}"));
@@ -433,7 +425,6 @@ impl Joining {
     }
 
     /// Like [`end_round`](Self::end_round), for a node that no probe has reached. It is not settled if a call back has failed.
-    #[doc(hidden)]
     pub fn end_round_unreached(&mut self, now: Duration, has_company: bool) -> Option<Duration> {
         let Some(failure) = self.unsettled.round.failed_call_back.take() else {
             return self.end_round(now, has_company);
@@ -484,7 +475,6 @@ impl Joining {
     }
 
     /// Notes that the node has joined through a settled member. That member becomes the sponsor of a new node.
-    #[doc(hidden)]
     pub fn settle_through(&mut self, now: Duration, member: NodeAddr) {
         if self.settling.stage() == Stage::New {
             self.sponsor = Some(member);
@@ -493,13 +483,11 @@ impl Joining {
     }
 
     /// Begins a check of the sponsor, if the node has one.
-    #[doc(hidden)]
     pub fn check_sponsor(&self, now: Duration) -> Option<SponsorCheck> {
         Some(SponsorCheck::new(self.sponsor.clone()?, now.saturating_sub(self.settling.since())))
     }
 
     /// Notes that a check which `began` at some time has failed. Returns whether that makes the node new again.
-    #[doc(hidden)]
     pub fn lose_sponsor(&mut self, began: Duration) -> bool {
         let is_outdated = self.sponsor.is_none() || began < self.settling.since();
         if is_outdated {
@@ -516,7 +504,6 @@ impl Joining {
     }
 
     /// Notes that the node is ready, and so needs no sponsor.
-    #[doc(hidden)]
     pub fn note_ready(&mut self, now: Duration) {
         self.sponsor = None;
         if !self.is_settled() {

@@ -77,7 +77,6 @@ pub struct Report {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seeds: Vec<String>,
     /// The member through which it has settled, until it is ready.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sponsor: Option<String>,
 }
@@ -124,7 +123,6 @@ impl Settling {
     }
 
     /// Returns the least time for which a round waits for an answer. Only a new node has to tell a refusal from silence.
-    #[doc(hidden)]
     pub fn least_wait(&self) -> Duration {
         if self.stage == Stage::New { REFUSAL_TIME } else { Duration::ZERO }
     }

@@ -159,7 +159,6 @@ impl Frames {
     }
 
     /// Returns whether a message of a lane waits behind the next batch.
-    #[doc(hidden)]
     pub fn is_congested(&self, lane: Lane) -> bool {
         self.lanes.contains_key(&lane)
     }

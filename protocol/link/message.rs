@@ -102,7 +102,6 @@ impl Parcel {
 
 impl Parcel {
     /// Checks the length of a call that has arrived at a node with these limits. Its link only refuses what is too long for any call.
-    #[doc(hidden)]
     pub fn check_length(&self, limits: &Limits) -> Result<(), CallError> {
         let length = self.body.len();
         if length <= limits.bytes || length <= self.call.limits_between_nodes(limits).bytes {

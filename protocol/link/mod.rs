@@ -29,7 +29,6 @@ mod caller;
 mod frames;
 mod message;
 pub mod posts;
-#[doc(hidden)]
 pub mod shared;
 #[cfg(test)]
 mod tests;
@@ -46,5 +45,4 @@ pub const VERSION: u32 = 3;
 
 /// How long the receipt of a leaf waits for other answers to share its batch. A guess: by then the rumor is everywhere on a fast network, so
 /// that these receipts delay none of its pushes.
-#[doc(hidden)]
 pub const RECEIPT_TIME: std::time::Duration = std::time::Duration::from_millis(20);

@@ -57,7 +57,6 @@ pub struct Letter {
 }
 
 /// Consecutive letters for one method. All but the first are in the form of the wire, so they share one allocation.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct LetterRun {
     first: Letter,
@@ -190,7 +189,6 @@ impl Post {
     }
 
     /// Does either, with further letters behind those of the post.
-    #[doc(hidden)]
     pub fn pack_before(&self, runs: &[&LetterRun], causes: Option<&Causes>) -> Packed {
         Packed::blob(|mut bytes| {
             if let Some(causes) = causes {
@@ -382,7 +380,6 @@ impl Streams {
     }
 
     /// Forgets a stream. Its sender takes that for a restart of this node.
-    #[doc(hidden)]
     pub fn close(&mut self, id: u32) {
         self.open.remove(&id);
     }

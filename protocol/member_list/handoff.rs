@@ -172,25 +172,21 @@ impl Default for Handoff {
 }
 
 impl Handoff {
-    #[doc(hidden)]
     pub fn within(bounds: Bounds) -> Handoff {
         Handoff { peers: BTreeMap::new(), numbers: 0, bounds, bytes: Allowance::new(MAX_HINT_BYTES), overflows: 0 }
     }
 
     /// Returns how many changes were dropped for lack of room.
-    #[doc(hidden)]
     pub const fn overflows(&self) -> u64 {
         self.overflows
     }
 
     /// Returns the memory of the changes that wait.
-    #[doc(hidden)]
     pub const fn bytes(&self) -> &Allowance {
         &self.bytes
     }
 
     /// Returns how many changes wait, and their bound.
-    #[doc(hidden)]
     pub fn fill(&self) -> (usize, usize) {
         (self.peers.values().map(|waiting| waiting.hints.len()).sum(), self.capacity())
     }
@@ -200,7 +196,6 @@ impl Handoff {
     }
 
     /// Notes that the members of `among` are about to make a change. Returns whether one of them is away.
-    #[doc(hidden)]
     pub fn keep_for_absent(&mut self, among: &Gid, edit: MissedEdit, known: &dyn Membership) -> bool {
         let away = known.away(among);
         if away.is_empty() {
@@ -220,7 +215,6 @@ impl Handoff {
     }
 
     /// Notes that these members have not answered a change.
-    #[doc(hidden)]
     pub fn keep_for_silent(&mut self, silent: &[Nid], edit: MissedEdit, groups: &Groups, swim: &Swim<Nid>) {
         let missed = Hint::new(edit, Weak::new(), &self.bytes);
         missed.strangers(members_of(groups, &missed.gid));
@@ -261,7 +255,6 @@ impl Handoff {
 
     /// Returns the next change of each peer that is there, and drops the changes that no longer apply. A change is returned until it
     /// is [`delivered`](Self::delivered).
-    #[doc(hidden)]
     pub fn next_deliveries(&mut self, known: &dyn Membership) -> Vec<Delivery> {
         let swim = known.swim();
         let mut due = Vec::new();
@@ -303,7 +296,6 @@ impl Handoff {
     /// Lets an admitted node and the members that have come since meet each other. Call this before [`delivered`](Self::delivered).
     ///
     /// Two members that were apart may each have admitted a node. The delivery that is answered later finds both in its sender's group.
-    #[doc(hidden)]
     pub fn introduce(&mut self, delivery: &Delivery, groups: &Groups, swim: &Swim<Nid>) {
         let hint = self.peers.get(&delivery.to.key()).and_then(|waiting| waiting.hints.get(&delivery.number)).cloned();
         let Some(hint @ Hint { gid, change: GroupChange::Admit(newcomer), .. }) = hint.as_deref() else { return };
@@ -316,7 +308,6 @@ impl Handoff {
     }
 
     /// Notes that a peer lacks the method of a delivery. Returns whether the change is due again, as a plain call.
-    #[doc(hidden)]
     pub fn fall_back(&mut self, delivery: &Delivery, swim: &Swim<Nid>) -> bool {
         let peer = delivery.to.key();
         let Some(waiting) = self.peers.get_mut(&peer) else { return false };

@@ -5,12 +5,9 @@ mod addresses;
 mod collecting;
 pub(crate) mod handoff;
 
-#[doc(hidden)]
 pub use addresses::AddressBook;
-#[doc(hidden)]
 pub use collecting::Collecting;
 pub use handoff::{Delivery, GroupChange, Handoff};
-#[doc(hidden)]
 pub use handoff::{Membership, MissedEdit};
 
 pub use crate::peer::known::Known;

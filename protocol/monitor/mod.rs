@@ -13,7 +13,6 @@
 //! The fact travels as every other, so a monitor makes no request while it waits. A monitor that is further behind than the fact reaches
 //! asks the node. Nodes of 0.1.5 and earlier do not register, so the fact also names the unnamed actors that they have asked for.
 
-#[doc(hidden)]
 pub mod registry;
 
 use std::collections::VecDeque;

@@ -230,7 +230,6 @@ impl<P: PeerId> Paths<P> {
 
     /// Returns whether what this node reads now may have waited in a socket during a long pause of its process. `next_timer` is when its
     /// next timer is due: a process that continues can read its sockets before any timer has run.
-    #[doc(hidden)]
     pub fn follows_long_pause(&self, now: Duration, next_timer: Option<Duration>) -> bool {
         let is_timer_overdue = next_timer.is_some_and(|due| now.saturating_sub(due) >= pause::LONG_PAUSE);
         is_timer_overdue || self.table().pauses.follows_long_one(now)

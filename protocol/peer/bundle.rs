@@ -54,7 +54,6 @@ impl Bundle {
     }
 
     /// Returns the message of a bundle with the letters of some runs, or `None` if there are none.
-    #[doc(hidden)]
     pub fn message_of(actor: &Text, runs: &[&LetterRun], options: Option<Value>) -> Option<Message> {
         let method = &runs.first()?.first().method;
         let bytes = write_runs(runs.iter().copied(), Vec::new()).into();

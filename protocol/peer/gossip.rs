@@ -157,14 +157,12 @@ impl Message {
     }
 
     /// Returns the message, which a newcomer runs after the rumor with replay that has this sequence.
-    #[doc(hidden)]
     #[must_use]
     pub fn after_replayed(self, replayed: u64) -> Message {
         Message { replayed, ..self }
     }
 
     /// Returns that sequence, or 0.
-    #[doc(hidden)]
     pub const fn replayed(&self) -> u64 {
         self.replayed
     }
@@ -243,7 +241,6 @@ impl Message {
     pub(crate) const MAX_TRANSFER_BYTES: usize = 32 << 20;
 
     /// Like [`size`](Message::size), on a node whose transfers can be so long.
-    #[doc(hidden)]
     pub fn size_within(&self, transfer_bytes: usize) -> Result<Size, CallError> {
         let most = transfer_bytes.min(Message::MAX_TRANSFER_BYTES).saturating_sub(ENVELOPE_BYTES);
         let too_large = |_| bad(format!("a message of gossip has at most {most} bytes on the wire, and this one more"));

@@ -38,7 +38,6 @@ mod stated;
 mod tests;
 
 pub use bundle::Bundle;
-#[doc(hidden)]
 pub use differences::Differences;
 pub use facts::{changes_to_value, read_changes};
 pub use fields::MAX_HEARD;
@@ -51,7 +50,6 @@ pub use membership::{
 pub use method::Method;
 pub use request::{Answer, Body, Outgoing, Reply, Request};
 pub use roster::{MAX_ROSTER, read_roster, write_roster};
-#[doc(hidden)]
 pub use roster::{read_accusations, write_accusations};
 pub use sender::{answerer, sender};
 pub use stated::Stated;

@@ -16,11 +16,9 @@ use crate::{
 impl Rosters {
     /// The most nodes that a newcomer asks for groups in which it is alone, and the most that it asks at once. A guess: each costs a link.
     /// Members that it misses bring it the group when they hear of its start.
-    #[doc(hidden)]
     pub const MAX_CONSULTED: usize = 32;
 
     /// Chooses the living peers that this node asks once it has the rosters of its seed.
-    #[doc(hidden)]
     pub fn peers_to_consult(&self, seed: &Nid, swim: &Swim<Nid>, groups: &Groups, chance: &mut Chance) -> Vec<Member> {
         let mut chosen = Vec::<Member>::new();
         let mut lacks_members = false;

@@ -80,7 +80,6 @@ pub struct Order {
     /// The id of the caller's cluster, which a node takes that has none.
     pub cluster: u64,
     /// The name of the caller's cluster. A caller of an earlier release states none.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster_name: Option<String>,
     /// The time of the last shared del that the caller knows, for a put.
@@ -99,13 +98,11 @@ pub struct Order {
 
 impl Order {
     /// Returns whether the caller makes the edit on its own view, too, although it is outside the group.
-    #[doc(hidden)]
     pub const fn is_of_follower(&self) -> bool {
         self.follower.is_some()
     }
 
     /// Notes that a node has not said whether it holds the group.
-    #[doc(hidden)]
     pub const fn note_silent_node(&mut self) {
         self.is_public = true;
     }

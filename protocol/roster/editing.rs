@@ -106,7 +106,6 @@ impl Rosters {
     ///
     /// They have to be called, too, because a comparison takes seconds. A newcomer would send to the former members meanwhile, and a member
     /// that is put back before that would never learn that it was out.
-    #[doc(hidden)]
     pub fn unlisted_in(&self, edit: &Edit, order: &Order, groups: &Groups) -> Group {
         let Edit::Put(config, NodeSet::Nodes(set)) = edit else { return Group::default() };
         let gid = &config.gid;

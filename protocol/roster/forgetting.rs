@@ -113,7 +113,6 @@ impl Rosters {
     }
 
     /// Aims a `rem` at a member of which only the address is left, so that it stays out if a long partition heals.
-    #[doc(hidden)]
     pub fn aim_at_forgotten(&self, edit: &Edit, order: &mut Order, swim: &Swim<Nid>, groups: &Groups) {
         let Edit::Rem(_, key) = edit else { return };
         if order.subject.is_some() {

@@ -57,7 +57,6 @@ pub use declarations::{MemberTable, start_marker};
 pub use edit::{Audience, Edit, NodeSet, Order, objection_in};
 pub use exchange::{Purpose, RosterPage, RosterQuery};
 pub use machine::{RosterNews, Rosters, ServiceChanges};
-#[doc(hidden)]
 pub use parts::{PageParts, part_of_page};
 pub use schedule::Comparisons;
 pub use snapshot::Snapshot;

@@ -26,14 +26,12 @@ impl Rosters {
     }
 
     /// Returns whether it is time to [`drop_strays`](Self::drop_strays).
-    #[doc(hidden)]
     pub fn may_have_strays(&self) -> bool {
         !self.unseated.is_empty()
     }
 
     /// Takes the addresses out of `all` that have never answered, and have left their last group. Returns them. The membership must have
     /// heard of all that edits have added.
-    #[doc(hidden)]
     pub fn drop_strays(&mut self, swim: &mut Swim<Nid>, groups: &mut Groups) -> Vec<NodeAddr> {
         let all = Gid::all();
         let mut strays = Vec::new();
@@ -60,7 +58,6 @@ impl Rosters {
     }
 
     /// Notes that an address has not answered its first probe. Returns whether it is in no group, and so is about to be forgotten.
-    #[doc(hidden)]
     pub fn note_unanswered(&mut self, nid: &Nid, groups: &Groups) -> bool {
         if groups.has_met(nid) {
             self.withdrawn.remove(nid);

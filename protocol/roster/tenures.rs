@@ -7,19 +7,16 @@ use crate::{group::Groups, identity::Gid, tenure::Tenure};
 
 impl Rosters {
     /// Notes the time since the node started. Call this before each input.
-    #[doc(hidden)]
     pub const fn set_time(&mut self, now: Duration) {
         self.now = now;
     }
 
     /// Notes whether the node starts, and has yet to learn the members that hold what came before it. Call this before each input.
-    #[doc(hidden)]
     pub const fn set_joining(&mut self, is_joining: bool) {
         self.is_joining = is_joining;
     }
 
     /// Returns what the views of a group have said of this node.
-    #[doc(hidden)]
     pub fn tenure(&self, gid: &Gid) -> Tenure {
         if gid.is_all() {
             // a node that was removed from `all` still needs the news of membership
@@ -29,7 +26,6 @@ impl Rosters {
     }
 
     /// Notes that an operator brings this node together with others. If it has always been alone, it is a newcomer in their `all`.
-    #[doc(hidden)]
     pub fn note_introduction(&mut self, groups: &Groups) {
         let is_alone = groups.entry(&Gid::all()).is_ok_and(|all| all.members.len() <= 1);
         if self.is_watching && is_alone && self.absent.is_empty() && self.expelled.is_empty() {

@@ -28,7 +28,6 @@ impl Rosters {
     }
 
     /// Returns how often rosters or removals were forgotten for lack of room.
-    #[doc(hidden)]
     pub const fn overflows(&self) -> u64 {
         self.overflows
     }

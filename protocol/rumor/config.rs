@@ -92,7 +92,6 @@ pub struct GossipConfig {
     /// are rejected. It should be several times `retained_count`, so that no peer holds such old rumors.
     pub origins: usize,
     /// The number of such pairs from which those are forgotten whose rumors have expired, which costs no rumor. Default: no such bound.
-    #[doc(hidden)]
     pub past_origins: usize,
     /// The most lives remembered of one origin. From 1; default 64. If that many are known, rumors of an earlier
     /// life count as seen.

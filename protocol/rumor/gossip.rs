@@ -132,7 +132,6 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Returns the machine, which shares the paths of its node.
-    #[doc(hidden)]
     #[must_use]
     pub fn on_paths(self, paths: Arc<Paths<P>>) -> Self {
         Gossip { paths: Some(paths), ..self }
@@ -307,7 +306,6 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Returns how often the record of seen rumors has lacked room since the last call.
-    #[doc(hidden)]
     pub fn take_overflows(&mut self) -> u64 {
         self.seen.take_overflows()
     }
@@ -556,7 +554,6 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Asks the next members on the ring for a rumor that its origin cannot supply, one after the other. Comparisons draw their peers, and
     /// can miss its only holder even in a small group.
-    #[doc(hidden)]
     pub fn seek_among_members<V: View<P> + ?Sized>(
         &mut self,
         context: &mut Context<'_, V>,

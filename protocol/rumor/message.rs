@@ -80,14 +80,12 @@ pub trait Content: Clone {
     }
 
     /// Returns that place, with the number of messages that this one carries.
-    #[doc(hidden)]
     fn extent(&self) -> Option<Extent> {
         None
     }
 }
 
 /// The messages of one rumor among those of its origin.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct Extent {
     /// The life of the origin.

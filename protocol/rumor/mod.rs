@@ -91,7 +91,6 @@ use crate::{Chance, life::LifeLimits};
 mod accepting;
 mod config;
 mod doubts;
-#[doc(hidden)]
 pub mod flow;
 mod gossip;
 mod history;
@@ -116,11 +115,9 @@ pub use flow::window::{Progress, Window};
 pub use gossip::{Gossip, Memory};
 pub(crate) use history::stored::SeenChanges;
 pub use history::stored::{MessageCount, Prehistory, Remembered, SeenChange, SeenLife, SeenStretch, StoredStay};
-#[doc(hidden)]
 pub use message::Extent;
 pub use message::{Answer, Content, Disbelief, History, Id, Page, Request, Rumor, Size, Stretch, Urgency};
 pub use push::arcs::{Handover, RingView};
-#[doc(hidden)]
 pub use responding::{Reception, Response};
 pub use transit::Transits;
 
@@ -171,13 +168,11 @@ pub trait View<P> {
     }
 
     /// Returns whether this node is ready.
-    #[doc(hidden)]
     fn is_ready(&self) -> bool {
         false
     }
 
     /// Returns how much of its age the push that is being answered has gained since it left its sender.
-    #[doc(hidden)]
     fn push_delay(&self) -> Duration {
         Duration::ZERO
     }

@@ -334,7 +334,6 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Notes that nothing listens at the address of a peer, so that it is not asked again for what it has offered.
-    #[doc(hidden)]
     pub fn forget_offerer(&mut self, peer: P) {
         if let Some(traffic) = &mut self.traffic {
             traffic.wants.forget_offerer(peer);

@@ -43,13 +43,11 @@ impl<P> Default for Transits<P> {
 }
 
 impl<P> Transits<P> {
-    #[doc(hidden)]
     pub fn within(bounds: Bounds) -> Self {
         Transits { readings: BTreeMap::new(), max_lives: bounds.or(Bounded::Clocks, MAX_LIVES), overflows: 0 }
     }
 
     /// Returns how many clocks were forgotten while requests of their lives could still be under way.
-    #[doc(hidden)]
     pub const fn overflows(&self) -> u64 {
         self.overflows
     }
@@ -58,7 +56,6 @@ impl<P> Transits<P> {
 impl<P: Copy + Ord> Transits<P> {
     /// Like [`note`](Self::note), but returns `None` for the first request of a life if it `may_have_waited` in a socket, during a
     /// partition or a pause. No earlier request shows for how long, and later ones must not be compared with it.
-    #[doc(hidden)]
     pub fn date(
         &mut self,
         now: Duration,

@@ -266,7 +266,6 @@ impl<P: PeerId> Swim<P> {
     }
 
     /// Notes that a node of another cluster runs at an address. Its answers to calls do not show that a member has lived there.
-    #[doc(hidden)]
     pub fn note_stranger(&mut self, peer: &P) {
         self.set_past(peer, PriorStanding::Unknown);
     }
@@ -292,7 +291,6 @@ impl<P: PeerId> Swim<P> {
     }
 
     /// Stops asking an address at which no node has ever answered.
-    #[doc(hidden)]
     pub fn stop_asking(&mut self, peer: &P) {
         if let Ok(at) = self.position(peer)
             && self.has_never_answered(peer)

@@ -154,7 +154,6 @@ impl<P: PeerId> Swim<P> {
     }
 
     /// Takes an id unless this node has one.
-    #[doc(hidden)]
     pub fn take_cluster(&mut self, id: ClusterId) {
         if self.cluster.id.is_none() {
             self.cluster.id = Some(id);

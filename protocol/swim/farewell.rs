@@ -56,7 +56,6 @@ impl<P: PeerId> Swim<P> {
 
     /// Reports a peer's farewell to a member that asks this node to probe that peer. The rumor can miss a member, and its repair can take
     /// longer than a verdict. Every verdict asks relays first.
-    #[doc(hidden)]
     #[must_use = "the outputs are the protocol"]
     pub fn report_farewell(&mut self, prober: P, peer: &P) -> Vec<Output<P>> {
         if let Some(farewell) = self.held_against(peer).filter(|held| held.claim == Claim::Left) {

@@ -44,19 +44,16 @@ impl<P: PeerId> Swim<P> {
     }
 
     /// Returns whether this node has a record of a peer, and not just a remnant.
-    #[doc(hidden)]
     pub fn remembers(&self, peer: &P) -> bool {
         self.remembered_incarnation(peer).is_some()
     }
 
     /// Returns the incarnation in such a record.
-    #[doc(hidden)]
     pub fn remembered_incarnation(&self, peer: &P) -> Option<Incarnation> {
         self.find(peer).filter(|member| !member.is_remnant).map(|member| member.incarnation)
     }
 
     /// Returns how many removed peers were forgotten early, for lack of room.
-    #[doc(hidden)]
     pub const fn overflows(&self) -> u64 {
         self.forgetting.overflows
     }

@@ -153,7 +153,6 @@ mod tests;
 pub use crate::digest::MAX_PARTS;
 pub use bulletin::{Bulletin, MOST_BYTES, MOST_NEWS};
 pub use config::{SwimConfig, SwimConfigError};
-#[doc(hidden)]
 pub use forgetting::Departure;
 pub use interface::{Evidence, Input, MemberEvent, Outcome, Output, Timer, Token};
 pub use machine::Swim;

@@ -117,7 +117,6 @@ impl<P: PeerId> Swim<P> {
     }
 
     /// Returns the members to which this node keeps a connection: the next ones in the order of their ids that it does not accuse.
-    #[doc(hidden)]
     pub fn neighbours(&self) -> Vec<P> {
         let wanted = self.config.neighbours as usize;
         self.round().filter(|member| !self.accuses(member)).take(wanted).map(|member| member.peer).collect()

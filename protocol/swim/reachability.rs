@@ -21,7 +21,6 @@ const REACHED_FOR: u32 = 3;
 impl<P: PeerId> Swim<P> {
     /// Notes that a probe has reached this node, and refutes the accusation that has waited for that. A machine that is never told so
     /// holds nothing back.
-    #[doc(hidden)]
     #[must_use = "the outputs are the protocol"]
     pub fn note_reached(&mut self, now: Duration) -> Vec<Output<P>> {
         self.reachability.reached = Some(now);
@@ -32,13 +31,11 @@ impl<P: PeerId> Swim<P> {
     }
 
     /// Returns whether this node has known of an accusation for some periods, and no probe has reached it since.
-    #[doc(hidden)]
     pub fn is_out_of_reach(&self, now: Duration) -> bool {
         self.reachability.unrefuted.is_some_and(|(since, _)| now > since + self.config.probe_interval * REACHED_FOR)
     }
 
     /// Returns whether any probe has reached this process.
-    #[doc(hidden)]
     pub fn was_reached(&self) -> bool {
         self.asking.first_probed.is_some()
     }

@@ -18,7 +18,6 @@ const LAST_FAILED: usize = 8;
 
 impl<P: PeerId> Swim<P> {
     /// Takes the removed peers that a former process has stored, and the lives of those whose status it has not stored.
-    #[doc(hidden)]
     pub fn restore(
         &mut self,
         departed: impl Iterator<Item = (P, Departure)>,
@@ -53,7 +52,6 @@ impl<P: PeerId> Swim<P> {
     }
 
     /// Returns whether this node has yet to hear from peers that it recalls.
-    #[doc(hidden)]
     pub fn is_recalling(&self) -> bool {
         !self.recalling.is_empty() || self.flights.values().any(|flight| flight.recalls)
     }

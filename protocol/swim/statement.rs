@@ -32,14 +32,12 @@ impl ClusterId {
     }
 
     /// Creates the id of a cluster that is founded at this time, in milliseconds since 1970. An older cluster has a lower one.
-    #[doc(hidden)]
     pub fn drawn(time: u64, random: u32) -> Self {
         let seconds = time / 1_000;
         Self(NonZeroU64::MIN | seconds << 32 | u64::from(random))
     }
 
     /// Creates the id of nodes that all begin with the same members, from the sum of the hashes of those.
-    #[doc(hidden)]
     pub fn of_members(digest: u64) -> Self {
         Self::drawn(0, mix(digest) as u32)
     }

@@ -44,7 +44,6 @@ impl<P: PeerId> Swim<P> {
 
     /// Waits for a peer that a roster names, and that this node has not heard of. Returns whether it belongs in the
     /// groups now. Unlike a peer that this node's operator names, it is asked for no merge, and needs room unless a seed has named it.
-    #[doc(hidden)]
     pub fn expect(&mut self, now: Duration, peer: P, is_vouched: bool) -> bool {
         let (reported, most) = self.reported();
         let is_taken = self.find(&peer).is_none() && (is_vouched || reported + self.unheard < most);

@@ -542,7 +542,6 @@ impl Topics {
     }
 
     /// Publishes the bytes of a message whose [lengths](Topics::check_lengths) are right.
-    #[doc(hidden)]
     pub fn publish_checked(
         &mut self,
         now: Duration,
@@ -597,7 +596,6 @@ impl Topics {
     }
 
     /// Checks the lengths of the bytes of a message and of the name of its topic.
-    #[doc(hidden)]
     pub fn check_lengths(name: &str, message: &[u8]) -> Result<(), CallError> {
         check_length("the name of a topic", name.len(), MOST_NAME_BYTES)?;
         check_length("the message", message.len(), MOST_MESSAGE_BYTES)

@@ -41,7 +41,6 @@ impl Request {
     }
 
     /// Iterates over the messages that the request carries, each with its topic.
-    #[doc(hidden)]
     pub fn messages(&self) -> impl Iterator<Item = (&Text, Packed)> {
         self.runs().flat_map(|(topic, run)| run.clone().into_messages().map(move |message| (topic, message)))
     }
@@ -237,7 +236,6 @@ pub struct Answer {
     #[serde(skip)]
     pub update: Option<WindowUpdate>,
     /// The topics of the batch whose subscribers all take gaps. They follow the update on the wire.
-    #[doc(hidden)]
     #[serde(skip)]
     pub taking_gaps: Vec<Text>,
 }

@@ -28,7 +28,6 @@ mod wire;
 
 use std::ops::Range;
 
-#[doc(hidden)]
 pub use self::repeats::{MemberTime, Repeats, call_id};
 pub use self::{
     asking::{Asking, Form, Step, Verdict},

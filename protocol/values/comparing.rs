@@ -117,7 +117,6 @@ impl Replica {
     }
 
     /// Answers [`Question::everything`] for a peer that waits for one write. The whole answer grows with each writer that there has been.
-    #[doc(hidden)]
     pub fn confirm(&self, write: Dot) -> Answer {
         let seen = if self.seen.contains(write) { Seen::of(write) } else { Seen::default() };
         Answer { writer: self.writer, told: Told::Summary(seen, Vec::new()), eras: Vec::new() }

@@ -35,7 +35,6 @@ mod seen;
 #[cfg(test)]
 mod tests;
 
-#[doc(hidden)]
 pub use self::reply::ComparisonReply;
 pub use self::{
     comparing::{Answer, Comparison, Purpose, Question, Step},

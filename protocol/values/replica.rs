@@ -256,7 +256,6 @@ impl Replica {
     }
 
     /// Notes the eras of saved entries, by their dots.
-    #[doc(hidden)]
     pub fn restore_eras(&mut self, eras: &BTreeMap<Dot, u64>) {
         for (entry, arrival) in self.buckets.values_mut().flat_map(|bucket| bucket.entries.values_mut()) {
             if let Some(era) = eras.get(&entry.dot) {
@@ -266,7 +265,6 @@ impl Replica {
     }
 
     /// Makes further writes belong to an era, and drops what was written before its deletion. Other members may not have seen that.
-    #[doc(hidden)]
     pub fn set_era(&mut self, era: Era) {
         if std::mem::replace(&mut self.era, era).deleted < era.deleted {
             self.drop_if(None, |_, arrival| arrival.is_before(UnixMicros::new(era.deleted)));
@@ -274,7 +272,6 @@ impl Replica {
     }
 
     /// Returns when the era began in which the entry with a key was written, in microseconds since 1970, or 0 if that is not known.
-    #[doc(hidden)]
     pub fn era_of(&self, key: &Key) -> u64 {
         let held = self.buckets.get(&key.bucket()).and_then(|bucket| bucket.entries.get(key));
         held.map_or(0, |(_, arrival)| arrival.era.get())
@@ -512,7 +509,6 @@ impl Replica {
 
     /// Like [`merge`](Self::merge), for a write from an era that began at a known time, in microseconds since 1970. A write from before
     /// the last deletion is only marked as seen.
-    #[doc(hidden)]
     pub fn merge_from_era(&mut self, now: Duration, key: Key, entry: Entry, era: u64) -> Result<bool, CallError> {
         if self.seen.contains(entry.dot) {
             return Ok(false);

@@ -94,7 +94,6 @@ impl Schedule {
     }
 
     /// Returns whether the search needs a witness, and has no member left whose silence would make it look for one.
-    #[doc(hidden)]
     pub fn awaits_outsider(&self) -> bool {
         self.search.as_ref().is_some_and(CatchUpSearch::doubts_removal) && self.awaited().next().is_none()
     }
@@ -146,14 +145,12 @@ impl Schedule {
 
     /// Says whether the membership has to confirm the members before the search can end without one that has caught up.
     /// Default: false.
-    #[doc(hidden)]
     pub fn set_needs_confirmation(&mut self, needs_confirmation: bool) {
         self.needs_confirmation = needs_confirmation;
     }
 
     /// Returns whether the membership is to be asked now, because the search lacks nothing but the confirmation. Call this after
     /// [`next`](Schedule::next) has returned `None`.
-    #[doc(hidden)]
     pub fn request_confirmation(&mut self, members: &Group) -> bool {
         let is_due = self.needs_confirmation && self.has_asked_all(members.len().saturating_sub(1));
         match &mut self.search {
@@ -166,7 +163,6 @@ impl Schedule {
     }
 
     /// Notes that the replica has pulled from a node that is ready, so that the membership need not be asked.
-    #[doc(hidden)]
     pub fn note_ready_member(&mut self) {
         if let Some(search) = &mut self.search {
             search.confirmation = Confirmation::Given;
@@ -174,7 +170,6 @@ impl Schedule {
     }
 
     /// Takes the answer of the membership. The search starts over unless the members are confirmed.
-    #[doc(hidden)]
     pub fn take_confirmation(&mut self, is_confirmed: bool) {
         if let Some(search) = &mut self.search
             && search.confirmation == Confirmation::Requested

@@ -38,7 +38,6 @@ impl Seen {
     }
 
     /// Returns the dot of a set that has only one.
-    #[doc(hidden)]
     pub fn single(&self) -> Option<Dot> {
         let (&writer, ranges) = self.0.first_key_value()?;
         let dot = Dot { writer, number: *ranges.first_key_value()?.0 };

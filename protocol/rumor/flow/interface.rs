@@ -26,25 +26,21 @@ pub trait Host<P, T, W>: View<P> {
     fn has_ended(&self, node: P, life: u64) -> bool;
 
     /// Whether a membership runs, which declares a silent node dead.
-    #[doc(hidden)]
     fn detects_failures(&self) -> bool {
         true
     }
 
     /// Whether a node has said farewell, so that it is asked for nothing.
-    #[doc(hidden)]
     fn has_left(&self, _node: P) -> bool {
         false
     }
 
     /// Whether this node has said farewell itself, and has not rejoined.
-    #[doc(hidden)]
     fn has_left_cluster(&self) -> bool {
         false
     }
 
     /// Returns for how long the node remembers a member that has failed or left.
-    #[doc(hidden)]
     fn forget_after(&self) -> Duration {
         crate::swim::SwimConfig::default().forget_after
     }

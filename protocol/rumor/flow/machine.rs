@@ -57,7 +57,6 @@ impl<P, T, W> Default for Flow<P, T, W> {
 }
 
 impl<P, T, W> Flow<P, T, W> {
-    #[doc(hidden)]
     pub fn within(bounds: Bounds) -> Self {
         Flow {
             order: Order::default(),
@@ -244,13 +243,11 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
     }
 
     /// Returns where the last own rumor has left this node's stream.
-    #[doc(hidden)]
     pub fn last_milestone(&self) -> Option<Milestone> {
         self.sending.as_ref()?.milestones.last()
     }
 
     /// Continues the stream of a dropped view of this group, so that a member that has stayed learns what it lacks.
-    #[doc(hidden)]
     pub fn continue_stream<M>(&mut self, last: Milestone, gossip: &Gossip<P, M>) {
         // with replay, newcomers would wait for the rumors of a deleted group, and report them
         if !gossip.config.replay {
@@ -292,7 +289,6 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
     }
 
     /// Takes the overtakers of a deleted group with the same name, so that no earlier rumor is replayed after them.
-    #[doc(hidden)]
     pub fn recall_overtakers(&mut self, overtakers: &[Id<P>], config: &GossipConfig) {
         for id in overtakers {
             self.order.recall_overtaker(id, config);
@@ -300,13 +296,11 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
     }
 
     /// Returns the next step for the rumors that wait, and their origin, because the group ends.
-    #[doc(hidden)]
     pub fn next_step_after_stay<M: Content>(&mut self, now: Duration, gossip: &Gossip<P, M>) -> Option<(P, Step<T>)> {
         self.order.step_after_stay(now, gossip)
     }
 
     /// Returns how many positions were forgotten for lack of room since the last call.
-    #[doc(hidden)]
     pub fn take_overflows(&mut self) -> u64 {
         self.positions.take_overflows()
     }

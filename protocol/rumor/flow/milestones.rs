@@ -19,7 +19,6 @@ const MIN_HOLE: Duration = Duration::from_millis(1);
 const CONSECUTIVE_IN_ANSWER: usize = 32;
 
 /// How far this node had come in a group at some time.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Milestone {
     /// When it started a rumor.

@@ -624,7 +624,6 @@ impl<P: Copy + Ord, T> Order<P, T> {
     }
 
     /// Returns the last rumor of each life that has overtaken others.
-    #[doc(hidden)]
     pub fn overtakers(&self) -> Vec<Id<P>> {
         let overtaken = self.done.iter().filter(|(_, done)| done.has_overtaken);
         overtaken

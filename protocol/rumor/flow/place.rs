@@ -17,7 +17,6 @@ pub struct Place {
 
 impl Place {
     /// Returns the place after a rumor that stands here, with this `sequence` and this number of `messages`.
-    #[doc(hidden)]
     #[must_use]
     pub fn after(self, sequence: u64, messages: u64) -> Place {
         Place { life: self.life, previous: sequence, number: self.number + messages }

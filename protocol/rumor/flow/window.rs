@@ -198,7 +198,6 @@ impl<P: Copy + Ord> Window<P> {
     }
 
     /// Returns a member that has yet to confirm the rumors, and since when it has been asked.
-    #[doc(hidden)]
     pub fn awaited(&self) -> Option<(P, Duration)> {
         let round = self.round.as_ref()?;
         Some((*round.open.keys().next()?, round.began))

@@ -56,7 +56,6 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Like [`resume`](Self::resume), for a stay that [began](Self::stay_began) at a known time, in microseconds since the start of this
     /// process. Any other began before every rumor.
-    #[doc(hidden)]
     pub fn resume_stay(
         me: P,
         incarnation: u64,
@@ -97,7 +96,6 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Returns the machine of a restarted node, whose former process has stored these counts.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_counts(mut self, counts: BTreeMap<(P, u64), MessageCount>) -> Self {
         if let Some(former) = &mut self.former_process {
@@ -132,7 +130,6 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Returns when the stay began, in microseconds since 1970, unless the node is outside or it began before every rumor.
-    #[doc(hidden)]
     pub fn stay_began(&self) -> Option<i64> {
         self.stay.beginning_since_1970()
     }

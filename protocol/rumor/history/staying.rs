@@ -18,7 +18,6 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Begins or ends the node's stay as its tenure says. Returns whether it has done either. Call this before each input.
     ///
     /// The time of day is in microseconds since 1970.
-    #[doc(hidden)]
     pub fn follow(&mut self, now: Duration, tenure: Tenure, time_of_day: impl FnOnce() -> i64) -> bool {
         let has_changed = self.stay.follow(tenure);
         if has_changed && !self.stay.has_entered() {
@@ -30,7 +29,6 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Returns whether this node is in a stay. Outside of one, it runs and pulls nothing, and only hands out its own rumors.
-    #[doc(hidden)]
     pub fn is_in_group(&self) -> bool {
         self.stay.has_begun()
     }

@@ -68,7 +68,6 @@ pub struct Remembered<P> {
 }
 
 /// A stay that the former process of a node has stored.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredStay<P> {
     /// When it began, in microseconds.
@@ -80,7 +79,6 @@ pub struct StoredStay<P> {
 /// What a node has really seen of a stream in which it has not come beyond the rumors from before its stay.
 ///
 /// The [`SeenLife`] of that stream counts all of these as seen, so that earlier releases run none of them.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Prehistory<P> {
     /// The origin and its life.
@@ -92,7 +90,6 @@ pub struct Prehistory<P> {
 }
 
 /// How many messages a stream has had up to one of its rumors. The seen set knows only rumors, and each can carry many messages.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MessageCount {
     /// The sequence of that rumor.

@@ -74,7 +74,6 @@ impl Topics {
 
     /// Notes that some other request to a member has ended in silence. A feed with nothing to say would only find that out when its turn
     /// in the round of contacts comes, which is too late for the gap of a publisher.
-    #[doc(hidden)]
     pub fn note_stalled_path(&mut self, now: Duration, member: &Nid) {
         let Some(peer) = self.peers.get(member) else { return };
         let is_quiet = peer.last_heard.is_some_and(|heard| now >= heard + self.config.stall_time / 2);
