@@ -93,18 +93,8 @@ impl Crossing {
 }
 
 impl Crossing {
-    /// Answers a packed request of gossip, which has been read. `call` has its context.
-    pub fn answer_packed(&self, call: Call, request: peer::Request) -> Response<Packed> {
-        self.answer_on_link(call, (request, None), 2)
-    }
-
-    /// Answers a packed request of gossip or membership that has come on a link of this version. `call` has its context.
-    pub fn answer_on_link(
-        &self,
-        call: Call,
-        (request, arc): (peer::Request, Option<Handover>),
-        version: u32,
-    ) -> Response<Packed> {
+    /// Answers a packed request of gossip or membership that has come on a link. `call` has its context.
+    pub fn answer_on_link(&self, call: Call, (request, arc): (peer::Request, Option<Handover>)) -> Response<Packed> {
         if let Err(why) = call.check_rights() {
             return Response::Now(Err(why));
         }
@@ -120,7 +110,7 @@ impl Crossing {
             }
             _ => Response::delivered(wiring.actors.answer(request)),
         };
-        answer.map(move |answer| answer?.pack_for(version, &gid, &wiring.me))
+        answer.map(move |answer| answer?.pack(&gid, &wiring.me))
     }
 
     /// Answers a call from outside whose only argument is a typed message. Such calls reach their actors in the order in which they are made.

@@ -30,7 +30,7 @@ use tokio::time::Instant;
 use super::{
     manner::Manner,
     outgoing::{Link, UnsentContent, UnsentItem},
-    socket::{Dialled, Network, Peer},
+    socket::{Dialled, Network},
 };
 use crate::{
     platform::transport::{CountBytes, ListedLink, Replier, Typed},
@@ -56,7 +56,7 @@ const FLUSH_DEADLINE: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub enum Carried<I> {
     /// This is the answer of a peer.
-    Answered(Bytes, Peer<I>),
+    Answered(Bytes, I),
     /// It has left as a notice.
     Sent,
     /// It has to be made as a plain request.
@@ -154,7 +154,7 @@ impl<N: Network> Links<N> {
 
     /// Returns whether a link to a peer is open, and the peer answers on it.
     pub fn is_usable(&self, to: &NodeAddr) -> bool {
-        self.0.find(to).is_some_and(|link| link.health.get() == Health::Good && link.peer.borrow().is_some())
+        self.0.find(to).is_some_and(|link| link.health.get() == Health::Good && link.identity.borrow().is_some())
     }
 
     /// Returns for how long the link to a peer has made no progress, if there is one.
@@ -172,7 +172,7 @@ impl<N: Network> Links<N> {
     pub fn list(&self) -> Vec<ListedLink> {
         let describe = |link: &Rc<Link<N::Identity>>| {
             let state = match link.health.get() {
-                _ if link.peer.borrow().is_none() => "opening",
+                _ if link.identity.borrow().is_none() => "opening",
                 Health::Good => "open",
                 Health::Doubted | Health::Retired | Health::Over => "silent",
             };
@@ -225,8 +225,8 @@ impl<N: Network> Links<N> {
         self.0.note_refusal(to, is_lasting);
     }
 
-    /// Makes a call that needs no order over a link, which this opens now if necessary. `write` returns the call for a version of the link.
-    pub fn carry<W: FnOnce(u32) -> Result<Parcel, CallError>>(
+    /// Makes a call that needs no order over a link, which this opens now if necessary. `write` returns the call once the link is open.
+    pub fn carry<W: FnOnce() -> Result<Parcel, CallError>>(
         &self,
         to: &NodeAddr,
         (deadline, manner): (Instant, Manner),
@@ -237,20 +237,20 @@ impl<N: Network> Links<N> {
         async move {
             let mut link = link;
             let mut now = pool.began.elapsed();
-            let (link, peer) = loop {
+            let (link, identity) = loop {
                 let Some(first) = link.filter(|link| link.health.get() == Health::Good) else {
                     return Ok(Carried::NoLink);
                 };
-                let peer = first.peer.borrow().clone();
+                let identity = first.identity.borrow().clone();
                 let admits = || match manner {
                     Manner::Notice => true,
                     Manner::Handover => first.end.borrow_mut().admits_on_trust(now),
                     Manner::Once | Manner::Repeatable => first.admits(now, manner),
                 };
-                if let Some(peer) = peer
+                if let Some(identity) = identity
                     && admits()
                 {
-                    break (first, peer);
+                    break (first, identity);
                 }
                 let (replier, turn) = Replier::new();
                 first.waiting.borrow_mut().push(UnsentItem { what: UnsentContent::Call, deadline, replier });
@@ -259,10 +259,10 @@ impl<N: Network> Links<N> {
                 link = pool.find(&first.to);
                 now = pool.began.elapsed();
             };
-            let mut parcel = write(peer.version)?;
+            let mut parcel = write()?;
             parcel.call.context.time_left = deadline.saturating_duration_since(pool.began + now);
             link.task.wake();
-            if manner == Manner::Notice && peer.version > 1 && link.end.borrow().takes_notice(parcel.body.len()) {
+            if manner == Manner::Notice && link.end.borrow().takes_notice(parcel.body.len()) {
                 link.end.borrow_mut().notify(now, parcel);
                 return Ok(Carried::Sent);
             }
@@ -270,7 +270,7 @@ impl<N: Network> Links<N> {
             link.end.borrow_mut().call(now, None, parcel, replier);
             drop((link, pool));
             match answer.await {
-                Ok(answer) => Ok(Carried::Answered(answer, peer)),
+                Ok(answer) => Ok(Carried::Answered(answer, identity)),
                 // over HTTP, a node also says why it refuses a key
                 Err(why) if why.is_refused_as(&ErrorKind::Unauthorized) => Ok(Carried::NoLink),
                 Err(why) if manner != Manner::Once && why.kind == ErrorKind::Interrupted && !why.is_answer() => {
@@ -322,7 +322,7 @@ impl<N: Network> Pool<N> {
     /// Returns the link to a peer, which may have yet to open. Returns `None` if the peer takes none, or all links have calls under way.
     fn link(self: &Rc<Self>, to: &NodeAddr, sequencing: Sequencing) -> Option<Rc<Link<N::Identity>>> {
         if let Some(link) = self.find(to) {
-            if link.peer.borrow().as_ref().is_some_and(|peer| self.network.is_outdated(&peer.identity)) {
+            if link.identity.borrow().as_ref().is_some_and(|identity| self.network.is_outdated(identity)) {
                 link.end.borrow_mut().renew();
             }
             return Some(link);
@@ -336,7 +336,7 @@ impl<N: Network> Pool<N> {
             return None;
         }
         if links.len() >= self.most.get() {
-            let open = links.iter().filter(|(_, link)| link.peer.borrow().is_some());
+            let open = links.iter().filter(|(_, link)| link.identity.borrow().is_some());
             let (_, oldest) = open.filter_map(|(key, link)| Some((link.end.borrow().unused_since()?, key))).min()?;
             let oldest = oldest.clone();
             self.recent.take();
@@ -435,10 +435,10 @@ impl<N: Network> LinkTask<N> {
         // in a box, so that the task of an open link is small
         match Box::pin(link.dial(&pool.network)).await {
             None => {}
-            Some(Dialled::Open(socket, peer)) => {
+            Some(Dialled::Open(socket, identity)) => {
                 let succession = pool.succession(to);
                 pool.change_linked(to, Ring::insert);
-                link.opened(peer, succession);
+                link.opened(identity, succession);
                 pool.grace.set(link.end.borrow().grace());
                 let counter = pool.count.borrow().clone().map(|count| (count, to.key()));
                 drop(pool);

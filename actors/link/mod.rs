@@ -15,5 +15,5 @@ pub use self::{
     calling::{Carried, KEPT_LINKS, Links, MOST_LINKS},
     manner::Manner,
     serving::{Callers, Host, Serving},
-    socket::{Dialled, Network, Peer, Socket},
+    socket::{Dialled, Network, Socket},
 };

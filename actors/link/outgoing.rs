@@ -19,7 +19,7 @@ use tokio::time::{Instant, Sleep, sleep, sleep_until};
 
 use super::{
     manner::Manner,
-    socket::{Dialled, Network, Peer, Socket},
+    socket::{Dialled, Network, Socket},
 };
 use crate::platform::transport::{Replier, Typed};
 
@@ -39,7 +39,7 @@ pub(super) struct Link<I> {
     /// What has not been sent because the link opens, is stale or is silent. The next link takes it over.
     pub waiting: RefCell<Vec<UnsentItem>>,
     /// `None` while the link opens.
-    pub peer: RefCell<Option<Peer<I>>>,
+    pub identity: RefCell<Option<I>>,
     pub health: Cell<Health>,
     /// How long the link stays open without a call.
     pub idle: Cell<Duration>,
@@ -70,7 +70,7 @@ impl<I> Link<I> {
             began,
             end,
             waiting: Default::default(),
-            peer: Default::default(),
+            identity: Default::default(),
             health: Cell::new(Health::Good),
             idle: Cell::new(idle),
             needed: Default::default(),
@@ -91,7 +91,7 @@ impl<I> Link<I> {
 
     pub(super) fn admits(&self, now: Duration, manner: Manner) -> bool {
         let is_repeatable = manner != Manner::Once;
-        self.peer.borrow().is_some() && self.end.borrow_mut().admits(now, is_repeatable)
+        self.identity.borrow().is_some() && self.end.borrow_mut().admits(now, is_repeatable)
     }
 
     fn write(&self, now: Duration, what: UnsentContent, time_left: Duration, replier: Replier) {
@@ -160,9 +160,9 @@ impl<I> Link<I> {
         .await
     }
 
-    pub(super) fn opened(&self, peer: Peer<I>, succession: Succession) {
-        self.end.borrow_mut().opened(self.began.elapsed(), (peer.version > 1).then_some(succession));
-        self.peer.replace(Some(peer));
+    pub(super) fn opened(&self, identity: I, succession: Succession) {
+        self.end.borrow_mut().opened(self.began.elapsed(), succession);
+        self.identity.replace(Some(identity));
     }
 
     /// Uses a socket until the link ends. `retire` is called once later calls may take another link, and `count` with the bytes

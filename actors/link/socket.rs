@@ -28,20 +28,11 @@ pub trait Socket {
     fn close(&mut self, task: &mut Context<'_>);
 }
 
-/// What is known of the node at the other end of a link.
-#[derive(Clone, Debug)]
-pub struct Peer<I> {
-    /// What the connection proves.
-    pub identity: I,
-    /// The [version](chinwag_protocol::link::VERSION) of the link's messages.
-    pub version: u32,
-}
-
 /// How an attempt to open a link has ended.
 #[derive(Debug)]
 pub enum Dialled<S, I> {
     /// There is a socket, and this is known of the peer.
-    Open(S, Peer<I>),
+    Open(S, I),
     /// The peer knows no links.
     Unsupported,
     /// The peer opens no link now. A plain request finds out why.

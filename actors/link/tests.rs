@@ -41,7 +41,7 @@ impl Network for Silent {
     type Identity = ();
 
     fn dial(&self, _: &NodeAddr) -> TransportFuture<Dialled<Silent, ()>> {
-        Box::pin(async { Dialled::Open(Silent, Peer { identity: (), version: 2 }) })
+        Box::pin(async { Dialled::Open(Silent, ()) })
     }
 
     fn send_plain(&self, _: &NodeAddr, _: Typed, _: Replier) {}
@@ -177,7 +177,7 @@ impl Network for Noting {
         let wire = Rc::new(Wire::default());
         self.wires.borrow_mut().push(wire.clone());
         actix::spawn(Called(self.clone(), wire.clone()).serve());
-        Box::pin(async { Dialled::Open(wire, Peer { identity: (), version: 2 }) })
+        Box::pin(async { Dialled::Open(wire, ()) })
     }
 
     fn send_plain(&self, _: &NodeAddr, _: Typed, _: Replier) {}

@@ -136,16 +136,14 @@ impl<T> CallerEnd<T> {
         self.grace = grace.min(RETIRE_AFTER);
     }
 
-    /// Notes that the connection has opened, which shows how long the peer takes to answer. A peer of version 1 is told no succession.
-    pub fn opened(&mut self, now: Duration, succession: Option<Succession>) {
+    /// Notes that the connection has opened, which shows how long the peer takes to answer.
+    pub fn opened(&mut self, now: Duration, succession: Succession) {
         self.round_trip = now.saturating_sub(self.last_heard);
         self.proof_time = self.round_trip.saturating_mul(2).clamp(MIN_PROOF_TIME, DOUBT_AFTER);
         self.note_pace(self.round_trip);
         self.last_heard = now;
         self.last_progress = now;
-        if let Some(succession) = succession {
-            self.frames.push(Lane::own(NOTICE), NOTICE, &MessageHead::Follows(succession), Bytes::new());
-        }
+        self.frames.push(Lane::own(NOTICE), NOTICE, &MessageHead::Follows(succession), Bytes::new());
     }
 
     /// Notes that a timer of this link was so late. Another connection would be no sooner on a busy machine, and would add to its load.

@@ -1,4 +1,4 @@
-//! The heads of the messages. `postcard` writes them without names of fields, because both ends have agreed on the version.
+//! The heads of the messages. `postcard` writes them without names of fields, because both ends speak the same version.
 
 use std::time::Duration;
 
@@ -183,7 +183,7 @@ pub fn write_answer(frames: &mut Frames, id: u32, answer: Result<Bytes, CallErro
     frames.push(Lane::own(id), id, &head, body);
 }
 
-/// Adds the report that bytes of a long message are arriving. Earlier releases take it for the answer to a ping.
+/// Adds the report that bytes of a long message are arriving.
 pub fn write_progress(frames: &mut Frames) {
     write_answer(frames, NOTICE, Ok(Bytes::from_static(b"+")));
 }

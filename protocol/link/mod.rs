@@ -39,10 +39,6 @@ pub use self::{
     message::{NOTICE, Parcel, Request, Succession, read_request, write_answer, write_progress},
 };
 
-/// The version of the messages. It rises when one of them changes. A node of version 1 knows no `Follows`, and answers notices. One of
-/// version 2 takes the letters of a rumor only as text, and the requests of membership only as values.
-pub const VERSION: u32 = 3;
-
 /// How long the receipt of a leaf waits for other answers to share its batch. A guess: by then the rumor is everywhere on a fast network, so
 /// that these receipts delay none of its pushes.
 pub const RECEIPT_TIME: std::time::Duration = std::time::Duration::from_millis(20);

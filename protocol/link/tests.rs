@@ -144,7 +144,7 @@ fn a_stale_link_has_longer_for_its_ping_on_a_busy_machine_and_with_a_slow_peer()
     let ms = Duration::from_millis;
     let lasts = |opening, late| {
         let mut caller = CallerEnd::<()>::new(NOW, 10);
-        caller.opened(ms(opening), None);
+        caller.opened(ms(opening), Succession { caller: 1, number: 1 });
         caller.admits(MINUTE, true);
         caller.note_late(ms(late));
         (0..).step_by(50).find(|after| caller.health(MINUTE + ms(*after), Duration::MAX) == Health::Over).unwrap()

@@ -172,6 +172,7 @@ impl Default for Handoff {
 }
 
 impl Handoff {
+    /// Creates an empty record with these bounds.
     pub fn within(bounds: Bounds) -> Handoff {
         Handoff { peers: BTreeMap::new(), numbers: 0, bounds, bytes: Allowance::new(MAX_HINT_BYTES), overflows: 0 }
     }

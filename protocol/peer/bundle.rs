@@ -5,8 +5,8 @@
 //! message   [actor, the first method, the number of letters, the letters in Base64[, options]]
 //! ```
 //!
-//! Among values, a bundle is an ordinary rumor with a text in it. Every relay therefore passes it on unchanged, also a reference node or one
-//! of an earlier release, and all nodes compute the same digest. On links of version 3 and in memory, the letters stay bytes.
+//! Among values, a bundle is an ordinary rumor with a text in it. Every relay therefore passes it on unchanged, also a reference node,
+//! and all nodes compute the same digest. On links and in memory, the letters stay bytes.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;

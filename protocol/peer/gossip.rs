@@ -167,8 +167,8 @@ impl Message {
         self.replayed
     }
 
-    /// Returns what a receiver assumes if a rumor with or without `replay` does not state that sequence: its stream is all alike. Such
-    /// streams thus keep their order through an earlier release, which drops the field.
+    /// Returns what a receiver assumes if a rumor with or without `replay` does not state that sequence: its stream is all alike.
+    /// State files rely on this, too.
     fn usual_replayed(&self, replay: bool) -> u64 {
         self.place.filter(|_| replay).map_or(0, |place| place.previous)
     }

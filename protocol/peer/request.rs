@@ -20,7 +20,7 @@ use crate::{
     facts::{Compare, Compared},
     group::Member,
     identity::{Gid, Nid, NodeAddr},
-    link::{Parcel, VERSION},
+    link::Parcel,
     packed::Packed,
     rumor::{self, Handover},
     value::{ConversionError, Object, Value},
@@ -259,21 +259,13 @@ impl Outgoing {
         Call::clone(self.0.call.get_or_init(|| Box::new(self.0.request.to_call(self.handover()))))
     }
 
-    /// Returns the request as a packed message, if it has that form.
-    pub fn packed(&self) -> Option<Packed> {
-        self.0.request.pack()
-    }
-
-    /// Returns the request as a packed call on a link of this [version](crate::link::VERSION), if it has that form there.
-    pub fn parcel(&self, version: u32) -> Option<Parcel> {
-        let compact = || self.0.request.to_compact(version, self.handover());
-        let body = match version {
-            0 | 1 => self.0.request.pack(),
+    /// Returns the request as a packed call on a link, if it has that form.
+    pub fn parcel(&self) -> Option<Parcel> {
+        let compact = || self.0.request.to_compact(self.handover());
+        let body = match self.0.arc {
             // a request with an arc has one receiver
-            VERSION if self.0.arc.is_none() => {
-                self.0.compact.get_or_init(|| compact().map(Box::new)).as_deref().cloned()
-            }
-            _ => compact(),
+            Some(_) => compact(),
+            None => self.0.compact.get_or_init(|| compact().map(Box::new)).as_deref().cloned(),
         }?
         .into();
         Some(Parcel {

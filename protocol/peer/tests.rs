@@ -70,8 +70,8 @@ fn written_and_read(name: &str, stated: &Stated, body: Body) {
     let argument = wire::decode(text.as_bytes(), &Limits::default()).unwrap();
     let method = Method::of_name(&call.method).unwrap();
     if matches!(method, Method::Ping | Method::Relay | Method::Sync) {
-        assert_eq!(request.to_compact(2, None), None, "{name}");
-        let read = Request::unpack_after(method.name(), &request.to_compact(3, None).unwrap(), &mut None);
+        let read =
+            Request::unpack(method.name(), &request.to_compact(None).unwrap(), &mut None).map(|(request, _)| request);
         assert_eq!(read.as_ref(), Ok(&request), "{name}");
     }
     assert_eq!(Request::read(method, &[argument]), Ok(request), "{name}");
@@ -84,7 +84,7 @@ fn answered_and_read(name: &str, method: Method, answer: Answer) {
     assert_eq!(text, golden(name), "{name}");
     let value = wire::decode(text.as_bytes(), &Limits::default()).unwrap();
     if matches!(method, Method::Ping | Method::Relay | Method::Sync | Method::Compare | Method::Pull) {
-        let packed = answer.pack_for(3, &gid("town"), &at(2)).unwrap();
+        let packed = answer.clone().pack(&gid("town"), &at(2)).unwrap();
         let read = method.read_packed_reply(Ok(packed.clone())).unwrap().to_call_answer(&gid("town"), &at(2));
         assert_eq!(wire::encode(&read.into_value()), text, "{name}");
         let bytes = packed.as_blob().unwrap_or_default();

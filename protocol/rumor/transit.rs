@@ -43,6 +43,7 @@ impl<P> Default for Transits<P> {
 }
 
 impl<P> Transits<P> {
+    /// Creates an empty record with these bounds.
     pub fn within(bounds: Bounds) -> Self {
         Transits { readings: BTreeMap::new(), max_lives: bounds.or(Bounded::Clocks, MAX_LIVES), overflows: 0 }
     }

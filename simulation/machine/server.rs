@@ -8,13 +8,7 @@ use chinwag_actors::{
     link::Callers,
     request::Response,
 };
-use chinwag_protocol::{
-    call::CallError,
-    link::{Parcel, VERSION},
-    packed::Packed,
-    peer,
-    wire::Limits,
-};
+use chinwag_protocol::{call::CallError, link::Parcel, packed::Packed, peer, wire::Limits};
 use tokio::sync::Notify;
 
 use crate::network::encoding::{read_arguments, write_reply};
@@ -63,8 +57,8 @@ impl Server {
             return Ok(crossing.dispatch(call).map(move |reply| Ok(write_reply(reply, &limits).into())));
         }
         let answer = if call.is_protocol() {
-            let request = peer::Request::unpack_with_arc(&call.method, &body.into(), &mut None)?;
-            crossing.answer_on_link(call, request, VERSION)
+            let request = peer::Request::unpack(&call.method, &body.into(), &mut None)?;
+            crossing.answer_on_link(call, request)
         } else {
             crossing.dispatch_packed(call, body.into())
         };

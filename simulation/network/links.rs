@@ -14,14 +14,14 @@ use std::{
 
 use chinwag_actors::{
     handle::NodeHandle,
-    link::{self, Bytes, Dialled, Host, Peer, Serving, Socket},
+    link::{self, Bytes, Dialled, Host, Serving, Socket},
     request::Response,
     transport::{Replier, Transport as _, TransportFuture, Typed},
 };
 use chinwag_protocol::{
     call::{CallError, MAX_DEADLINE},
     identity::NodeAddr,
-    link::{Frames, Parcel, VERSION},
+    link::{Frames, Parcel},
     packed::Packed,
 };
 use futures_util::future::LocalBoxFuture;
@@ -293,7 +293,7 @@ impl link::Network for NodeTransport {
             // a slow peer takes its time
             let _ = accepted.await;
             network.recorder.count(|counts| counts.frames += 2);
-            Dialled::Open(end(from, to, 0), Peer { identity: (), version: VERSION })
+            Dialled::Open(end(from, to, 0), ())
         })
     }
 

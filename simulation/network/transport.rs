@@ -54,7 +54,7 @@ impl RealisticTransport {
         let sender = self.plain().index;
         let receiver = index(to).unwrap_or(usize::MAX);
         let limits = &self.plain().limits;
-        let write = |version| {
+        let write = || {
             self.plain().network.count_crossings(sender, receiver, || outbound.rumors());
             self.plain().network.recorder.count(|counts| counts.requests += 1);
             self.plain().network.count_request_on_line(sender, outbound);
@@ -65,7 +65,7 @@ impl RealisticTransport {
                 Outbound::Call(call) => write_call(call, limits),
                 Outbound::Request(request, _) => {
                     let request = request.after(began.elapsed());
-                    match request.parcel(version) {
+                    match request.parcel() {
                         Some(parcel) => Ok(parcel),
                         None => write_call(&request.call(), limits),
                     }

@@ -262,11 +262,10 @@ impl HttpTransport {
             let links = transport.links();
             let (body, _held) = transport.requests.body(&to, &call)?;
             if transport.is_eager || links.is_usable(&to) {
-                let write = |_| Ok(Parcel::of_values(&call, body.clone()));
+                let write = || Ok(Parcel::of_values(&call, body.clone()));
                 let manner = if call.is_repeatable() { Manner::Repeatable } else { Manner::Once };
-                if let Carried::Answered(answer, peer) = links.carry(&to, (deadline, manner), write).await? {
-                    let (error, value) =
-                        transport.requests.read(&to, &call, answer.into(), peer.identity.as_ref()).await?;
+                if let Carried::Answered(answer, identity) = links.carry(&to, (deadline, manner), write).await? {
+                    let (error, value) = transport.requests.read(&to, &call, answer.into(), identity.as_ref()).await?;
                     return reply_from_pair(error, value);
                 }
             }
@@ -305,9 +304,9 @@ impl HttpTransport {
         let links = self.links();
         let mut held = None;
         if self.is_eager || links.is_usable(&to) {
-            let write = |version| {
+            let write = || {
                 let request = request.after(began.elapsed());
-                request.parcel(version).map_or_else(
+                request.parcel().map_or_else(
                     || {
                         let call = request.call();
                         let (body, charge) = self.requests.body(&to, &call)?;
@@ -319,17 +318,17 @@ impl HttpTransport {
             };
             match links.carry(&to, (deadline, manner), write).await {
                 Ok(Carried::Sent) => return None,
-                Ok(Carried::Answered(answer, peer)) if held.is_none() => {
+                Ok(Carried::Answered(answer, identity)) if held.is_none() => {
                     let reply = method.read_packed_reply(Ok(answer.into()));
-                    if let (Ok(answer), Some(identity)) = (&reply, &peer.identity)
+                    if let (Ok(answer), Some(identity)) = (&reply, &identity)
                         && let Err(why) = check_answer(identity, answer)
                     {
                         return Some(Err(CallError::new(ErrorKind::BadAnswer, format!("{to}: {why}"))));
                     }
                     return Some(reply);
                 }
-                Ok(Carried::Answered(answer, peer)) => {
-                    let pair = self.requests.read(&to, &request.call(), answer.into(), peer.identity.as_ref()).await;
+                Ok(Carried::Answered(answer, identity)) => {
+                    let pair = self.requests.read(&to, &request.call(), answer.into(), identity.as_ref()).await;
                     return Some(method.read_reply(pair.and_then(|(error, value)| reply_from_pair(error, value))));
                 }
                 Ok(Carried::NoLink) => drop(held),

@@ -209,7 +209,7 @@ fn a_link_to_a_node_with_a_secret_is_signed() {
                 assert!(!other.has_link_to(node.addr()));
             }
         }
-        let unsigned = raw_link(&node, "chinwag-link-1", &[]).await.unwrap_err();
+        let unsigned = raw_link(&node, "chinwag-link", &[]).await.unwrap_err();
         assert!(matches!(unsigned, WsClientError::InvalidResponseStatus(status) if status == 401), "{unsigned}");
     });
 }
@@ -222,7 +222,7 @@ fn a_link_that_an_outsider_opens_with_a_recorded_request_ends_at_its_first_call(
             (node.addr().authority(), "/local/comm/calls", Key::new(SECRET, KeyRole::Cluster).unwrap());
         let subject = Subject { method: "GET", host: host.as_bytes(), path, headers: [b""; 4] };
         let recorded = Stamp::sign(&key, Challenge::default(), 1, 0, BodyHasher::hash(b""), &subject).to_text();
-        let request = awc::Client::default().ws(format!("http://{host}{path}")).protocols(["chinwag-link-1"]);
+        let request = awc::Client::default().ws(format!("http://{host}{path}")).protocols(["chinwag-link"]);
         let request =
             request.set_header("host", &*host).set_header("authorization", [b"Chinwag ", &recorded[..]].concat());
         let (_, mut frames) = request.connect().await.unwrap();
@@ -357,7 +357,7 @@ fn batch(call: &Call, body: &'static [u8]) -> Vec<u8> {
 fn a_link_takes_fragments_and_answers_ping_and_close() {
     linked(Node::builder(), None, async |_, node, _| {
         let url = format!("http://{}/local/comm/calls", node.addr().authority());
-        let (_, mut frames) = awc::Client::default().ws(url).protocols(["chinwag-link-1"]).connect().await.unwrap();
+        let (_, mut frames) = awc::Client::default().ws(url).protocols(["chinwag-link"]).connect().await.unwrap();
         let mut first = actix_web::web::Bytes::from(batch(&call("say", 1), br#"["in fragments"]"#));
         let (last, middle) = (first.split_off(20), first.split_off(3));
         let [first, middle, last] =
@@ -389,7 +389,7 @@ async fn raw_link(node: &Node, protocol: &str, messages: &[&[u8]]) -> Result<Vec
 fn a_link_with_other_messages_is_closed_and_harms_no_other() {
     linked(Node::builder(), None, async |transport, node, _| {
         for message in [&b""[..], b"[]", &[0, 1], &[0, 0, 1, 2, 3], &[0, 1, 0, 0, 1, 9], &[1; 8], &[0xff; 60_000]] {
-            let answers = raw_link(&node, "chinwag-link-1", &[message]).await.unwrap();
+            let answers = raw_link(&node, "chinwag-link", &[message]).await.unwrap();
             assert_eq!(answers, [Frame::Close(Some(CloseCode::Protocol.into()))], "{message:?}");
         }
         assert!(raw_link(&node, "chinwag-calls-3", &[]).await.is_err());
@@ -405,7 +405,7 @@ fn a_web_page_of_another_site_opens_no_link() {
             format!(
                 "GET /local/comm/calls HTTP/1.1\r\nHost: {authority}\r\nOrigin: {origin}\r\nConnection: Upgrade\r\n\
                  Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\
-                 Sec-WebSocket-Protocol: chinwag-link-1\r\nContent-Length: 0\r\n\r\n"
+                 Sec-WebSocket-Protocol: chinwag-link\r\nContent-Length: 0\r\n\r\n"
             )
         };
         let there = node.server().address();

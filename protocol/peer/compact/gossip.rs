@@ -1,5 +1,4 @@
-//! Rumors, offers and comparisons. Only version 3 carries the letters of a [bundle](crate::peer::Bundle) as bytes. An [arc](Handover), the
-//! [pause](Message::after) and the [last rumor with replay](Message::replayed) follow their request, where an earlier release ignores them.
+//! Rumors, offers and comparisons.
 
 use std::{sync::Arc, time::Duration};
 
@@ -11,7 +10,6 @@ use crate::{
     call::{CallError, Remote, Rights},
     group::Member,
     identity::{Gid, Nid},
-    link::VERSION,
     packed::Packed,
     peer::{Body, Gossip, Message, Request, Shared},
     rumor::{self, Answer, Handover, Id, MAX_OPAQUE_ID, Page, Place, Rumor, Stretch, Urgency},
@@ -33,6 +31,7 @@ struct CompactGossip<'a> {
     gid: &'a str,
     quiet: bool,
     request: CompactGossipRequest<'a>,
+    arc: Option<Handover>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -60,6 +59,10 @@ struct CompactRumor<'a> {
     former: Option<(u64, u64)>,
     rights: u8,
     place: Option<[u64; 3]>,
+    /// See [`Message::after`].
+    pause: u32,
+    /// See [`Message::stated_replayed`].
+    replayed: Option<u64>,
     #[serde(borrow)]
     content: CompactContent<'a>,
 }
@@ -104,14 +107,14 @@ impl<'a> IdForm<'a> {
 
 impl<'a> CompactRumor<'a> {
     /// Returns `None` for a rumor that needs the form of reference nodes. `text` holds its arguments.
-    fn of(rumor: &'a Rumor<Nid, Shared>, version: u32, text: &'a mut Text) -> Option<CompactRumor<'a>> {
+    fn of(rumor: &'a Rumor<Nid, Shared>, text: &'a mut Text) -> Option<CompactRumor<'a>> {
         let Rumor { id, hop, age, urgency, replay, former, size, message } = rumor;
         let Remote { node: None, gid, service, method } = &message.remote else { return None };
         let content = match message.short_bundle() {
             _ if id.origin().is_none() => return None,
             Some((actor, method, count)) => match message.letters.as_deref() {
-                Some(letters) if version > 2 => CompactContent::Letters(actor, method, count, letters),
-                _ => {
+                Some(letters) => CompactContent::Letters(actor, method, count, letters),
+                None => {
                     *text = message.letters_as_text()?;
                     CompactContent::Bundle(actor, method, count, text)
                 }
@@ -133,12 +136,14 @@ impl<'a> CompactRumor<'a> {
             former: *former,
             rights: message.rights.bits(),
             place: message.place().map(|Place { life, previous, number }| [life, previous, number]),
+            pause: message.pause,
+            replayed: message.stated_replayed(*replay),
             content,
         })
     }
 
-    fn read(self, pause: u32, replayed: Option<u64>) -> Result<Rumor<Nid, Shared>, CallError> {
-        let CompactRumor { id, hop, age, is_calm, replay, former, rights, place, content } = self;
+    fn read(self) -> Result<Rumor<Nid, Shared>, CallError> {
+        let CompactRumor { id, hop, age, is_calm, replay, former, rights, place, pause, replayed, content } = self;
         let message = match content {
             CompactContent::Bundle(actor, method, count, letters) => Message::of_bundle(actor, method, count, letters),
             // a slice would keep the whole batch in memory for as long as the rumor is retained
@@ -173,16 +178,13 @@ impl<'a> CompactRumor<'a> {
     }
 }
 
-pub(super) fn write_request(whole: &Request, version: u32, arc: Option<&Handover>) -> Option<Packed> {
+pub(super) fn write_request(whole: &Request, arc: Option<&Handover>) -> Option<Packed> {
     let Body::Gossip(Gossip { gid, quiet, request, .. }) = &whole.body else { return None };
     let mut text = Text::default();
-    let pushed = if let rumor::Request::Push(rumor) = request { Some(rumor) } else { None };
-    let pause = pushed.map_or(0, |rumor| rumor.message.pause);
-    let replayed = pushed.and_then(|rumor| rumor.message.stated_replayed(rumor.replay));
     let request = match request {
         // the answer would be that of the rumor's call
         rumor::Request::Push(rumor) if !quiet && !rumor.message.is_bundle() => return None,
-        rumor::Request::Push(rumor) => CompactGossipRequest::Push(CompactRumor::of(rumor, version, &mut text)?),
+        rumor::Request::Push(rumor) => CompactGossipRequest::Push(CompactRumor::of(rumor, &mut text)?),
         rumor::Request::Offer(ids) => CompactGossipRequest::Offer(ids.iter().map(IdForm::of).collect()),
         rumor::Request::Pull(ids) => CompactGossipRequest::Pull(ids.iter().map(IdForm::of).collect()),
         rumor::Request::Compare { hash, after } => CompactGossipRequest::Compare(*hash, after.as_ref().map(IdForm::of)),
@@ -190,22 +192,15 @@ pub(super) fn write_request(whole: &Request, version: u32, arc: Option<&Handover
     };
     let from = CompactAddress::of(&whole.from.as_ref()?.node);
     let stated = CompactStatement::of(&whole.stated);
-    let form = CompactGossip { from, stated, gid: gid.as_str(), quiet: *quiet, request };
-    Some(match replayed {
-        Some(replayed) => pack(&(form, arc, pause, replayed)),
-        None => pack(&(form, arc, pause)),
-    })
+    Some(pack(&CompactGossip { from, stated, gid: gid.as_str(), quiet: *quiet, request, arc: arc.cloned() }))
 }
 
 pub(super) fn read_request(bytes: &[u8], last: &mut Option<Member>) -> Result<(Request, Option<Handover>), CallError> {
-    let (CompactGossip { from, stated, gid, quiet, request }, rest) = postcard::take_from_bytes(bytes).map_err(bad)?;
-    let (arc, rest) = postcard::take_from_bytes::<Option<Handover>>(rest).unwrap_or_default();
+    let CompactGossip { from, stated, gid, quiet, request, arc } = postcard::from_bytes(bytes).map_err(bad)?;
     let arc = arc.filter(Handover::is_bounded);
-    let (pause, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
-    let replayed = postcard::from_bytes(rest).ok();
     let ids = |ids: Vec<IdForm<'_>>| ids.into_iter().map(IdForm::read).collect::<Result<Arc<[_]>, _>>();
     let request = match request {
-        CompactGossipRequest::Push(rumor) => rumor::Request::Push(rumor.read(pause, replayed)?),
+        CompactGossipRequest::Push(rumor) => rumor::Request::Push(rumor.read()?),
         CompactGossipRequest::Offer(offered) => rumor::Request::Offer(ids(offered)?),
         CompactGossipRequest::Pull(wanted) => rumor::Request::Pull(ids(wanted)?),
         CompactGossipRequest::Compare(hash, after) => {
@@ -217,8 +212,8 @@ pub(super) fn read_request(bytes: &[u8], last: &mut Option<Member>) -> Result<(R
     Ok((Request { from: from.read_sender(last)?, stated, body: Body::Gossip(gossip) }, arc))
 }
 
-/// Rumors with their pauses, and whether there are more.
-type RumorsForm<'a> = (List<(CompactRumor<'a>, u32), MAX_LISTED>, bool);
+/// Rumors, and whether there are more.
+type RumorsForm<'a> = (List<CompactRumor<'a>, MAX_LISTED>, bool);
 
 /// The ids at which a page begins and ends, the first id and the last sequence of each stretch, and the hashes.
 type PageForm<'a> = ([Option<IdForm<'a>>; 2], List<(IdForm<'a>, u64), MAX_LISTED>, List<u64, { 3 * MAX_LISTED }>);
@@ -228,10 +223,9 @@ pub(super) fn write_answer(answer: &Answer<Nid, Shared>) -> Option<Packed> {
         Answer::Rumors { rumors, more } if rumors.len() <= MAX_LISTED => {
             let mut texts = vec![Text::default(); rumors.len()];
             let forms = rumors.iter().zip(&mut texts);
-            let forms = forms.map(|(rumor, text)| Some((CompactRumor::of(rumor, VERSION, text)?, rumor.message.pause)));
+            let forms = forms.map(|(rumor, text)| CompactRumor::of(rumor, text));
             let form: RumorsForm<'_> = (List(forms.collect::<Option<_>>()?), *more);
-            let replayed = Vec::from_iter(rumors.iter().map(|rumor| rumor.message.stated_replayed(rumor.replay)));
-            Some(if replayed.iter().any(Option::is_some) { pack(&(form, replayed)) } else { pack(&form) })
+            Some(pack(&form))
         }
         Answer::Differs(Page { after, held, hashes, next }) if held.len() <= MAX_LISTED => {
             let held = held.iter().map(|stretch| match stretch {
@@ -249,13 +243,11 @@ pub(super) fn write_answer(answer: &Answer<Nid, Shared>) -> Option<Packed> {
 }
 
 pub(super) fn read_rumors(bytes: &[u8]) -> Result<Answer<Nid, Shared>, CallError> {
-    let ((forms, more), rest): (RumorsForm<'_>, _) = postcard::take_from_bytes(bytes).map_err(bad)?;
-    let replayed = postcard::from_bytes::<List<Option<u64>, MAX_LISTED>>(rest);
-    let mut replayed = replayed.into_iter().flat_map(|List(replayed)| replayed);
+    let (forms, more): RumorsForm<'_> = postcard::from_bytes(bytes).map_err(bad)?;
     // references and holes can make many values of a short text
     let mut room = bytes.len() + 2 * MAX_LISTED * MAX_MEMORY;
-    let rumors = forms.read(|(form, pause)| {
-        let rumor = form.read(pause, replayed.next().flatten())?;
+    let rumors = forms.read(|form| {
+        let rumor = form.read()?;
         room = room.checked_sub(rumor.size.memory).ok_or_else(|| bad("its rumors take too much memory"))?;
         Ok(rumor)
     })?;
@@ -317,13 +309,13 @@ mod tests {
 
     #[test]
     fn a_push_keeps_all_its_fields_whoever_sent_the_last_one() {
-        let packed = push(5).to_compact(3, None).unwrap();
+        let packed = push(5).to_compact(None).unwrap();
         let mut last = Some(NodeAddr::new("10.0.0.7", 8080).into());
         for _ in 0..2 {
-            assert_eq!(Request::unpack_after("recv", &packed, &mut last), Ok(push(5)));
+            assert_eq!(Request::unpack("recv", &packed, &mut last), Ok((push(5), None)));
         }
-        assert!(Request::unpack_after("pull", &packed, &mut last).is_err());
-        assert!(Request::unpack_after("recv", &push(MOST + 1).to_compact(3, None).unwrap(), &mut last).is_err());
+        assert!(Request::unpack("pull", &packed, &mut last).is_err());
+        assert!(Request::unpack("recv", &push(MOST + 1).to_compact(None).unwrap(), &mut last).is_err());
     }
 
     #[test]
@@ -349,13 +341,10 @@ mod tests {
         };
         rumor.message = as_bytes;
         let outgoing = Outgoing::with_handover(request, arc.clone());
-        let packed = [2, 3].map(|version| Packed::from(outgoing.parcel(version).unwrap().body));
-        assert!(packed[1].bytes().len() < packed[0].bytes().len());
+        let packed = Packed::from(outgoing.parcel().unwrap().body);
         let arguments = outgoing.call().arguments;
         let of_values = (Request::read(Method::Recv, &arguments).unwrap(), read_handover(Method::Recv, &arguments));
-        for (read, read_arc) in
-            packed.iter().map(|packed| Request::unpack_with_arc("recv", packed, &mut None).unwrap()).chain([of_values])
-        {
+        for (read, read_arc) in [Request::unpack("recv", &packed, &mut None).unwrap(), of_values] {
             let Body::Gossip(Gossip { request: rumor::Request::Push(rumor), .. }) = read.body else { unreachable!() };
             assert_eq!((Bundle::read(&rumor.message), read_arc.as_ref()), (Some(Ok(bundle.clone())), Some(&arc)));
             assert_eq!(rumor.message.digest(), as_text.digest());
@@ -367,9 +356,9 @@ mod tests {
 
         #[test]
         fn a_changed_request_is_refused_or_can_be_passed_on_as_values(place: prop::sample::Index, byte: u8) {
-            let mut bytes = push(5).to_compact(3, None).unwrap().as_blob().unwrap().to_vec();
+            let mut bytes = push(5).to_compact(None).unwrap().as_blob().unwrap().to_vec();
             *place.get_mut(&mut bytes) = byte;
-            if let Ok(request) = Request::unpack_after("recv", &Packed::blob(|head| [head, bytes].concat()), &mut None) {
+            if let Ok((request, _)) = Request::unpack("recv", &Packed::blob(|head| [head, bytes].concat()), &mut None) {
                 let call = crate::peer::Outgoing::from(request.clone()).call();
                 prop_assert!(Request::read(request.method(), &call.arguments).is_ok());
             }

@@ -1,9 +1,6 @@
 //! The binary form of the frequent requests of peers on a link, and of their answers.
 //!
-//! | version of the link | has this form for |
-//! |---|---|
-//! | 2 | the requests `recv`, `offer`, `pull` and `compare`; their answers are those of [`packed`](super::packed) |
-//! | 3 | also the answers to `pull` and `compare`, and both directions of `ping`, `relay` and `sync` |
+//! The requests `recv`, `offer`, `pull`, `compare`, `ping`, `relay` and `sync` have this form, and so do the answers to the last five.
 //!
 //! Unlike values, the form is strict: one malformed field refuses the whole message.
 
@@ -12,42 +9,29 @@ mod gossip;
 mod membership;
 
 use super::{Answer, Body, Method, Reply, Request};
-use crate::{
-    call::CallError,
-    group::Member,
-    identity::{Gid, NodeAddr},
-    packed::Packed,
-    rumor::Handover,
-};
+use crate::{call::CallError, group::Member, packed::Packed, rumor::Handover};
 
 impl Request {
     /// Returns the request in its compact form, if it has one.
-    pub(super) fn to_compact(&self, version: u32, arc: Option<&Handover>) -> Option<Packed> {
+    pub(super) fn to_compact(&self, arc: Option<&Handover>) -> Option<Packed> {
         match &self.body {
-            Body::Gossip(_) => gossip::write_request(self, version, arc),
-            _ if version > 2 => membership::write_request(self),
-            _ => None,
+            Body::Gossip(_) => gossip::write_request(self, arc),
+            _ => membership::write_request(self),
         }
     }
 
-    /// Reads a request in either packed form. `last` is the sender of the last one on the same link, whose NID need not be computed again.
+    /// Reads a request in the compact form, and the arc that goes with it. `last` is the sender of the last request on the same link,
+    /// whose NID need not be computed again.
     ///
     /// # Errors
-    /// [`BadArgument`](crate::call::ErrorKind::BadArgument), naming what is malformed.
-    pub fn unpack_after(method: &str, message: &Packed, last: &mut Option<Member>) -> Result<Request, CallError> {
-        Ok(Request::unpack_with_arc(method, message, last)?.0)
-    }
-
-    /// Reads a request in either packed form, and the arc that goes with it.
-    ///
-    /// # Errors
-    /// As [`unpack_after`](Request::unpack_after). A malformed arc is ignored, so that its sender serves it.
-    pub fn unpack_with_arc(
+    /// [`BadArgument`](crate::call::ErrorKind::BadArgument), naming what is malformed. An arc beyond its bounds is ignored, so that its
+    /// sender serves it.
+    pub fn unpack(
         method: &str,
         message: &Packed,
         last: &mut Option<Member>,
     ) -> Result<(Request, Option<Handover>), CallError> {
-        let Some(bytes) = message.as_blob() else { return Ok((Request::unpack(method, message)?, None)) };
+        let bytes = message.as_blob().ok_or_else(|| fields::bad("it is not in the compact form"))?;
         let (request, arc) = if Method::of_name(method).is_some_and(|method| method.is_gossip()) {
             gossip::read_request(&bytes, last)?
         } else {
@@ -61,19 +45,11 @@ impl Request {
 }
 
 impl Answer {
-    /// Returns the answer of the node `me` to a packed request in a group, for a link of this version.
-    ///
-    /// # Errors
-    /// As [`pack`](Answer::pack).
-    pub fn pack_for(&self, version: u32, gid: &Gid, me: &NodeAddr) -> Result<Packed, CallError> {
-        let compact = match self {
-            _ if version < 3 => None,
+    /// Returns the answer in its compact form, if it has one.
+    pub(super) fn to_compact(&self) -> Option<Packed> {
+        match self {
             Answer::Gossip(answer) => gossip::write_answer(answer),
             _ => membership::write_answer(self),
-        };
-        match compact {
-            Some(packed) => Ok(packed),
-            None => self.pack(gid, me),
         }
     }
 }

@@ -57,6 +57,7 @@ impl<P, T, W> Default for Flow<P, T, W> {
 }
 
 impl<P, T, W> Flow<P, T, W> {
+    /// Creates a flow whose records have these bounds.
     pub fn within(bounds: Bounds) -> Self {
         Flow {
             order: Order::default(),

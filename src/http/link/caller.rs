@@ -41,7 +41,6 @@ pub(super) struct Caller {
     pub state: Arc<ServerState>,
     pub peer: Option<SocketAddr>,
     client: Client,
-    version: u32,
     pub identity: Option<Identity>,
     pub keeper: Option<Rc<Keeper>>,
     pub memory: Rc<Memory>,
@@ -50,20 +49,13 @@ pub(super) struct Caller {
 }
 
 impl Caller {
-    pub(super) fn new(
-        request: Head<'_>,
-        node: &NodeHandle,
-        crossing: &Crossing,
-        state: &Arc<ServerState>,
-        version: u32,
-    ) -> Caller {
+    pub(super) fn new(request: Head<'_>, node: &NodeHandle, crossing: &Crossing, state: &Arc<ServerState>) -> Caller {
         Caller {
             node: node.clone(),
             crossing: crossing.clone(),
             state: state.clone(),
             peer: request.peer_addr(),
             client: request.client(),
-            version,
             identity: request.identity().cloned(),
             keeper: request.connection().map(|connection| connection.keeper().clone()),
             sender: RefCell::default(),
@@ -110,7 +102,7 @@ impl Caller {
         if !call.is_protocol() {
             return Ok(self.crossing.dispatch_packed(call, message));
         }
-        let request = peer::Request::unpack_with_arc(&call.method, &message, &mut self.sender.borrow_mut())?;
+        let request = peer::Request::unpack(&call.method, &message, &mut self.sender.borrow_mut())?;
         if let Some((identity, from)) = self.identity.as_ref().zip(request.0.from.as_ref()) {
             check_node(identity, &from.node).map_err(|why| CallError::new(ErrorKind::BadCall, why))?;
         }
@@ -118,7 +110,7 @@ impl Caller {
             Some(from) if request.0.keeps_connection() => Some(from.node.clone()),
             _ => None,
         };
-        Ok(self.keep_for(watcher, self.crossing.answer_on_link(call, request, self.version)))
+        Ok(self.keep_for(watcher, self.crossing.answer_on_link(call, request)))
     }
 
     /// Notes that a peer watches this node over the link, once its request has been accepted.

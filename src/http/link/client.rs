@@ -21,14 +21,14 @@ use actix_web::{
 use awc::error::SendRequestError;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use chinwag_actors::{
-    link::{Dialled, Network, Peer, Socket},
+    link::{Dialled, Network, Socket},
     transport::{Replier, TransportFuture, Typed},
 };
 use chinwag_protocol::{PROTOCOL_VERSION, auth::Messages, call::ErrorKind, identity::NodeAddr, link::Frames};
 use tokio::time::Instant;
 
 use super::{
-    CALLS, NONCE, PROTOCOLS,
+    CALLS, NONCE, PROTOCOL,
     messages::{Reader, write_masked},
     stream::{LinkSource as _, Stream, keep_alive},
 };
@@ -133,10 +133,9 @@ async fn upgrade(requests: Requests, to: NodeAddr, url: &Uri, wire: Box<dyn Wire
     let mut stream = Stream::new(wire);
     let host = to.authority();
     let key = BASE64_STANDARD.encode(rand::random::<[u8; 16]>());
-    let protocols = PROTOCOLS.map(|(name, _)| name).join(", ");
     let mut request = format!(
         "GET {} HTTP/1.1\r\nhost: {host}\r\nconnection: upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\n\
-         sec-websocket-key: {key}\r\nsec-websocket-protocol: {protocols}\r\n{VERSION}: {PROTOCOL_VERSION}\r\n",
+         sec-websocket-key: {key}\r\nsec-websocket-protocol: {PROTOCOL}\r\n{VERSION}: {PROTOCOL_VERSION}\r\n",
         url.path()
     )
     .into_bytes();
@@ -147,7 +146,7 @@ async fn upgrade(requests: Requests, to: NodeAddr, url: &Uri, wire: Box<dyn Wire
     stream.unsent = Bytes::from(request).into();
     let mut arrived = BytesMut::new();
     let is_sent = poll_fn(|task| stream.poll_send(task)).await.is_ok();
-    let (length, version, nonce) = loop {
+    let (length, nonce) = loop {
         if !is_sent || arrived.len() > LONGEST_HEAD || !poll_fn(|task| stream.poll_fill(task, &mut arrived)).await {
             return Dialled::Refused;
         }
@@ -156,8 +155,12 @@ async fn upgrade(requests: Requests, to: NodeAddr, url: &Uri, wire: Box<dyn Wire
             Ok(None) => {}
             Err(status) => {
                 log::debug!(target: "chinwag::http", peer:% = to; "{to} takes no link: it answers with the status {status}");
-                // a node that stops, a proxy without its node, and a key that the node lacks can be otherwise in a moment
-                return if matches!(status, 0 | 401 | 500 | 502..) { Dialled::Refused } else { Dialled::Unsupported };
+                // a node that stops, a proxy without its node, a key that the node lacks, and its version can be otherwise in a moment
+                return if matches!(status, 0 | 401 | 426 | 500 | 502..) {
+                    Dialled::Refused
+                } else {
+                    Dialled::Unsupported
+                };
             }
         }
     };
@@ -171,12 +174,12 @@ async fn upgrade(requests: Requests, to: NodeAddr, url: &Uri, wire: Box<dyn Wire
         bounds: requests.bounds,
         charge: None,
     };
-    Dialled::Open(socket, Peer { identity, version })
+    Dialled::Open(socket, identity)
 }
 
-/// Returns the length of the response that opens a link, with the link's version and nonce, or `None` if more has to arrive. The error is
+/// Returns the length of the response that opens a link, with the link's nonce, or `None` if more has to arrive. The error is
 /// the status of any other response, or 0 for bytes that are none.
-fn read_response(bytes: &[u8], key: &str) -> Result<Option<(usize, u32, u128)>, u16> {
+fn read_response(bytes: &[u8], key: &str) -> Result<Option<(usize, u128)>, u16> {
     let mut headers = [httparse::EMPTY_HEADER; MAX_HEADERS];
     let mut response = httparse::Response::new(&mut headers);
     let httparse::Status::Complete(length) = response.parse(bytes).map_err(|_| 0_u16)? else { return Ok(None) };
@@ -185,10 +188,10 @@ fn read_response(bytes: &[u8], key: &str) -> Result<Option<(usize, u32, u128)>, 
         str::from_utf8(found.value).ok()
     };
     let accepted = || {
-        let is_accepted =
-            response.code == Some(101) && header("sec-websocket-accept")?.as_bytes() == hash_key(key.as_bytes());
-        let (_, version) = PROTOCOLS.into_iter().find(|(name, _)| header("sec-websocket-protocol") == Some(name))?;
-        is_accepted.then_some((length, version, u128::from_str_radix(header(NONCE.as_str())?, 16).ok()?))
+        let is_accepted = response.code == Some(101)
+            && header("sec-websocket-accept")?.as_bytes() == hash_key(key.as_bytes())
+            && header("sec-websocket-protocol")? == PROTOCOL;
+        is_accepted.then_some((length, u128::from_str_radix(header(NONCE.as_str())?, 16).ok()?))
     };
     accepted().map(Some).ok_or(response.code.unwrap_or(0))
 }

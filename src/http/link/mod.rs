@@ -1,7 +1,7 @@
 //! The sockets of [links](chinwag_protocol::link): WebSockets (RFC 6455) on the node's one port.
 //!
 //! ```text
-//! GET /local/comm/calls     Upgrade: websocket, Sec-WebSocket-Protocol: chinwag-link-3, chinwag-link-2, chinwag-link-1
+//! GET /local/comm/calls     Upgrade: websocket, Sec-WebSocket-Protocol: chinwag-link
 //!                       ->  101, chinwag-nonce: NONCE
 //! from then on              one binary message for each batch
 //! ```
@@ -27,9 +27,8 @@ pub(super) use self::{server::ServedLink, stream::keep_alive};
 /// The path that is upgraded to a link.
 pub(super) const CALLS: &str = "/local/comm/calls";
 
-/// The names of the messages with their [versions](chinwag_protocol::link::VERSION), the latest first.
-const PROTOCOLS: [(&str, u32); 3] = [("chinwag-link-3", 3), ("chinwag-link-2", 2), ("chinwag-link-1", 1)];
-const _: () = assert!(chinwag_protocol::link::VERSION == PROTOCOLS[0].1, "the latest version has a name");
+/// The subprotocol of the WebSocket.
+const PROTOCOL: &str = "chinwag-link";
 
 /// The nonce of the link, which the signatures of its batches cover.
 static NONCE: HeaderName = HeaderName::from_static("chinwag-nonce");

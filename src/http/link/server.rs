@@ -35,7 +35,7 @@ use futures_util::StreamExt as _;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{
-    CALLS, NONCE, PROTOCOLS,
+    CALLS, NONCE, PROTOCOL,
     batches::{BatchReader, Reading},
     caller::{Caller, Held},
     idle::Idle,
@@ -76,21 +76,21 @@ impl ServedLink {
         let mut response = ws::handshake(request.inner())
             .map_err(|why| bad(format!("{CALLS} is a link between nodes, and the request does not open it: {why}")))?;
         let stated = request.headers().get(SEC_WEBSOCKET_PROTOCOL).and_then(|protocols| protocols.to_str().ok());
-        let is_stated = |name: &&str| stated.is_some_and(|names| names.split(',').any(|stated| stated.trim() == *name));
-        let (protocol, version) = PROTOCOLS.into_iter().find(|(name, _)| is_stated(name)).ok_or_else(|| {
-            bad(format!("this node speaks {} on {CALLS}, not {}", PROTOCOLS[0].0, stated.unwrap_or("anything else")))
-        })?;
+        if !stated.is_some_and(|names| names.split(',').any(|name| name.trim() == PROTOCOL)) {
+            let why = format!("this node speaks {PROTOCOL} on {CALLS}, not {}", stated.unwrap_or("anything else"));
+            return Err(bad(why).into());
+        }
         let nonce: [u8; 16] = rand::random();
         response
             .insert_header((NONCE.clone(), format!("{:032x}", u128::from_be_bytes(nonce))))
-            .insert_header((SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(protocol)))
+            .insert_header((SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(PROTOCOL)))
             .insert_header((VERSION.clone(), THIS_VERSION.clone()));
         let response = response.message_body(()).map_err(|why| bad(why.to_string()))?;
         if let Some(asking) = &asking {
             asking.upgrade();
         }
         let socket = BatchReader {
-            caller: Rc::new(Caller::new(request, node, crossing, state, version)),
+            caller: Rc::new(Caller::new(request, node, crossing, state)),
             reader: Reader::for_server(),
             messages: Messages::new(request.headers().get(HOST).map_or(&b""[..], HeaderValue::as_bytes), nonce),
             opened: Instant::now(),
