@@ -217,7 +217,7 @@ impl Listener {
                 facts.take_answer(now, &mut comparison, (&sent, compared), view);
                 facts.end(view, None);
             }),
-            Answer::Performed(_) | Answer::Listed(_) => {}
+            Answer::Performed(_) => {}
         }
         self.wait();
     }

@@ -241,7 +241,7 @@ impl Lives {
     /// Notes the life and the clock that a peer has stated in an answer, both in milliseconds since 1970. `peer` is a hash of its id.
     ///
     /// The life stands in for a clock that is too early for it, because the peer then has its life from nodes with better clocks.
-    /// Nodes of protocol version 1 state no clock, and count as having that of this node.
+    /// A peer that states no clock counts as having that of this node.
     pub fn compare_clocks(&mut self, now: Duration, peer: u64, life: u64, clock: Option<u64>) {
         let stated = clock.map(|clock| StartMillis::by_clock(clock, now));
         let start = stated.unwrap_or(self.start.max(self.began));

@@ -1,7 +1,7 @@
 //! Zones: where the members are. Hops and bytes within a zone are cheap, and those between zones are not.
 //!
-//! A node states its [`Zone`] as a [fact](crate::facts), so the zone arrives with the member, also through nodes of earlier releases. A node
-//! without a zone states the empty name once it knows of any zone. A member that states neither is of an earlier release, takes no part in
+//! A node states its [`Zone`] as a [fact](crate::facts), so the zone arrives with the member. A node
+//! without a zone states the empty name once it knows of any zone. A member that states neither takes no part in
 //! membership, or has only just arrived.
 //!
 //! Zones are no second protocol. They give the [`Ring`] another order, and the arcs split at its borders.
@@ -155,7 +155,7 @@ impl Zones {
 
 /// Decides on the order of the ring of one group.
 ///
-/// A node of an earlier release reads arcs in the order of the ids. So the group ignores zones once it has had a member for some seconds
+/// A node without membership knows no zones, and reads arcs in the order of the ids. So the group ignores zones once it has had a member for some seconds
 /// that states nothing. Until then, that member counts as one without a zone.
 #[derive(Debug, Default)]
 pub struct Zoning {

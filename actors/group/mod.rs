@@ -23,7 +23,8 @@ use crate::service::AnyService;
 #[derive(Clone)]
 pub struct GroupServices {
     pub(crate) definitions: Arc<[AnyService]>,
-    /// The services that give way to one of the application with the same name, because it may be older than they are.
+    /// The services that give way to one of the application with the same name. These names are common nouns, which stored services
+    /// and kinds of entities can have.
     pub(crate) fallbacks: Arc<[AnyService]>,
     /// The name and the methods of each definition.
     pub(crate) names: Arc<[(String, Vec<String>)]>,

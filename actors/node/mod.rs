@@ -540,8 +540,8 @@ mod tests {
             }
         }
         let mut sorted = protocol;
-        sorted.sort_unstable_by_key(|method| (!PROTOCOL_METHODS.contains(method), *method));
-        assert_eq!(sorted, [&PROTOCOL_METHODS[..], &["positions", "progress"]].concat());
+        sorted.sort_unstable();
+        assert_eq!(sorted, PROTOCOL_METHODS);
         for call in
             [Call::new(Gid::local(), "counter", "get", Vec::new()), Call::new(Gid::local(), "x", "ping", Vec::new())]
         {

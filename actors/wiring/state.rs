@@ -17,8 +17,9 @@ use chinwag_protocol::{
     group::{Groups, Member},
     identity::{Gid, Nid, NodeAddr},
     path::{Paths, Patience},
+    peer::Declared,
     peer::{self, Outgoing},
-    roster::{Rosters, Stamp, start_marker},
+    roster::{Rosters, Stamp},
     swim::ClusterId,
     value::Object,
 };
@@ -161,16 +162,19 @@ impl NodeState {
         }
     }
 
-    /// Returns the groups that the node was started in, and those of them that it only remembers if `life` continues an earlier life:
-    /// that of a former process, or the one in which this process began, if others had claimed a later one.
-    pub(crate) fn started_in(&self, life: u64) -> (Vec<Gid>, Option<Vec<Gid>>) {
+    /// Returns what the node says of its start in a life. That life can continue an earlier one: that of a former process, or the one in
+    /// which this process began, if others had claimed a later one.
+    pub(crate) fn declared(&self, life: u64) -> Declared {
         let configured = &self.settings.membership.groups;
         let returning = self.returning.as_ref().map(|returning| returning.groups.as_slice());
         let has_other_life = life != self.incarnation;
         let remembered = returning.unwrap_or_default().iter().filter(|gid| !configured.contains(gid)).cloned();
         let all = configured.iter().cloned().chain(remembered.clone()).take(chinwag_protocol::group::MAX_GROUPS);
-        let marker = has_other_life.then(|| start_marker(self.incarnation)).flatten();
-        (all.collect(), (returning.is_some() || has_other_life).then(|| marker.into_iter().chain(remembered).collect()))
+        Declared {
+            groups: all.collect(),
+            remembered: (returning.is_some() || has_other_life).then(|| remembered.collect()),
+            started: has_other_life.then_some(self.incarnation),
+        }
     }
 
     /// Time since the node started, by its clock.

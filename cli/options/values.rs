@@ -20,7 +20,7 @@ use clap::{
 
 use crate::system::ending::note;
 
-/// From 2^53 on, a whole number in a tag stays text, as earlier releases state it.
+/// From 2^53 on, a whole number in a tag stays text, because a number would lose digits.
 const MAX_EXACT: f64 = 9_007_199_254_740_994.0;
 
 /// A longer time counts as this one, a century, so that no sum or multiple of it overflows.

@@ -184,9 +184,9 @@ impl Hosts {
             Err(why) if why.kind == ErrorKind::UnknownService => Err(Failure::Refused(format!(
                 "no living member of {gid} hosts {kind:?}; `chinwag entities ls` lists the kinds"
             ))),
-            Err(why) if why.kind == ErrorKind::UnknownMethod => Err(Failure::Refused(format!(
-                "{kind:?} is not a kind of entities, or its host runs an earlier release"
-            ))),
+            Err(why) if why.kind == ErrorKind::UnknownMethod => {
+                Err(Failure::Refused(format!("{kind:?} is not a kind of entities")))
+            }
             Err(why) => Err(client.failure(&why).await),
         }
     }

@@ -279,7 +279,6 @@ async fn add(gid: &Gid, node: &str, connect: ConnectArgs) -> Result<(), Failure>
     }
     // the connected node may be no member
     let set = client.ask("groups", "add", vec![gid.as_str().into(), node.to_value()]).await?;
-    defer(&client, gid, "admit", &[gid.as_str().into(), node.to_value()]).await?;
     let (newcomer, members): (Vec<Target>, Vec<Target>) =
         cluster::targets(&client, gid).await?.into_iter().partition(|target| target.node.is_same_node(&node));
     let put = Remote::new("groups", "put");
@@ -340,21 +339,6 @@ fn report(answers: BTreeMap<String, Value>, what: &str, json: bool) -> Result<()
     cluster::report(members, failed.map(|(sid, why)| (sid, CallError::from_value(why))).collect(), what, json)
 }
 
-/// Has a change brought to the members of a group that are away, when they return.
-async fn defer(client: &Client, gid: &Gid, method: &str, arguments: &[Value]) -> Result<(), Failure> {
-    // a reference node exits if it is asked for a service that it lacks, and does not know this key
-    let about = Call::new(Gid::local(), "status", "get", vec!["about".into()]);
-    if client.try_call(about, client.timeout).await.is_err() {
-        return Ok(());
-    }
-    let arguments = [&[gid.as_str().into(), method.into()], arguments].concat();
-    match client.try_call(Call::new(Gid::local(), "membership", "defer", arguments), client.timeout).await {
-        Err(why) if !why.is_answer() => Err(client.failure(&why).await),
-        // a node without membership, or without this method, defers nothing; the change itself says what is wrong with its arguments
-        _ => Ok(()),
-    }
-}
-
 /// What a group holds, as counts with their names.
 type Held = [(&'static str, u64); 5];
 
@@ -396,7 +380,7 @@ async fn change(
     what: &str,
     json: bool,
 ) -> Result<(), Failure> {
-    // nodes of earlier releases do not say what they hold
+    // a reference node does not say what it holds
     if method == "del"
         && let Ok(held) = held(client, gid).await
         && held.iter().any(|(_, count)| *count > 0)
@@ -406,7 +390,6 @@ async fn change(
     if let Some(answers) = edit(client, method, &arguments).await? {
         return report(answers, what, json);
     }
-    defer(client, gid, method, &arguments).await?;
     let targets = cluster::targets(client, gid).await?;
     if !targets.iter().any(|target| target.node.is_same_node(&client.node)) {
         client.ask("groups", method, arguments.clone()).await?;

@@ -101,8 +101,8 @@ async fn known_nodes(client: &Client, on: &NodeAddr) -> Vec<Value> {
     list.as_object().map(|list| list.values().cloned().collect()).unwrap_or_default()
 }
 
-/// Makes a node join as through a seed. Fails only if the two clusters can never merge. After other errors, such as that of an earlier
-/// release without this method, the nodes may still meet by `groups.add`.
+/// Makes a node join as through a seed. Fails only if the two clusters can never merge. After other errors, such as that of a node
+/// without membership, the nodes may still meet by `groups.add`.
 async fn join_through(client: &Client, newcomer: &NodeAddr, seed: &NodeAddr) -> Result<(), Failure> {
     match client.ask_member(newcomer, &Remote::new("membership", "join"), vec![seed.to_value()]).await {
         Err(why) if why.kind.name() == STRANGER => Err(Failure::Refused(named(&why))),

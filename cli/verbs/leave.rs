@@ -81,14 +81,7 @@ async fn forget_failed(client: &Client, age: Option<Duration>, json: bool) -> Re
     let targets = members.iter().filter(|member| member.is_present() && takes_part(member)).map(Member::target);
     let remove = Remote::new("membership", "remove");
     let removing = stream::iter(targets).map(async |target| {
-        let mut answer = client.ask_member(&target.node, &remove, vec![failed.clone().into()]).await;
-        // an earlier release takes one node at a time
-        if answer.as_ref().is_err_and(|why| why.kind == ErrorKind::BadArgument) {
-            answer = Ok(Value::Null);
-            for node in &failed {
-                answer = answer.and(client.ask_member(&target.node, &remove, vec![node.clone()]).await);
-            }
-        }
+        let answer = client.ask_member(&target.node, &remove, vec![failed.clone().into()]).await;
         (target, answer)
     });
     let outcome = MemberAnswers::of(removing.buffer_unordered(CALLS)).await;
@@ -128,10 +121,7 @@ async fn remove(
     groups: &Value,
 ) -> Result<(), CallError> {
     if takes_part {
-        match client.ask_member(on, &Remote::new("membership", "remove"), vec![node.to_value()]).await {
-            Err(why) if why.lacks_method() => {}
-            answer => return answer.map(drop),
-        }
+        return client.ask_member(on, &Remote::new("membership", "remove"), vec![node.to_value()]).await.map(drop);
     }
     if is_told {
         // the farewell reaches the member

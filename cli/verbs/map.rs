@@ -131,10 +131,6 @@ async fn entries(Which { gid, map, connect }: Which) -> Result<(), Failure> {
         let records = match backup::page(&client, &gid, Some(&map), last.as_ref()).await {
             Ok(records) if records.is_empty() => return write(if last.is_none() { "{}\n" } else { end }),
             Ok(records) => records,
-            // a node of an earlier release has no pages
-            Err(why) if why.kind == ErrorKind::UnknownMethod => {
-                return print_value(&ask("entries", None).await?.into_value(), is_json);
-            }
             Err(why) => return Err(client.failure(&why).await),
         };
         let mut text = String::new();

@@ -52,11 +52,7 @@ pub(super) async fn place_in(client: &Client, gid: &Gid) -> Result<Place, Failur
 
 /// Returns the maps and the counters.
 pub(super) async fn values(client: &Client, gid: &Gid) -> Result<(Vec<Value>, Vec<Value>), Failure> {
-    // a reader gets no sums, and a node of an earlier release states no kinds
-    let is_map = |entry: &Value| match entry.get("kind") {
-        Some(kind) => kind.as_str() == Some("map"),
-        None => entry.get("sum").is_none_or(Value::is_nullish),
-    };
+    let is_map = |entry: &Value| entry.get("kind").and_then(Value::as_str) == Some("map");
     Ok(of(client, gid, "values").await?.into_iter().partition(is_map))
 }
 

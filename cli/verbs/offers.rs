@@ -77,13 +77,9 @@ pub(super) async fn offers(client: &Client) -> Result<Offers, Failure> {
     Ok(read_offers(&client.ask("status", "get", vec!["offers".into()]).await?))
 }
 
-/// Returns the names with an actor for each key. A node of an earlier release knows none.
+/// Returns the names with an actor for each key.
 async fn hosted(client: &Client) -> Result<Offers, Failure> {
-    match client.call_patiently(Call::new(Gid::local(), "status", "get", vec!["hosts".into()])).await {
-        Ok(hosts) => Ok(read_offers(&hosts.into_value())),
-        Err(why) if why.kind == ErrorKind::NotFound => Ok(Offers::new()),
-        Err(why) => Err(client.failure(&why).await),
-    }
+    Ok(read_offers(&client.ask("status", "get", vec!["hosts".into()]).await?))
 }
 
 /// Returns how many instances of a name each of these hosts runs, or `None` for one that does not answer.

@@ -16,13 +16,25 @@
 use super::{Call, CallError, ErrorKind, Rights};
 use crate::value::Limits;
 
-/// The methods of `local.gossip` that gossip and membership use, and that every release answers. [`Call::is_protocol`] knows the later
-/// ones, too.
-pub const PROTOCOL_METHODS: [&str; 12] =
-    ["changes", "compare", "enter", "facts", "listing", "news", "offer", "ping", "pull", "recv", "relay", "sync"];
-
-/// The length of [`PROTOCOL_METHODS`] is part of its public type, so methods are added here.
-const LATER_METHODS: [&str; 6] = ["collect", "differences", "positions", "progress", "rosters", "settled"];
+/// The methods of `local.gossip` that gossip and membership use.
+pub const PROTOCOL_METHODS: [&str; 16] = [
+    "changes",
+    "collect",
+    "compare",
+    "enter",
+    "facts",
+    "news",
+    "offer",
+    "ping",
+    "positions",
+    "progress",
+    "pull",
+    "recv",
+    "relay",
+    "rosters",
+    "settled",
+    "sync",
+];
 
 impl Call {
     /// Returns whether this is a call of gossip or membership. A node that is stopping still answers these calls,
@@ -35,9 +47,7 @@ impl Call {
     /// assert!(!Call::new(Gid::all(), "gossip", "send", vec![]).is_protocol());
     /// ```
     pub fn is_protocol(&self) -> bool {
-        self.gid.is_local()
-            && self.service == "gossip"
-            && PROTOCOL_METHODS.iter().chain(&LATER_METHODS).any(|method| self.method == *method)
+        self.gid.is_local() && self.service == "gossip" && PROTOCOL_METHODS.contains(&self.method.as_str())
     }
 
     /// Returns whether a node that refuses calls still answers this one. Members need it to take over what the node holds.

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `count/GID/NID/LIFE` | `SEQUENCE MESSAGES`: a [`MessageCount`] |
 //!
-//! Earlier releases keep these entries without updating them. An outdated one is still true, because it names its rumor.
+//! An outdated entry is still true, because it names its rumor.
 
 use std::collections::BTreeMap;
 

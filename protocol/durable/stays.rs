@@ -1,4 +1,4 @@
-//! What a file says of the node's stays. Releases up to 0.1.4 keep these entries, and do not read them.
+//! What a file says of the node's stays.
 //!
 //! | key | value |
 //! |---|---|
@@ -37,7 +37,7 @@ fn read_prehistory(key: &str, value: &str, entries: &Entries) -> Option<(Gid, Pr
     let (gid, stream) = entry::read_stream(name)?;
     let (skipped, lives) = value.split_once(';')?;
     let (seen, counted) = lives.split_once(';')?;
-    // an earlier release may have run further rumors since
+    // the file may come from a release that kept this entry, and ran further rumors
     if entries.get(&format!("seen/{name}"))? != counted {
         return None;
     }

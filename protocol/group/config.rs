@@ -5,7 +5,7 @@ use crate::identity::{Gid, NameError};
 use crate::value::{Object, Value};
 
 /// Options can be functions. This option holds the rights of the caller that gave them, if it has fewer than [`Rights::TOOL`]. The rights
-/// are an option themselves, so that the state file and earlier releases keep them.
+/// are an option themselves, so that the state file keeps them.
 const AUTHOR_RIGHTS: &str = "$rights";
 
 /// The name of a group, and options for its services, such as the fan-out.

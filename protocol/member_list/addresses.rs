@@ -32,13 +32,13 @@ impl AddressBook {
 
     /// Returns what the message in hand declares for a peer.
     pub fn noted(&self, nid: &Nid) -> Option<&Known> {
-        self.noted.get(nid).filter(|known| known.groups.is_some())
+        self.noted.get(nid).filter(|known| known.declared.is_some())
     }
 
     /// Notes what a message says of a peer. The machine is then given the peer's status, and after that
     /// [`settle`](Self::settle) is called.
     pub fn note(&mut self, peer: Known) {
-        let rank = |known: &Known| known.groups.as_ref().map(|groups| (known.life, groups.len()));
+        let rank = |known: &Known| known.declared.as_ref().map(|declared| (known.life, declared.groups.len()));
         if self.noted.get(&peer.nid).is_none_or(|held| rank(held) < rank(&peer)) {
             self.noted.insert(peer.nid, peer);
         }

@@ -171,7 +171,7 @@ impl Collecting {
     pub fn heard(&mut self, said: &[Entry]) {
         let is_open = |piece: &Entry| {
             let has_groups =
-                |said: &Entry| piece.groups.is_none() || said.groups.is_some() || said.update != piece.update;
+                |said: &Entry| piece.declared.is_none() || said.declared.is_some() || said.update != piece.update;
             !said.iter().any(|said| covers(&said.update, &piece.update) && has_groups(said))
         };
         self.unsent.retain(is_open);

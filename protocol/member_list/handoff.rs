@@ -61,8 +61,8 @@ pub struct MissedEdit {
     pub change: GroupChange,
     /// The rights of the operator who made it.
     pub rights: Rights,
-    /// The arguments of `groups.edit`, unless an earlier release has made the change.
-    pub ordered: Option<Vec<Value>>,
+    /// The arguments of `groups.edit`.
+    pub ordered: Vec<Value>,
 }
 
 /// What a node knows of its members.
@@ -87,7 +87,7 @@ struct Hint {
     /// The group as it was put before the change.
     before: Weak<GroupConfig>,
     rights: Rights,
-    ordered: Option<Vec<Value>>,
+    ordered: Vec<Value>,
     /// If a node is admitted: the members that it learns of anyway.
     introduced: Mutex<BTreeSet<Nid>>,
     /// Its part of the memory of all changes.
@@ -98,7 +98,7 @@ impl Hint {
     fn new(edit: MissedEdit, before: Weak<GroupConfig>, of_all: &Allowance) -> Arc<Hint> {
         let MissedEdit { gid, change, rights, ordered } = edit;
         let mut bytes = of_all.share();
-        bytes.set(ordered.iter().flatten().map(Value::memory_bytes).sum());
+        bytes.set(ordered.iter().map(Value::memory_bytes).sum());
         Arc::new(Hint { gid, change, before, rights, ordered, introduced: Mutex::default(), bytes })
     }
 
@@ -243,7 +243,7 @@ impl Handoff {
     fn add(&mut self, peer: Nid, hint: Arc<Hint>, swim: &Swim<Nid>) {
         let waiting = self.peers.entry(peer).or_default();
         waiting.life = swim.incarnation_of(&peer).map_or(0, |incarnation| incarnation.life);
-        if hint.change == GroupChange::Put && hint.ordered.is_some() {
+        if hint.change == GroupChange::Put {
             // each holds a set; the last one stays, too, because this put may fail
             let puts = waiting.hints.iter().filter(|(_, held)| held.gid == hint.gid && held.change == GroupChange::Put);
             if let Some(number) = puts.map(|(number, _)| *number).nth_back(1) {
@@ -274,9 +274,10 @@ impl Handoff {
                 if next.is_some() {
                     return true;
                 }
-                let step = match &hint.ordered {
-                    Some(arguments) if waiting.plain_in != Some(life) => HandoffStep::Call("edit", arguments.clone()),
-                    _ => hint.step(peer, known),
+                let step = if waiting.plain_in == Some(life) {
+                    hint.step(peer, known)
+                } else {
+                    HandoffStep::Call("edit", hint.ordered.clone())
                 };
                 match step {
                     HandoffStep::Call(method, arguments) => {

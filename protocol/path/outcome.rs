@@ -11,7 +11,7 @@ pub enum Outcome {
     Busy,
     /// It does not take the request, for example because it lacks the group.
     Declined,
-    /// It lacks the method, as a reference node or one of an earlier release does.
+    /// It lacks the method, as a reference node does.
     Unsupported,
     /// It is stopping.
     Ending,

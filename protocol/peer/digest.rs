@@ -29,7 +29,7 @@ pub(super) fn digest(remote: &Remote, arguments: &Value) -> Option<u64> {
 }
 
 /// Returns the same for a bundle whose last argument stands for these letters. They count as their Base64, because that is all that
-/// reference nodes and earlier releases see. BLAKE3 is several times faster on one piece than after a head of odd length.
+/// reference nodes see. BLAKE3 is several times faster on one piece than after a head of odd length.
 pub(super) fn digest_of_bundle(remote: &Remote, arguments: &Array, letters: &[u8]) -> Option<u64> {
     let length = base64::encoded_len(letters.len(), true)?;
     // a guess: room for the names

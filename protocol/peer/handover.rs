@@ -5,7 +5,7 @@
 //! on a link       after the compact form of the request            the receipt is Packed::RECEIPT
 //! ```
 //!
-//! Reference nodes and earlier releases ignore the arc in both places. They take the rumor, and give another answer.
+//! Reference nodes ignore the arc in both places. They take the rumor, and give another answer.
 
 use super::method::Method;
 use crate::{

@@ -1,7 +1,7 @@
 //! [`Known`]: what a message says of a peer beside its status.
 
-use super::membership::Entry;
-use crate::identity::{Gid, Nid, NodeAddr};
+use super::membership::{Declared, Entry};
+use crate::identity::{Nid, NodeAddr};
 
 /// What is known of a peer beside its status.
 #[derive(Clone, Debug, PartialEq)]
@@ -10,23 +10,21 @@ pub struct Known {
     pub nid: Nid,
     /// The peer's address.
     pub node: NodeAddr,
-    /// The life of the peer that `groups` belong to.
+    /// The life of the peer that `declared` belongs to.
     pub life: u64,
-    /// The groups that the peer was started in, or `None` if that was not said.
-    pub groups: Option<Vec<Gid>>,
-    /// If the peer continues an earlier life, those of `groups` that it only remembers.
-    pub remembered: Option<Vec<Gid>>,
+    /// What the peer says of its start, or `None` if that is not known.
+    pub declared: Option<Declared>,
 }
 
 impl Known {
     /// A peer of which only the address is known.
     pub fn at(node: NodeAddr) -> Known {
-        Known { nid: node.key(), node, life: 0, groups: None, remembered: None }
+        Known { nid: node.key(), node, life: 0, declared: None }
     }
 }
 
 impl From<Entry> for Known {
-    fn from(Entry { update, node, groups, remembered }: Entry) -> Known {
-        Known { nid: update.peer, node, life: update.incarnation.life, groups, remembered }
+    fn from(Entry { update, node, declared }: Entry) -> Known {
+        Known { nid: update.peer, node, life: update.incarnation.life, declared }
     }
 }

@@ -4,22 +4,19 @@
 //! ping({STATED[, about, inquire, heard: {gid: hash, ...},      {STATED[, about]}
 //!       welcome, kept, merge]})
 //! relay({STATED, to, budget})                                  {STATED, reached[, peer: STATED]}
-//! sync({STATED, parts, first, news[, merge, joining, groups,   {STATED, parts, differing, entries[, next]}
-//!       remembered]})
-//! listing({STATED[, after: {gid, place}]})                     {groups: [{config, nodes[, gone, left]}][, next: {gid, place}]}
+//! sync({STATED, parts, first, news[, merge, joining]})         {STATED, parts, differing, entries[, next]}
 //! news([entry, ...][, roster[, accusations]])                  null; spread by gossip in the group `all`
 //! collect([entry, ...], NID)                                   whether the receiver spreads this news of the node NID
 //!
 //! STATED: from: {ip, port}, life, turn[, name, cluster, formerly, view, facts, calls]
-//! entry:  {peer: {ip, port}, life, turn, claim: alive | suspect | dead | left, by[, groups, remembered]}
+//! entry:  {peer: {ip, port}, life, turn, claim: alive | suspect | dead | left, by[, declared]}
+//! declared, joining: {groups[, remembered, started]}
 //! ```
 //!
 //! An address also has the prefix of a node that has one (see [`identity`](crate::identity)).
 //!
 //! Messages identify a node by its address, from which its NID follows, because SIDs can differ between the views of
-//! two nodes. The source of an entry, `by`, is a NID, because no node connects to it. `groups` are the groups that
-//! the peer was started in. A peer that continues an earlier life, whose state it has stored, has `remembered`: those of `groups` that
-//! it only remembers. Both lists go on in `moreGroups` and `moreRemembered` after [`MAX_LISTED_GROUPS`] names.
+//! two nodes. The source of an entry, `by`, is a NID, because no node connects to it.
 //! Hashes (`view`, `facts`) and the ids of clusters are hexadecimal text. A message of news has at most
 //! [`MOST_NEWS`] entries, and can have a [roster](super::write_roster) of further members, and a like text of accusations. A node that
 //! does not read these obtains the members and the verdicts by comparisons.
@@ -32,28 +29,28 @@ use super::fields::{self, Whole, is_false};
 use super::parts::written;
 use super::stated::Stated;
 use crate::{
-    call::CallError,
-    group::{Group, GroupConfig},
+    group::MAX_GROUPS,
     identity::{Gid, Nid, NodeAddr},
     swim::{Claim, Incarnation, MAX_ENTRIES, MOST_NEWS, Update},
-    value::{ConversionError, Object, Value},
+    value::{ConversionError, Value},
 };
 
-/// The most groups in one list of a message. The further groups of a member are in a second list, which earlier releases do not read.
+/// The most groups that a message names for each of many members, and in a welcome.
 pub const MAX_LISTED_GROUPS: usize = 256;
 
-/// The most groups in that second list.
-pub(super) const MORE_GROUPS: usize = crate::group::MAX_GROUPS - MAX_LISTED_GROUPS;
-
-/// Divides groups into the two lists.
-pub(super) fn divide(mut groups: Option<Vec<Gid>>) -> (Option<Vec<Gid>>, Vec<Gid>) {
-    let more = groups.as_mut().map(|groups| groups.split_off(groups.len().min(MAX_LISTED_GROUPS)));
-    (groups, more.unwrap_or_default())
-}
-
-/// Undoes [`divide`].
-pub(super) fn unite(groups: Option<Vec<Gid>>, more: Vec<Gid>) -> Option<Vec<Gid>> {
-    groups.map(|groups| if more.is_empty() { groups } else { [groups, more].concat() })
+/// What a node says of its start.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Declared {
+    /// The groups that the node was started in.
+    #[serde(deserialize_with = "fields::bounded::<_, _, MAX_GROUPS>")]
+    pub groups: Vec<Gid>,
+    /// If the node continues an earlier life, those of `groups` that it only remembers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "fields::some_bounded::<_, _, MAX_GROUPS>")]
+    pub remembered: Option<Vec<Gid>>,
+    /// The life in which its process started, if it has taken another one since. Its peers would otherwise see a restart.
+    #[serde(default, skip_serializing_if = "Option::is_none", with = "fields::some_life")]
+    pub started: Option<u64>,
 }
 
 /// News of a member, with its address and groups.
@@ -64,10 +61,8 @@ pub struct Entry {
     pub update: Update<Nid>,
     /// The address of the member, without further keys.
     pub node: NodeAddr,
-    /// The groups that the member was started in, or `None` if the entry does not say.
-    pub groups: Option<Vec<Gid>>,
-    /// If the member continues an earlier life, those of `groups` that it only remembers.
-    pub remembered: Option<Vec<Gid>>,
+    /// What the member says of its start, or `None` if the entry leaves that out.
+    pub declared: Option<Declared>,
 }
 
 /// The form of an entry on the wire.
@@ -80,44 +75,27 @@ struct EntryForm {
     claim: Claim,
     by: Nid,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(deserialize_with = "fields::some_bounded::<_, _, MAX_LISTED_GROUPS>")]
-    groups: Option<Vec<Gid>>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(deserialize_with = "fields::some_bounded::<_, _, MAX_LISTED_GROUPS>")]
-    remembered: Option<Vec<Gid>>,
-    #[serde(rename = "moreGroups", default, skip_serializing_if = "Vec::is_empty")]
-    #[serde(deserialize_with = "fields::bounded::<_, _, MORE_GROUPS>")]
-    more_groups: Vec<Gid>,
-    #[serde(rename = "moreRemembered", default, skip_serializing_if = "Vec::is_empty")]
-    #[serde(deserialize_with = "fields::bounded::<_, _, MORE_GROUPS>")]
-    more_remembered: Vec<Gid>,
+    declared: Option<Declared>,
 }
 
 impl From<Entry> for EntryForm {
-    fn from(Entry { update, node, groups, remembered }: Entry) -> EntryForm {
+    fn from(Entry { update, node, declared }: Entry) -> EntryForm {
         let Update { incarnation, claim, by, .. } = update;
-        let (groups, more_groups) = divide(groups);
-        let (remembered, more_remembered) = divide(remembered);
-        let life = Whole(incarnation.life);
-        let turn = incarnation.turn;
-        EntryForm { peer: node, life, turn, claim, by, groups, remembered, more_groups, more_remembered }
+        EntryForm { peer: node, life: Whole(incarnation.life), turn: incarnation.turn, claim, by, declared }
     }
 }
 
 impl From<EntryForm> for Entry {
-    fn from(form: EntryForm) -> Entry {
-        let EntryForm { peer: node, life, turn, claim, by, groups, remembered, more_groups, more_remembered } = form;
-        let groups = unite(groups, more_groups);
-        let remembered = unite(remembered, more_remembered);
+    fn from(EntryForm { peer: node, life, turn, claim, by, declared }: EntryForm) -> Entry {
         let incarnation = Incarnation { life: life.0, turn };
-        Entry { update: Update { peer: node.key(), incarnation, claim, by }, node, groups, remembered }
+        Entry { update: Update { peer: node.key(), incarnation, claim, by }, node, declared }
     }
 }
 
 impl Entry {
     /// Returns whether it has more than [`MAX_LISTED_GROUPS`] groups. Such an entry is too large for a roster or a page of a view.
     pub fn has_many_groups(&self) -> bool {
-        self.groups.as_ref().is_some_and(|groups| groups.len() > MAX_LISTED_GROUPS)
+        self.declared.as_ref().is_some_and(|declared| declared.groups.len() > MAX_LISTED_GROUPS)
     }
 
     /// Returns the form on the wire.
@@ -200,65 +178,21 @@ pub struct Relayed {
 
 /// Compares views: see [`swim::Sync`](crate::swim::Sync). The answer is [`Compared`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(from = "SyncForm", into = "SyncForm")]
 pub struct Sync {
     /// The hash of each part of the sender's view.
+    #[serde(with = "fields::hashes")]
     pub parts: Vec<u64>,
     /// The first part that is to be compared.
     pub first: usize,
     /// What the receiver lacks or has older, as far as the sender knows.
+    #[serde(deserialize_with = "fields::bounded::<_, _, MAX_ENTRIES>")]
     pub news: Vec<Entry>,
     /// The life of the receiver for which the sender asks for a merge of the clusters, or 0 for any.
-    pub merge: Option<u64>,
-    /// Whether the sender joins, so that the receiver should connect to it and make it a member.
-    pub joining: bool,
-    /// The groups that a joining sender was started in.
-    pub groups: Option<Vec<Gid>>,
-    /// If a joining sender continues an earlier life, those of `groups` that it only remembers.
-    pub remembered: Option<Vec<Gid>>,
-}
-
-/// The form of a comparison on the wire.
-#[derive(Serialize, Deserialize)]
-struct SyncForm {
-    #[serde(with = "fields::hashes")]
-    parts: Vec<u64>,
-    first: usize,
-    #[serde(deserialize_with = "fields::bounded::<_, _, MAX_ENTRIES>")]
-    news: Vec<Entry>,
     #[serde(default, skip_serializing_if = "Option::is_none", with = "fields::some_life")]
-    merge: Option<u64>,
-    #[serde(default, skip_serializing_if = "is_false", deserialize_with = "fields::flag")]
-    joining: bool,
+    pub merge: Option<u64>,
+    /// The start of a sender that joins. The receiver then connects to it, and makes it a member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(deserialize_with = "fields::some_bounded::<_, _, MAX_LISTED_GROUPS>")]
-    groups: Option<Vec<Gid>>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(deserialize_with = "fields::some_bounded::<_, _, MAX_LISTED_GROUPS>")]
-    remembered: Option<Vec<Gid>>,
-    #[serde(rename = "moreGroups", default, skip_serializing_if = "Vec::is_empty")]
-    #[serde(deserialize_with = "fields::bounded::<_, _, MORE_GROUPS>")]
-    more_groups: Vec<Gid>,
-    #[serde(rename = "moreRemembered", default, skip_serializing_if = "Vec::is_empty")]
-    #[serde(deserialize_with = "fields::bounded::<_, _, MORE_GROUPS>")]
-    more_remembered: Vec<Gid>,
-}
-
-impl From<Sync> for SyncForm {
-    fn from(Sync { parts, first, news, merge, joining, groups, remembered }: Sync) -> SyncForm {
-        let (groups, more_groups) = divide(groups);
-        let (remembered, more_remembered) = divide(remembered);
-        SyncForm { parts, first, news, merge, joining, groups, remembered, more_groups, more_remembered }
-    }
-}
-
-impl From<SyncForm> for Sync {
-    fn from(form: SyncForm) -> Sync {
-        let SyncForm { parts, first, news, merge, joining, groups, remembered, more_groups, more_remembered } = form;
-        let groups = unite(groups, more_groups);
-        let remembered = unite(remembered, more_remembered);
-        Sync { parts, first, news, merge, joining, groups, remembered }
-    }
+    pub joining: Option<Declared>,
 }
 
 /// The answer to a [`Sync`]: see [`swim::Page`](crate::swim::Page).
@@ -282,84 +216,4 @@ pub struct Compared {
     /// The part with which to continue, or `None` after the last part.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "fields::next_part")]
     pub next: Option<usize>,
-}
-
-/// Asks for a page of the groups that contain the sender. The answer is [`Listed`].
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Listing {
-    /// The position at which the page begins, or `None` for the first page.
-    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "fields::lenient")]
-    pub after: Option<Place>,
-}
-
-/// A position in a listing of groups: a member of a group.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Place {
-    /// The group.
-    pub gid: Gid,
-    /// The index of the member, from 0.
-    pub place: usize,
-}
-
-/// Part of a group, for a node that joins.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Part {
-    /// The group's configuration.
-    pub config: GroupConfig,
-    /// Members of the group.
-    pub members: Group,
-    /// Nodes that a verdict removed from the group, and that rejoin it when they return.
-    pub gone: Group,
-    /// Nodes that said farewell while they were in the group, and that rejoin it if they continue their life.
-    pub left: Group,
-}
-
-/// The answer to a [`Listing`].
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Listed {
-    /// Parts of groups.
-    pub groups: Vec<Part>,
-    /// The position at which the next page begins, or `None` after the last page.
-    pub next: Option<Place>,
-}
-
-impl Part {
-    /// Returns the form on the wire. It is built without serde, because serde would write configurations as text.
-    pub(super) fn to_object(&self) -> Object {
-        let Part { config, members, gone, left } = self;
-        let removed = [("gone", gone), ("left", left)].into_iter().filter(|(_, nodes)| !nodes.is_empty());
-        let fields = [("config", config.to_value()), ("nodes", members.to_value())];
-        fields.into_iter().chain(removed.map(|(key, nodes)| (key, nodes.to_value()))).collect()
-    }
-
-    pub(super) fn from_value(group: &Value) -> Result<Part, CallError> {
-        let part = |key| group.get(key).unwrap_or(&Value::Undefined);
-        Ok(Part {
-            config: GroupConfig::from_value(part("config"))?,
-            members: Group::from_peer(part("nodes"))?,
-            gone: Group::from_peer(part("gone"))?,
-            left: Group::from_peer(part("left"))?,
-        })
-    }
-}
-
-impl Listed {
-    /// Returns the form on the wire.
-    pub(super) fn to_value(&self) -> Value {
-        let mut object = Object::new();
-        object.insert("groups", self.groups.iter().map(|part| Value::Object(part.to_object())).collect::<Vec<_>>());
-        if let Some(next) = &self.next {
-            object.insert("next", written(next));
-        }
-        Value::Object(object)
-    }
-
-    /// Reads a page.
-    pub(super) fn from_value(value: &Value) -> Result<Listed, CallError> {
-        let groups = value.get("groups").and_then(Value::as_array);
-        let groups = groups.into_iter().flat_map(|groups| groups.iter().flatten()).map(Part::from_value);
-        let groups = groups.collect::<Result<Vec<_>, CallError>>()?;
-        Ok(Listed { groups, next: value.get("next").and_then(|next| next.clone().deserialize().ok()) })
-    }
 }

@@ -20,14 +20,12 @@ pub enum Method {
     Relay,
     /// A [`Sync`](super::Sync).
     Sync,
-    /// A [`Listing`](super::Listing).
-    Listing,
     /// A [`Compare`](crate::facts::Compare) of facts.
     Facts,
 }
 
 impl Method {
-    const ALL: [Method; 10] = [
+    const ALL: [Method; 9] = [
         Method::Recv,
         Method::Offer,
         Method::Pull,
@@ -36,7 +34,6 @@ impl Method {
         Method::Ping,
         Method::Relay,
         Method::Sync,
-        Method::Listing,
         Method::Facts,
     ];
 
@@ -51,7 +48,6 @@ impl Method {
             Method::Ping => "ping",
             Method::Relay => "relay",
             Method::Sync => "sync",
-            Method::Listing => "listing",
             Method::Facts => "facts",
         }
     }

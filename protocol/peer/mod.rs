@@ -18,7 +18,6 @@
 
 mod bundle;
 mod compact;
-mod differences;
 mod digest;
 mod facts;
 mod fields;
@@ -38,15 +37,12 @@ mod stated;
 mod tests;
 
 pub use bundle::Bundle;
-pub use differences::Differences;
 pub use facts::{changes_to_value, read_changes};
 pub use fields::MAX_HEARD;
 pub use gossip::{Gossip, Message, Shared, answer_of_failure, failed};
 pub(crate) use gossip::{read_whole, write_whole};
 pub use handover::read_handover;
-pub use membership::{
-    Compared, Entry, Listed, Listing, MAX_LISTED_GROUPS, Part, Ping, Place, Pong, Relay, Relayed, Sync, read_news,
-};
+pub use membership::{Compared, Declared, Entry, MAX_LISTED_GROUPS, Ping, Pong, Relay, Relayed, Sync, read_news};
 pub use method::Method;
 pub use request::{Answer, Body, Outgoing, Reply, Request};
 pub use roster::{MAX_ROSTER, read_roster, write_roster};

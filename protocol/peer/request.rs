@@ -10,7 +10,7 @@ use super::{
     facts, fields,
     gossip::{self, Gossip, Shared},
     handover,
-    membership::{self, Listed, Listing, Ping, Pong, Relay, Relayed, Sync},
+    membership::{self, Ping, Pong, Relay, Relayed, Sync},
     method::Method,
     parts::{object, part, part_of_object},
     stated::{Stated, stated, stating},
@@ -48,8 +48,6 @@ pub enum Body {
     Relay(Relay),
     /// Compares views.
     Sync(Sync),
-    /// Asks which groups contain the sender.
-    Listing(Listing),
     /// Compares facts.
     Facts(Compare),
 }
@@ -70,8 +68,6 @@ pub enum Answer {
     Relayed(Relayed),
     /// The answer to a comparison of views.
     Compared(membership::Compared),
-    /// The answer to a listing.
-    Listed(Listed),
     /// The answer to a comparison of facts, with the statement of the node that answers.
     Facts(Stated, Compared),
 }
@@ -95,7 +91,6 @@ impl Answer {
             Answer::Pong(pong) => stating(&pong.stated, &pong),
             Answer::Relayed(relayed) => stating(&relayed.stated, &relayed),
             Answer::Compared(compared) => stating(&compared.stated, &compared),
-            Answer::Listed(listed) => listed.to_value(),
             Answer::Facts(stated, compared) => {
                 let mut answer = object(&stated);
                 answer.extend(facts::compared_to_object(&compared));
@@ -113,7 +108,6 @@ impl Request {
             Body::Ping(_) => Method::Ping,
             Body::Relay(_) => Method::Relay,
             Body::Sync(_) => Method::Sync,
-            Body::Listing(_) => Method::Listing,
             Body::Facts(_) => Method::Facts,
         }
     }
@@ -145,7 +139,6 @@ impl Request {
                     Body::Ping(ping) => self::object(ping),
                     Body::Relay(relay) => self::object(relay),
                     Body::Sync(sync) => self::object(sync),
-                    Body::Listing(listing) => self::object(listing),
                     Body::Facts(compare) => facts::compare_to_object(compare),
                     Body::Gossip(_) => Object::new(),
                 });
@@ -178,7 +171,6 @@ impl Request {
         let body = match method {
             Method::Sync => Body::Sync(part(argument)?),
             Method::Relay => Body::Relay(part(argument)?),
-            Method::Listing => Body::Listing(part_of_object(argument)?),
             Method::Facts => Body::Facts(facts::read_compare(argument)?),
             _ => Body::Ping(part_of_object(argument)?),
         };
@@ -318,10 +310,6 @@ impl Method {
                 let value = answer.into_value();
                 let compared: membership::Compared = part(&value).map_err(refused)?;
                 Ok(Answer::Compared(membership::Compared { stated: stated(&value), ..compared }))
-            }
-            Method::Listing => {
-                let listed = Listed::from_value(&answer.into_value()).map_err(|why| nonsense(&why))?;
-                Ok(Answer::Listed(listed))
             }
             Method::Facts => {
                 let value = answer.into_value();

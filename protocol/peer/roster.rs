@@ -1,7 +1,7 @@
 //! Much news as one text: a roster of members that are alive, with their facts, or a list of accusations.
 //!
 //! ```text
-//! [[HOST:PORT, life, turn, groups or null, remembered or null[, change, {key: value, ...}]], ...]
+//! [[HOST:PORT, life, turn, [groups, remembered or null, started or null] or null[, change, {key: value, ...}]], ...]
 //! [[HOST:PORT, life, turn, claim, by], ...]
 //! ```
 //!
@@ -14,7 +14,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::fields::{self, Whole};
-use super::membership::{Entry, MAX_LISTED_GROUPS};
+use super::membership::{Declared, Entry, MAX_LISTED_GROUPS};
 use crate::facts::{Changes, Version};
 use crate::identity::{Gid, Nid, NodeAddr};
 use crate::swim::{Claim, Incarnation, Update};
@@ -32,8 +32,7 @@ struct Row<'a>(
     #[serde(borrow)] Cow<'a, str>,
     Whole,
     u32,
-    Option<DeclaredGroups>,
-    Option<DeclaredGroups>,
+    Option<(DeclaredGroups, Option<DeclaredGroups>, Option<Whole>)>,
     #[serde(default, borrow)] Option<&'a RawValue>,
     #[serde(default, borrow)] Option<&'a RawValue>,
 );
@@ -45,14 +44,10 @@ struct DeclaredGroups(#[serde(deserialize_with = "fields::bounded::<_, _, MAX_LI
 /// JSON would change, and those past a megabyte, are left out: their node then sends them itself.
 pub fn write_roster<'a>(members: impl IntoIterator<Item = (&'a Entry, Option<Changes>)>) -> Value {
     let mut room = MAX_FACT_BYTES;
-    let member = |(Entry { update, node, groups, remembered }, facts): (&Entry, Option<Changes>)| {
-        let names = |groups: &Option<Vec<Gid>>| {
-            let names = groups.as_ref().map(|groups| groups.iter().map(|gid| Value::from(gid.as_str())));
-            names.map_or(Value::Null, |names| names.collect::<Vec<_>>().into())
-        };
+    let member = |(Entry { update, node, declared }, facts): (&Entry, Option<Changes>)| {
         let Incarnation { life, turn } = update.incarnation;
-        let mut member =
-            vec![node.to_string().into(), (life as f64).into(), turn.into(), names(groups), names(remembered)];
+        let declared = declared.as_ref().map_or(Value::Null, write_declared);
+        let mut member = vec![node.to_string().into(), (life as f64).into(), turn.into(), declared];
         if let Some(Changes { version, entries, .. }) = facts {
             let set = Value::Object(entries.into_iter().filter_map(|(key, value)| Some((key, value?))).collect());
             if let Ok(text) = wire::encode_plain_within(&set, room)
@@ -67,6 +62,12 @@ pub fn write_roster<'a>(members: impl IntoIterator<Item = (&'a Entry, Option<Cha
     let members: Vec<Value> = members.into_iter().take(MAX_ROSTER).map(member).collect();
     // everything in it has a plain form
     wire::encode_plain_within(&members.into(), usize::MAX).unwrap_or_default().into()
+}
+
+fn write_declared(Declared { groups, remembered, started }: &Declared) -> Value {
+    let names = |groups: &[Gid]| Value::from(Vec::from_iter(groups.iter().map(|gid| Value::from(gid.as_str()))));
+    let started = started.map_or(Value::Null, |life| (life as f64).into());
+    vec![names(groups), remembered.as_deref().map_or(Value::Null, names), started].into()
 }
 
 /// Reads a roster. Malformed members are ignored, because comparisons bring them.
@@ -84,10 +85,12 @@ fn rows<'a, T: Deserialize<'a>>(text: &'a Value) -> impl Iterator<Item = T> {
     rows.into_iter().flat_map(|rows| rows.0).filter_map(|row| serde_json::from_str(row.get()).ok())
 }
 
-fn read_member(
-    Row(address, Whole(life), turn, groups, remembered, change, set): Row<'_>,
-) -> Option<(Entry, Option<Changes>)> {
-    let [groups, remembered] = [groups, remembered].map(|names| names.map(|DeclaredGroups(names)| names));
+fn read_member(Row(address, Whole(life), turn, declared, change, set): Row<'_>) -> Option<(Entry, Option<Changes>)> {
+    let declared = declared.map(|(groups, remembered, started)| Declared {
+        groups: groups.0,
+        remembered: remembered.map(|remembered| remembered.0),
+        started: started.map(|life| life.0),
+    });
     let node: NodeAddr = address.parse().ok()?;
     let facts = change.zip(set).and_then(|(change, set)| {
         let version = Version { life, change: serde_json::from_str::<Whole>(change.get()).ok()?.0 };
@@ -97,7 +100,7 @@ fn read_member(
     });
     let peer = node.key();
     let update = Update { peer, incarnation: Incarnation { life, turn }, claim: Claim::Alive, by: peer };
-    Some((Entry { update, node, groups, remembered }, facts))
+    Some((Entry { update, node, declared }, facts))
 }
 
 /// Writes at most [`MAX_ROSTER`] suspicions and verdicts.
@@ -114,7 +117,7 @@ pub fn read_accusations(text: &Value) -> impl Iterator<Item = Entry> {
     rows(text).filter_map(|(address, Whole(life), turn, claim, by): (String, Whole, u32, Claim, Nid)| {
         let node: NodeAddr = address.parse().ok()?;
         let update = Update { peer: node.key(), incarnation: Incarnation { life, turn }, claim, by };
-        Some(Entry { update, node, groups: None, remembered: None })
+        Some(Entry { update, node, declared: None })
     })
 }
 
@@ -129,7 +132,8 @@ mod tests {
         let version = Version { life: incarnation.life, change: 3 };
         let facts = Changes { node: node.clone(), version, since: 0, entries: [("tag/a".into(), Some(tag))].into() };
         let update = Update { peer, incarnation, claim: Claim::Alive, by: peer };
-        (Entry { update, node, remembered: groups.as_ref().map(|_| Vec::new()), groups }, facts)
+        let declared = groups.map(|groups| Declared { groups, remembered: Some(Vec::new()), started: Some(7) });
+        (Entry { update, node, declared }, facts)
     }
 
     #[test]

@@ -8,7 +8,7 @@ use super::*;
 use crate::{
     call::{self, Call, CallError, ErrorKind, Remote},
     facts::{self, Changes, Version},
-    group::{Group, GroupConfig, Member},
+    group::Member,
     identity::{Gid, Nid, NodeAddr},
     rumor::{self, History, Id, Page, Rumor, Stretch, Urgency},
     swim::{Claim, ClusterId, Incarnation, MAX_ENTRIES, MAX_PARTS, MOST_NEWS, Statement, Update},
@@ -55,8 +55,8 @@ fn bare() -> Stated {
 
 fn entry(claim: Claim) -> Entry {
     let update = Update { peer: at(1).nid(), incarnation: Incarnation { life: 9, turn: 2 }, claim, by: at(3).nid() };
-    let groups = (claim == Claim::Alive).then(|| vec![gid("town"), gid("village")]);
-    Entry { update, node: at(1), groups, remembered: None }
+    let declared = Declared { groups: vec![gid("town"), gid("village")], ..Declared::default() };
+    Entry { update, node: at(1), declared: (claim == Claim::Alive).then_some(declared) }
 }
 
 /// Checks the form of a request, and that reading it gives the same request.
@@ -107,22 +107,11 @@ fn requests_of_membership_match_the_vectors() {
     written_and_read("ping full", &full(), Body::Ping(ping));
     written_and_read("ping bare", &bare(), Body::Ping(Ping::default()));
     written_and_read("relay", &full(), Body::Relay(Relay { to: at(5), budget: Duration::from_micros(250_500) }));
-    let sync = Sync {
-        parts: vec![0, u64::MAX],
-        first: 1,
-        news: Vec::new(),
-        merge: None,
-        joining: false,
-        groups: None,
-        remembered: None,
-    };
-    let (news, groups) = (vec![entry(Claim::Alive)], Some(vec![gid("town")]));
-    let joining = Sync { news, merge: Some(0), joining: true, groups, ..sync.clone() };
+    let sync = Sync { parts: vec![0, u64::MAX], first: 1, news: Vec::new(), merge: None, joining: None };
+    let declared = Declared { groups: vec![gid("town")], remembered: Some(vec![gid("town")]), started: Some(5) };
+    let joining = Sync { news: vec![entry(Claim::Alive)], merge: Some(0), joining: Some(declared), ..sync.clone() };
     written_and_read("sync full", &full(), Body::Sync(joining));
     written_and_read("sync bare", &bare(), Body::Sync(sync));
-    let after = Some(Place { gid: gid("town"), place: 512 });
-    written_and_read("listing full", &full(), Body::Listing(Listing { after }));
-    written_and_read("listing bare", &bare(), Body::Listing(Listing::default()));
 }
 
 #[test]
@@ -146,16 +135,6 @@ fn answers_of_membership_match_the_vectors() {
         Compared { stated: bare(), parts: 1, differing: Vec::new(), entries: Vec::new(), next: None, ..page.clone() };
     answered_and_read("page full", Method::Sync, Answer::Compared(page));
     answered_and_read("page bare", Method::Sync, Answer::Compared(last));
-    let config = GroupConfig::new(gid("town")).with("subset", 3);
-    let members: Group = [at(1), at(2)].into();
-    let next = Some(Place { gid: gid("town"), place: 512 });
-    let part = Part { config, members, gone: Group::default(), left: Group::default() };
-    let whole = Listed { groups: vec![part.clone()], next };
-    answered_and_read("listed full", Method::Listing, Answer::Listed(whole));
-    let gone: Group = [NodeAddr::new("10.0.0.3", 3)].into_iter().collect();
-    let listed = Listed { groups: vec![Part { gone, ..part }], next: None };
-    answered_and_read("listed gone", Method::Listing, Answer::Listed(listed));
-    answered_and_read("listed bare", Method::Listing, Answer::Listed(Listed::default()));
 }
 
 #[test]
@@ -462,7 +441,7 @@ fn malformed_entries_are_rejected() {
         ("life", Value::from(0.5)),
         ("turn", Value::from(5e9)),
         ("claim", Value::from("undead")),
-        ("groups", Value::from(vec![Value::from("x"); MAX_LISTED_GROUPS + 1])),
+        ("declared", value(serde_json::json!({"groups": vec!["x"; crate::group::MAX_GROUPS + 1]}))),
     ] {
         let Value::Object(mut object) = whole.clone() else { panic!("an object") };
         object.insert(key, nonsense);
@@ -540,15 +519,11 @@ fn a_request_to_several_peers_is_converted_once() {
 }
 
 #[test]
-fn what_a_restarted_node_remembers_is_said_beside_what_earlier_versions_read() {
-    let entry = Entry { remembered: Some(vec![gid("village")]), ..entry(Claim::Alive) };
-    let value = entry.to_value();
-    assert_eq!(value.clone().deserialize::<Entry>(), Ok(entry.clone()));
-    // a node that does not know the field adds the node to all of its groups
-    assert_eq!(value.get("groups").and_then(Value::as_array).map(|groups| groups.len()), Some(2));
-    let config = GroupConfig::new(gid("town"));
-    let part = Part { config, members: [at(1)].into(), gone: Group::default(), left: [at(3)].into() };
-    let listed = Answer::Listed(Listed { groups: vec![part], next: None });
-    let call::Answer::Value(value) = listed.clone().to_call_answer(&gid("town"), &at(2)) else { panic!() };
-    assert_eq!(Method::Listing.read_reply(Ok(call::Answer::Value(value))), Ok(listed));
+fn the_start_of_a_member_with_the_most_groups_arrives_in_both_forms() {
+    let groups = Vec::from_iter((0..crate::group::MAX_GROUPS).map(|number| gid(&format!("g{number}"))));
+    let declared = Declared { remembered: Some(groups.clone()), groups, started: Some(8) };
+    let entry = Entry { declared: Some(declared), ..entry(Claim::Alive) };
+    assert_eq!(entry.to_value().deserialize::<Entry>(), Ok(entry.clone()));
+    let pong = Answer::Pong(Pong { stated: bare(), about: Some(Box::new(entry)) });
+    assert_eq!(Method::Ping.read_packed_reply(pong.clone().pack(&Gid::all(), &at(2))), Ok(pong));
 }

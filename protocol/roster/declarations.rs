@@ -6,20 +6,9 @@ use super::stamp::Stamp;
 use crate::{
     group::{Groups, SharedMembers},
     identity::{Gid, Nid, NodeAddr},
-    peer::known::Known,
+    peer::{Declared, known::Known},
     records::{OfNode, Records, SharedRecord},
 };
-
-const START_MARKER: &str = "@started-in-life-";
-
-/// Returns a pseudo group name that encodes the life in which a process started. A node that takes a later life while it runs
-/// sends this marker, so that its peers do not mistake the new life for a restart.
-///
-/// The name stands among the groups that the node only remembers. Every release passes these on, and ignores a name that is not also
-/// among the node's groups.
-pub fn start_marker(life: u64) -> Option<Gid> {
-    Gid::new(format!("{START_MARKER}{life}")).ok()
-}
 
 /// What a node says of its start.
 #[derive(Clone, Debug, PartialEq)]
@@ -40,16 +29,14 @@ pub(super) struct Declaration {
 
 impl Declaration {
     pub(super) fn of(known: Known) -> Option<Declaration> {
-        let Known { nid, node, life, groups, remembered } = known;
-        let marked = |name: &Gid| name.as_str().strip_prefix(START_MARKER)?.parse().ok();
-        let started = remembered.iter().flatten().find_map(marked).unwrap_or(life);
-        let groups = normalized(groups?);
+        let Known { nid, node, life, declared } = known;
+        let Declared { groups, remembered, started } = declared?;
         Some(Declaration {
             nid,
             node,
             life,
-            started,
-            groups,
+            started: started.unwrap_or(life),
+            groups: normalized(groups),
             remembered: remembered.map(normalized),
             is_partial: false,
         })
@@ -80,15 +67,12 @@ impl Declaration {
         self.remembered.as_ref().is_some_and(|remembered| remembered.binary_search(gid).is_ok())
     }
 
-    /// Returns whether the node has certainly started without a group. A list of exactly `peer::MAX_LISTED_GROUPS` names proves
-    /// nothing, because earlier releases cut longer lists to that length.
+    /// Returns whether the node has certainly started without a group.
     pub(super) fn lacks(&self, gid: &Gid) -> bool {
-        !self.is_partial
-            && self.groups.len() != crate::peer::MAX_LISTED_GROUPS
-            && self.groups.binary_search(gid).is_err()
+        !self.is_partial && self.groups.binary_search(gid).is_err()
     }
 
-    /// Adds another report of the same life. A shortened list, or a false one, then takes the node out of no group.
+    /// Adds another report of the same life. A false list then takes the node out of no group.
     pub(super) fn unite(self, other: &Declaration) -> Declaration {
         let remembered = self.remembered.iter().chain(&other.remembered).flatten();
         let remembered = remembered.filter(|gid| !self.starts_in(gid) && !other.starts_in(gid)).cloned().collect();

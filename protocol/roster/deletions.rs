@@ -31,7 +31,7 @@ impl Rosters {
         self.clock.saturating_sub(self.forget_after)
     }
 
-    /// Returns whether a peer offers a dormant deletion that this node has no use for, as one of an earlier release does.
+    /// Returns whether a peer offers a dormant deletion that this node has no use for. The peer can have an earlier horizon.
     pub(super) fn has_forgotten(&self, offered: &Snapshot, purpose: Purpose) -> bool {
         offered.shared.deleted_at().is_some_and(|time| time < self.horizon_for(purpose, self.horizon))
             && !self.rosters.contains_key(&offered.gid)

@@ -79,9 +79,8 @@ pub struct Order {
     pub(super) sets: Vec<u64>,
     /// The id of the caller's cluster, which a node takes that has none.
     pub cluster: u64,
-    /// The name of the caller's cluster. A caller of an earlier release states none.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub cluster_name: Option<String>,
+    /// The name of the caller's cluster.
+    pub cluster_name: String,
     /// The time of the last shared del that the caller knows, for a put.
     #[serde(skip_serializing_if = "UnixMicros::is_zero")]
     pub(super) deleted: UnixMicros,

@@ -246,8 +246,8 @@ impl Rosters {
     }
 
     /// Returns whether a newcomer gets a declaration with the pages of this node's members.
-    pub(super) fn is_on_pages(&self, declaration: &Declaration) -> bool {
-        !declaration.is_partial && declaration.groups.len() < peer::MAX_LISTED_GROUPS
+    fn is_on_pages(&self, declaration: &Declaration) -> bool {
+        !declaration.is_partial && declaration.groups.len() <= peer::MAX_LISTED_GROUPS
     }
 
     /// Takes the rosters of a page. `watch` is asked for each member that this node has not met, and says whether the membership has

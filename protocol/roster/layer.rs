@@ -43,7 +43,7 @@ pub(super) struct Layer {
     pub on_all: Stamp,
     /// The digests of further locally put sets that it edits.
     pub local_sets: BTreeSet<u64>,
-    /// The time of the last del, which outlasts the next put. It is 0 if there was none, or an earlier release has dropped it.
+    /// The time of the last del, which outlasts the next put. It is 0 if there was none, or a stored roster lacks it.
     #[serde(skip_serializing_if = "UnixMicros::is_zero")]
     pub deleted: UnixMicros,
     /// The nodes outside the group that hold a view because they have edited it, each with the time of its last edit.
@@ -205,7 +205,6 @@ impl Layer {
         let rest = [self.horizon.get(), self.is_public.into(), self.on_all.time.get()]
             .into_iter()
             .chain(self.local_sets.iter().copied());
-        // without these two, the hash is that of earlier releases
         let deleted = self.put().map(|_| self.deleted.get()).filter(|deleted| *deleted > 0);
         let followers = self.followers.keys().map(|nid| nid.bits());
         fold(rest.chain(base).chain(marks).chain(overruled).chain(deleted).chain(followers))
@@ -214,7 +213,7 @@ impl Layer {
     /// Takes the maximum of each part. This costs as much as `other` is long, unless the base or the horizon moves.
     pub(super) fn merge(&mut self, other: Layer) {
         self.is_public |= other.is_public;
-        // The hash, which earlier releases share, has only the time. Nodes would never find out that they hold different authors.
+        // The hash has only the time. Nodes would never find out that they hold different authors.
         self.on_all = Stamp::relayed(self.on_all.time.max(other.on_all.time));
         self.local_sets.extend(other.local_sets);
         while self.local_sets.len() > MAX_LOCAL_SETS {

@@ -17,7 +17,7 @@ use crate::{
     call::CallError,
     group::{Group, Groups, Seat},
     identity::{Gid, Nid, NodeAddr},
-    peer::{self, known::Known},
+    peer::{Declared, known::Known},
     swim::SwimConfig,
     tenure::Tenure,
     time::UnixMicros,
@@ -258,19 +258,17 @@ impl Rosters {
     pub fn known(&self, node: NodeAddr) -> Known {
         let known = Known::at(node);
         let Some(declared) = self.whole_declaration(&known.nid) else { return known };
-        Known {
-            life: declared.life,
-            groups: Some(declared.groups.clone()),
+        let said = Declared {
+            groups: declared.groups.clone(),
             remembered: declared.remembered.clone(),
-            ..known
-        }
+            started: Some(declared.started).filter(|started| *started != declared.life),
+        };
+        Known { life: declared.life, declared: Some(said), ..known }
     }
 
-    /// Returns whether a peer has said in this life which groups it was started in. A list that an earlier release may have shortened
-    /// does not count.
+    /// Returns whether a peer has said in this life which groups it was started in.
     pub fn has_declared(&self, nid: &Nid, life: u64) -> bool {
-        self.whole_declaration(nid)
-            .is_some_and(|declared| declared.life == life && declared.groups.len() != peer::MAX_LISTED_GROUPS)
+        self.whole_declaration(nid).is_some_and(|declared| declared.life == life)
     }
 
     /// Returns whether a peer says that it continues an earlier life in this one.
@@ -280,7 +278,7 @@ impl Rosters {
 
     /// Returns whether what a peer declares could change a group.
     pub fn is_news(&self, known: &Known) -> bool {
-        let Some(groups) = &known.groups else { return false };
+        let Some(Declared { groups, .. }) = &known.declared else { return false };
         match self.declarations.of(&known.nid) {
             Some(held) if held.life == known.life => groups.iter().any(|gid| held.groups.binary_search(gid).is_err()),
             Some(held) => !groups.is_empty() || !held.groups.is_empty(),

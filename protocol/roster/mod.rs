@@ -22,8 +22,8 @@
 //!
 //! # What is not here
 //!
-//! Who is alive: [`swim`](crate::swim) decides that, and the driver passes its events on. Nodes of the reference and of earlier releases
-//! have no rosters, and get calls and listings that are made from the view (`listings.rs`).
+//! Who is alive: [`swim`](crate::swim) decides that, and the driver passes its events on. Reference nodes and nodes without membership
+//! compare no rosters. They get calls that are made from the view, and a newcomer copies their views (`listings.rs`).
 
 mod consulting;
 mod declarations;
@@ -53,7 +53,7 @@ mod written;
 #[cfg(test)]
 mod tests;
 
-pub use declarations::{MemberTable, start_marker};
+pub use declarations::MemberTable;
 pub use edit::{Audience, Edit, NodeSet, Order, objection_in};
 pub use exchange::{Purpose, RosterPage, RosterQuery};
 pub use machine::{RosterNews, Rosters, ServiceChanges};

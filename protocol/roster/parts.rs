@@ -1,7 +1,7 @@
 //! A page of rosters in parts, because the options of one group can be longer than any message once they are written.
 //!
 //! ```text
-//! query, offset   ->   the page as a text, if it is short or the peer is of an earlier release
+//! query, offset   ->   the page as a text, if it is short
 //!                 ->   [a hash of the text, its length, the part from that offset on]
 //! ```
 //!

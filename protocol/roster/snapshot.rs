@@ -237,7 +237,7 @@ impl Rosters {
         !self.absent.contains_key(nid) && !self.is_expelled(nid)
     }
 
-    /// Dates a view that an earlier release has stored or listed, by the edits that were relayed to another member. Older shared edits
+    /// Dates a view that was stored or listed without a roster, by the edits that were relayed to another member. Older shared edits
     /// would otherwise undo what the view has from those.
     pub(super) fn date_view(&mut self, gid: &Gid, relayed: &Layer) {
         let private = &mut self.roster_mut(gid).private;

@@ -22,7 +22,7 @@ impl Stamp {
     /// The stamp of a group that a node is given at its start.
     pub(super) const GIVEN: Stamp = Stamp { time: UnixMicros::ZERO, author: 1 };
 
-    /// The stamp of a view that an earlier release has stored or listed. It ranks below every edit.
+    /// The stamp of a view that was stored without a roster, or listed by a node without rosters. It ranks below every edit.
     pub(super) const UNDATED: Stamp = Stamp::relayed(UnixMicros::new(100));
 
     pub(super) fn by(author: &Nid, time: UnixMicros) -> Stamp {

@@ -1,6 +1,6 @@
 //! Rosters across a restart.
 //!
-//! The state file has each view as every release writes it, and the roster beside it. An earlier release changes only the view, so a
+//! The state file has each view, and the roster beside it. The files of releases without rosters have only current views, so a
 //! view without a matching roster counts as a private put, at the time of the last write: the node had the earlier edits as plain
 //! calls, and has missed the later ones.
 

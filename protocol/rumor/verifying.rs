@@ -11,9 +11,6 @@
 //!
 //! Running nothing twice has priority. A node therefore runs the origin's message only if it can tell that this differs from the
 //! message that it has run under the same id. `SECURITY.md` lists the cases in which it cannot tell.
-//!
-//! Protocol version 1 hashes the ids without the messages. During an upgrade, nodes of different versions therefore find a difference in
-//! every comparison, and compare once per tick for as long as they hold a rumor.
 
 use super::{
     Output,

@@ -17,7 +17,7 @@
 //! The output is byte for byte that of the published JavaScript implementation. The reader accepts that, and further:
 //!
 //! - `value` before `type`;
-//! - a nested value as a JSON *string* of its typed form, which older nodes send;
+//! - a nested value as a JSON *string* of its typed form, which older reference nodes send;
 //! - the keys of an object or of an array in any order;
 //! - references to later values, and references to references;
 //! - the malformed reference that the JavaScript implementation writes for the third occurrence of an object in an

@@ -29,7 +29,7 @@ fn reason(text: &str) -> Reason {
     }
 }
 
-/// The form of older nodes: every nested value as a JSON string.
+/// The form of older reference nodes: every nested value as a JSON string.
 fn in_strings(text: &str) -> String {
     fn nested(typed: &serde_json::Value) -> serde_json::Value {
         let mut typed = typed.clone();

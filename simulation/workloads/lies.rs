@@ -148,7 +148,7 @@ fn sender(net: &Net, liar: usize, about: usize, rng: &mut ChaCha8Rng) -> (NodeAd
 
 fn entry(about: NodeAddr, by: &NodeAddr, incarnation: Incarnation, claim: Claim) -> Entry {
     let update = Update { peer: about.key(), incarnation, claim, by: by.key() };
-    Entry { update, node: about, groups: None, remembered: None }
+    Entry { update, node: about, declared: None }
 }
 
 fn body(net: &Net, liar: usize, about: usize, rng: &mut ChaCha8Rng) -> Body {
@@ -181,7 +181,7 @@ fn body(net: &Net, liar: usize, about: usize, rng: &mut ChaCha8Rng) -> Body {
             net.state::<Inventions>().0.set(true);
             let parts = vec![rng.random()];
             let first = 0;
-            Body::Sync(peer::Sync { parts, first, news, merge: None, joining: false, groups: None, remembered: None })
+            Body::Sync(peer::Sync { parts, first, news, merge: None, joining: None })
         }
         3 => gossip(group, Request::Offer((0..9).map(|_| id(rng)).collect())),
         4 => {

@@ -384,7 +384,7 @@ async fn a_node_that_refuses_calls_still_answers_its_peers() {
     let node = Node::builder().port(0).service(service).start().await.unwrap();
     let address = node.server().address();
     node.handle().refuse_calls();
-    for method in PROTOCOL_METHODS.into_iter().chain(["positions", "progress"]) {
+    for method in PROTOCOL_METHODS {
         // the answer does not matter, except that the node must not refuse because it is stopping
         let answer = raw(address, &put(&format!("/local/gossip/{method}"), "[]"));
         assert!(answer.contains("200 OK") && !answer.contains("Stopping"), "{method}: {answer}");

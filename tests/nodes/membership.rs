@@ -505,7 +505,7 @@ async fn a_node_that_closes_without_a_farewell_is_removed_as_failed() {
 async fn malformed_protocol_requests_are_refused() {
     let nodes = quick_nodes(1).await;
     let node = &nodes[0];
-    for method in ["sync", "news", "relay", "listing"] {
+    for method in ["sync", "news", "relay", "rosters"] {
         for argument in [Value::Undefined, Value::from(3), Value::from(vec![Value::Null])] {
             assert_eq!(kind(node.call(Gid::local(), "gossip", method, vec![argument]).await), ErrorKind::BadArgument);
         }

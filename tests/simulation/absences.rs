@@ -76,11 +76,7 @@ async fn tell(net: &Net, gid: &str, message: &str) {
 fn a_member_that_was_away_and_a_node_that_was_added_meanwhile_know_each_other() {
     // what `chinwag groups add` does
     let add = async |net: &Net| {
-        membership(net, 0, "defer", vec!["g".into(), "admit".into(), "g".into(), net.addr(3).to_value()]).await;
-        put(net, 3, &[0, 1, 3]).await;
-        for node in [0, 1] {
-            net.node(node).groups().add("g", net.addr(3)).await.unwrap();
-        }
+        change(net, "all", "change", vec!["add".into(), "g".into(), net.addr(3).to_value()]).await;
     };
     let check = async |net: &Net| until_together(net, "g", &[0, 1, 2, 3], BOUND).await;
     while_away(CUT_OFF, add, check);

@@ -57,14 +57,13 @@ impl Members {
                 let (page, _) =
                     self.swim.answer_sync(Duration::ZERO, from.unwrap().nid, &sync, &mut Chance::new(1)).unwrap();
                 let entry = |update: swim::Update<Nid>| {
-                    let (node, groups) = (self.addresses[&update.peer].clone(), Some(vec![GROUP.parse().unwrap()]));
-                    peer::Entry { update, node, groups, remembered: None }
+                    let declared = peer::Declared { groups: vec![GROUP.parse().unwrap()], ..Default::default() };
+                    peer::Entry { update, node: self.addresses[&update.peer].clone(), declared: Some(declared) }
                 };
                 let swim::Page { differing, entries, next, parts } = page;
                 let (from, entries) = (Some(self.seed.clone()), entries.into_iter().map(entry).collect());
                 Answer::Compared(peer::Compared { stated, from, parts, differing, entries, next })
             }
-            Body::Listing(_) => Answer::Listed(peer::Listed::default()),
             Body::Gossip(gossip) => Answer::Gossip(match gossip.request {
                 rumor::Request::Enter { .. } => {
                     rumor::Answer::Seen(rumor::History { entered: true, ..Default::default() })
@@ -92,7 +91,6 @@ async fn serve(members: web::Data<Mutex<Members>>, method: web::Path<String>, bo
         // no group was edited
         RosterPage::default().to_value().unwrap().into()
     } else {
-        // it has no differences to tell an earlier release, which then asks for its listing
         Value::Null.into()
     };
     let (error, value) = reply_to_pair(Ok(answer));

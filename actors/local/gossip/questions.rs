@@ -8,9 +8,8 @@
 //! gossip.positions(gid, asker[, digest, isMutual])
 //!     [life, [[origin, "life/sequence/number", age], …]]: all that it knows, none if they have that digest, or without a digest its own
 //! gossip.positions(gid, asker, null, null, age)
-//!     the same form: its own last positions that have at least this age, the youngest first
-//! gossip.positions(gid, asker, null, true, age)
-//!     the same with a third element, [[first place, place after], …]: its rumors with nothing but writes. Earlier releases leave it out.
+//!     its own last positions that have at least this age, the youngest first, and a third element,
+//!     [[first place, place after], …]: its rumors with nothing but writes
 //! ```
 //!
 //! Nodes are NIDs, and ages are milliseconds.
@@ -50,8 +49,8 @@ pub(super) fn ask(
         }
         Question::Positions { digest, is_mutual } => ("positions", vec![digest.to_string().into(), is_mutual.into()]),
         Question::OwnPosition => ("positions", Vec::new()),
-        Question::EarlierPositions { age, with_writes } => {
-            ("positions", vec![Value::Null, with_writes.into(), (age.as_millis() as f64).into()])
+        Question::EarlierPositions { age } => {
+            ("positions", vec![Value::Null, Value::Null, (age.as_millis() as f64).into()])
         }
     };
     let arguments = [gid.as_str().into(), state.nid.to_string().into()].into_iter().chain(rest).collect();
@@ -80,9 +79,7 @@ pub(super) fn read_question(call: Call) -> Result<(Gid, Nid, Question), CallErro
         (Some(digest), _) => {
             Question::Positions { digest: parse(METHOD, 3, "digest", &digest)?, is_mutual: flag == Some(true) }
         }
-        (None, Some(age)) => {
-            Question::EarlierPositions { age: Duration::from_millis(age), with_writes: flag == Some(true) }
-        }
+        (None, Some(age)) => Question::EarlierPositions { age: Duration::from_millis(age) },
         (None, None) => Question::OwnPosition,
     };
     Ok((gid, parse(METHOD, 2, "asker", &asker)?, question))

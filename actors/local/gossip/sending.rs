@@ -248,8 +248,7 @@ impl Gossip {
             if let Some(sequence) = taken_sequence {
                 self.tell_flow(&gid, group, entry, FlowInput::Taken { sequence });
             }
-            // A node of the previous version knows every method but `enter`, so a failed `enter` proves nothing.
-            if outcome == Outcome::Unsupported && !matches!(method, Method::Recv | Method::Enter) {
+            if outcome == Outcome::Unsupported && method != Method::Recv {
                 group.note_reference_node(to, &entry.members);
             }
             let lacks_group = reply.as_ref().is_err_and(|why| why.is_refused_as(&ErrorKind::UnknownGroup));

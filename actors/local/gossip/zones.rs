@@ -25,7 +25,7 @@ impl GroupZones {
         {
             log::warn!(
                 target: "chinwag::gossip", peer:% = member.node;
-                "rumors ignore zones in a group with {}, which is of an earlier release or takes no part in membership", member.node
+                "rumors ignore zones in a group with {}, which takes no part in membership", member.node
             );
         }
         ring

@@ -156,7 +156,7 @@ impl Groups {
 
     fn read_order(&self, argument: &Value) -> Result<Order, CallError> {
         let order = Order::from_value(argument)?;
-        self.caller.wiring().check_cluster_name(order.cluster_name.as_deref())?;
+        self.caller.wiring().check_cluster_name(Some(&order.cluster_name))?;
         self.map.offered_cluster.set(ClusterId::new(order.cluster));
         Ok(order)
     }
@@ -209,7 +209,7 @@ impl Handler<StampEdit> for Groups {
         let clock_millis = clock / 1_000;
         let drawn = || ClusterId::drawn(clock_millis, self.state.chance(|chance| chance.random()));
         order.cluster = own.unwrap_or_else(drawn).number();
-        order.cluster_name = Some(self.state.settings.membership.cluster.clone());
+        order.cluster_name = self.state.settings.membership.cluster.clone();
         let rosters = self.map.rosters();
         let views = self.state.groups.borrow();
         if let Some(membership) = &self.membership {

@@ -306,18 +306,16 @@ impl Membership {
             return Some(noted.filter(is_believed).cloned().unwrap_or(known));
         }
         let life = membership.swim.incarnation().life;
-        let (groups, remembered) = self.state.started_in(life);
         let Member { nid, node } = self.state.sender();
-        Some(Known { nid, node, life, groups: Some(groups), remembered })
+        Some(Known { nid, node, life, declared: Some(self.state.declared(life)) })
     }
 
     /// Creates the entry of a member for a message, or `None` if the member's address is not known.
     pub(super) fn entry(&self, membership: &MembershipState, update: &Update<Nid>) -> Option<Entry> {
-        let Known { node, life, groups, remembered, .. } = self.find(membership, &update.peer)?;
+        let Known { node, life, declared, .. } = self.find(membership, &update.peer)?;
         let node = wire::address(&node);
         let says = update.claim == Claim::Alive && life == update.incarnation.life;
-        let (groups, remembered) = if says { (groups, remembered) } else { (None, None) };
-        Some(Entry { update: *update, node, groups, remembered })
+        Some(Entry { update: *update, node, declared: declared.filter(|_| says) })
     }
 
     /// Creates this node's own statement that it is alive.
@@ -330,11 +328,7 @@ impl Membership {
     /// Creates the entries of a page. A member with many groups names them itself, when it is first probed.
     pub(super) fn entries(&self, membership: &MembershipState, updates: &[Update<Nid>]) -> Vec<Entry> {
         let entries = updates.iter().filter_map(|update| self.entry(membership, update));
-        entries
-            .map(
-                |entry| if entry.has_many_groups() { Entry { groups: None, remembered: None, ..entry } } else { entry },
-            )
-            .collect()
+        entries.map(|entry| if entry.has_many_groups() { Entry { declared: None, ..entry } } else { entry }).collect()
     }
 
     /// Tells the other members which groups a member was started in, if this node knows of its present life already. The machine
@@ -406,20 +400,8 @@ impl Actor for Membership {
 }
 
 /// The methods of the service.
-pub(crate) const METHODS: [&str; 12] = [
-    "declared",
-    "defer",
-    "inherit",
-    "join",
-    "leave",
-    "list",
-    "look",
-    "rejoin",
-    "remove",
-    "subscribe",
-    "tag",
-    "unsubscribe",
-];
+pub(crate) const METHODS: [&str; 10] =
+    ["defer", "join", "leave", "list", "look", "rejoin", "remove", "subscribe", "tag", "unsubscribe"];
 
 impl Handler<FromPeer> for Membership {
     type Result = Response<peer::Answer>;
@@ -438,7 +420,6 @@ impl Handler<Request> for Membership {
                 wire::SETTLED => self.report().and_then(value),
                 wire::COLLECT => self.collect(&request.call.arguments, context).and_then(value),
                 wire::ROSTERS => self.answer_rosters(&request.call, context).and_then(value),
-                wire::DIFFERENCES => self.differences(&request.call.arguments).and_then(value),
                 _ => self.take_rumor(&request.call, context).and_then(|()| value(Value::Null)),
             });
         }
@@ -465,8 +446,6 @@ impl Handler<Request> for Membership {
                     None => Err(CallError::new(ErrorKind::NotFound, format!("no subscription is named {shown:?}"))),
                 })
             }
-            "declared" => Response::Now(self.declared(argument)),
-            "inherit" => Response::Now(self.inherit(argument, request.call.arguments.get(1))),
             "defer" => {
                 let deferred = self.defer(&request);
                 self.drive([], context);

@@ -2,45 +2,20 @@
 //!
 //! Each of these is one step of the actor, so a newcomer that gives up its request is never a member without its groups.
 
-use std::collections::BTreeMap;
-
 use actix::{Context, Handler, Message, ResponseFuture};
 use chinwag_protocol::{
-    call::{CallError, Reply},
-    group::GroupConfig,
+    call::CallError,
     member_list::Known,
     swim::{Incarnation, Input, Statement},
-    value::{Object, Value},
 };
 use futures_util::FutureExt as _;
 
 use super::{actor::Membership, state::MembershipState};
-use crate::{local::groups::map::follow, request::value, runtime::task::outlasting};
+use crate::{local::groups::map::follow, runtime::task::outlasting};
 
 type Done = ResponseFuture<Result<(), CallError>>;
 
 impl Membership {
-    /// Runs `declared(gid)`.
-    pub(super) fn declared(&self, gid: &Value) -> Reply {
-        let gid = GroupConfig::from_value(gid)?.gid;
-        let membership = self.membership.borrow();
-        let rosters = self.state.rosters.borrow();
-        let lives = rosters.declared(&gid, &membership.swim);
-        value(Object::from_iter(lives.map(|(nid, life)| (nid.to_string(), life as f64))))
-    }
-
-    /// Runs `inherit(gid, lives)`.
-    pub(super) fn inherit(&self, gid: &Value, lives: Option<&Value>) -> Reply {
-        let gid = GroupConfig::from_value(gid)?.gid;
-        let life = |(nid, life): (&str, &Value)| Some((nid.parse().ok()?, life.as_f64()? as u64));
-        let lives: Option<BTreeMap<_, _>> =
-            lives.and_then(Value::as_object).and_then(|lives| lives.iter().map(life).collect());
-        let lives =
-            lives.ok_or_else(|| CallError::argument("membership.inherit", 2, "lives", "expected lives by NID"))?;
-        self.membership.borrow_mut().change_groups(|rosters, views, _| rosters.overrule(&gid, lives, views));
-        value(Value::Null)
-    }
-
     /// Creates the groups that this node is started in. It is alone in them until it hears of others. The future ends when their
     /// services run.
     pub(super) fn declare_own_groups(&self) -> Done {
@@ -79,7 +54,8 @@ impl Handler<AddNewcomer> for Membership {
         AddNewcomer { newcomer, incarnation, answered }: AddNewcomer,
         context: &mut Context<Membership>,
     ) -> Done {
-        let Known { nid: peer, node, groups, .. } = newcomer.clone();
+        let Known { nid: peer, node, declared, .. } = newcomer.clone();
+        let groups = declared.map(|declared| declared.groups);
         let shared = self.membership.clone();
         let mut membership = shared.borrow_mut();
         if membership.swim.incarnation_of(&peer).is_some_and(|known| known.life > incarnation.life) {

@@ -5,14 +5,12 @@ use std::time::Duration;
 use actix::{Context, Handler};
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind},
-    group::{Group, GroupConfig, Member},
+    group::Member,
     identity::{Gid, Nid, NodeAddr},
     join::{self, Host},
     member_list::Known,
-    peer::{
-        self, Answer, Body, Differences, Entry, Listed, MAX_LISTED_GROUPS, Part, Ping, Place, Pong, Relayed, Stated,
-    },
-    swim::{Claim, Input, Outcome, PAGE, Relation, Statement, Update},
+    peer::{self, Answer, Body, Entry, MAX_LISTED_GROUPS, Ping, Pong, Relayed, Stated},
+    swim::{Claim, Input, Outcome, Relation, Statement, Update},
     value::Value,
 };
 use futures_util::future::LocalBoxFuture;
@@ -136,13 +134,12 @@ impl Membership {
                 };
                 Ok(Response::Now(Ok(Answer::Pong(self.answer_ping(sender, ping, context)))))
             }
-            Body::Sync(sync) if !sync.joining => {
+            Body::Sync(sync) if sync.joining.is_none() => {
                 let comparing = AnswerSync { from, stated, sync };
                 Ok(Response::Now(Handler::handle(self, comparing, context).map(Answer::Compared)))
             }
             Body::Sync(sync) => {
-                let groups = sync.groups.clone().unwrap_or_default();
-                let remembered = sync.remembered.clone();
+                let declared = sync.joining.clone();
                 let newcomer = from.as_ref().ok_or_else(|| rejected(NO_FROM))?.node.clone();
                 self.read_clock(&mut self.membership.borrow_mut());
                 let membership = self.membership.borrow();
@@ -159,15 +156,10 @@ impl Membership {
                 Ok(Response::Later(Box::pin(async move {
                     let incarnation = stated.statement.incarnation;
                     let answered = check_dial_back(&newcomer, incarnation.life, &back.await)?;
-                    let newcomer =
-                        Known { life: incarnation.life, groups: Some(groups), remembered, ..Known::at(newcomer) };
+                    let newcomer = Known { life: incarnation.life, declared, ..Known::at(newcomer) };
                     handle.ask(AddNewcomer { newcomer, incarnation, answered }).await??;
                     Ok(Answer::Compared(handle.ask(AnswerSync { from, stated, sync }).await??))
                 })))
-            }
-            Body::Listing(listing) => {
-                let sender = self.identify_sender(from, &stated, None, context)?.ok_or_else(|| rejected(NO_FROM))?;
-                Ok(Response::Now(Ok(Answer::Listed(self.listing(&sender.member.nid, listing.after.as_ref())))))
             }
             Body::Facts(compare) => {
                 self.identify_sender(from, &stated, None, context)?.ok_or_else(|| rejected(NO_FROM))?;
@@ -291,58 +283,11 @@ impl Membership {
         self.with_facts(&membership, newcomer, ping, timeout)
     }
 
-    /// Returns groups that list a node. A welcome carries them, and the node then asks for the complete listing.
+    /// Returns groups that list a node. A welcome carries them, and the node then fetches their rosters.
     pub(super) fn listed_in(&self, nid: &Nid) -> Vec<Gid> {
         let groups = self.state.groups.borrow();
         let names = groups.listing(nid).map(|(gid, _)| gid).filter(|gid| !gid.is_all());
         names.take(MAX_LISTED_GROUPS).cloned().collect()
-    }
-
-    /// Returns all groups that list a node, as far as they differ from what their members have declared.
-    pub(super) fn differences(&self, arguments: &[Value]) -> Result<Value, CallError> {
-        let nid = wire::nid(arguments.first())
-            .ok_or_else(|| CallError::argument("gossip.differences", 1, "node", "expected a NID"))?;
-        let membership = self.membership.borrow();
-        let groups = self.state.groups.borrow();
-        let listing = groups.listing(&nid).filter(|(gid, _)| !gid.is_all());
-        let rosters = self.state.rosters.borrow();
-        Ok(Differences::write(listing.map(|(_, entry)| rosters.differences(entry, &nid, &membership.swim, &groups))))
-    }
-
-    /// Returns a page of the groups that list a node.
-    fn listing(&self, nid: &Nid, after: Option<&Place>) -> Listed {
-        let groups = self.state.groups.borrow();
-        let mut parts = Vec::new();
-        let mut room = PAGE;
-        let started = |gid: &Gid| after.is_none_or(|after| *gid >= after.gid);
-        for (gid, entry) in groups.listing(nid).filter(|(gid, _)| !gid.is_all() && started(gid)) {
-            let first = after.filter(|after| after.gid == *gid).map_or(0, |after| after.place);
-            if room == 0 {
-                return Listed { groups: parts, next: Some(Place { gid: gid.clone(), place: 0 }) };
-            }
-            let mut part = Group::default();
-            let members = (first..entry.members.len()).filter_map(|place| entry.members.member(place));
-            for (_, member) in members.take(room) {
-                part.add(member.node.clone());
-            }
-            let next = first + part.len();
-            // An empty group takes the room of one member.
-            room -= part.len().clamp(1, room);
-            // The first part of a group includes the removed members that may come back. They may exceed the page.
-            let [gone, left]: [Group; 2] = if first == 0 {
-                self.state.rosters.borrow().failed_and_left(gid, &self.membership.borrow().swim, &groups)
-            } else {
-                Default::default()
-            };
-            room = room.saturating_sub(gone.len() + left.len());
-            let config = GroupConfig::clone(&entry.config);
-            let members = part.in_written_order();
-            parts.push(Part { config, members, gone: gone.in_written_order(), left: left.in_written_order() });
-            if next < entry.members.len() {
-                return Listed { groups: parts, next: Some(Place { gid: gid.clone(), place: next }) };
-            }
-        }
-        Listed { groups: parts, next: None }
     }
 
     /// Pings a node for a peer.

@@ -85,8 +85,6 @@ async fn find_taker(
         while let Ok(Some((nid, reply))) = timeout_at(late, asked.next()).await {
             match reply.map(|answer| answer.into_value() == Value::from(true)) {
                 Ok(true) => return Some(nid),
-                // an earlier release lacks the method
-                Err(why) if why.is_answer() => return None,
                 Ok(false) | Err(_) => {}
             }
         }

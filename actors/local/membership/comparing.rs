@@ -9,7 +9,7 @@ use actix::{Context, Handler, Message};
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     group::Member,
-    identity::{Gid, Nid, NodeAddr},
+    identity::{Nid, NodeAddr},
     member_list::Known,
     peer::{self, Body, Compared, Outgoing, Stated},
     swim::{self, Input},
@@ -69,25 +69,20 @@ impl Membership {
         });
     }
 
-    /// Creates a request that compares views. `joins` holds the groups that a node is started in when it joins, and
-    /// those of them that it only remembers if it continues an earlier life.
+    /// Creates a request that compares views. `joining` is the start of this node, if it joins.
     pub(super) fn sync_request(
         &self,
         membership: &MembershipState,
         sync: swim::Sync<Nid>,
         merge: Option<u64>,
-        joins: Option<(Vec<Gid>, Option<Vec<Gid>>)>,
+        joining: Option<peer::Declared>,
     ) -> SyncRequest {
-        let joining = joins.is_some();
-        let (groups, remembered) = joins.unzip();
         let body = Body::Sync(peer::Sync {
             parts: sync.parts.clone(),
             first: sync.first.min(swim::MAX_PARTS),
             news: self.entries(membership, &sync.news),
             merge,
             joining,
-            groups,
-            remembered: remembered.flatten(),
         });
         SyncRequest { request: self.request(membership, body), sync }
     }
@@ -200,7 +195,7 @@ impl Handler<AnswerSync> for Membership {
         let rejected = |why: &dyn fmt::Display| CallError::argument("gossip.sync", 1, "message", why);
         let sender = self.identify_sender(from, &stated, sync.merge, context)?.ok_or_else(|| rejected(&NO_FROM))?;
         let (news, addresses) = wire::parts(sync.news);
-        let joining = sync.joining;
+        let joining = sync.joining.is_some();
         let sync = swim::Sync { parts: sync.parts, first: sync.first, news };
         let shared = self.membership.clone();
         let mut membership = shared.borrow_mut();

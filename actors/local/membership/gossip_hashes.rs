@@ -1,7 +1,7 @@
 //! The hashes of gossip that probes carry. A node that missed rumors learns it from the next probe that it sends or
 //! answers, even when comparisons are rare because there is little news.
 //!
-//! The hash of the rosters that concern both nodes stands under the name `local`, which has no gossip, and which earlier releases skip.
+//! The hash of the rosters that concern both nodes stands under the name `local`, which has no gossip.
 
 use chinwag_protocol::{
     identity::{Gid, Nid},

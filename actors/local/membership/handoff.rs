@@ -33,8 +33,8 @@ const MAX_SID_BYTES: usize = 256;
 const MAX_CALLS: usize = 32;
 
 impl Membership {
-    /// Runs `defer(among, method, gid[, argument[, isCopy]])`. After the change, the NIDs of the silent members take the place of `isCopy`.
-    /// The arguments of `groups.edit` may follow.
+    /// Runs `defer(among, method, gid, argument, isCopy, …)`. After the change, the NIDs of the silent members take the place of `isCopy`.
+    /// The arguments of `groups.edit` follow.
     pub(super) fn defer(&self, request: &Request) -> Result<Response, CallError> {
         let argument = |index: usize| request.call.arguments.get(index).unwrap_or(&Value::Undefined);
         let rejected =
@@ -63,8 +63,8 @@ impl Membership {
         };
         let subject = request.call.arguments.get(3).cloned().unwrap_or(Value::Null);
         let mut copy = vec![among.as_str().into(), argument(1).clone(), gid.as_str().into(), subject, true.into()];
-        let ordered = request.call.arguments.get(5..).filter(|ordered| !ordered.is_empty()).map(<[Value]>::to_vec);
-        copy.extend(ordered.iter().flatten().cloned());
+        let ordered = request.call.arguments.get(5..).unwrap_or_default().to_vec();
+        copy.extend(ordered.iter().cloned());
         let edit = MissedEdit { gid, change, rights: request.call.context.rights, ordered };
 
         let mut membership = self.membership.borrow_mut();

@@ -24,15 +24,16 @@ use chinwag_protocol::{
     identity::{Gid, NodeAddr},
     join::{Failure, Joining, Lead, Outcome, Reason, Step},
     peer::MAX_LISTED_GROUPS,
+    roster::Purpose,
     value::Value,
 };
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 
 use super::{
     actor::{ActorHandle, Membership},
-    join_groups::fetch_groups,
     join_through::{Through, join_through_address, join_through_member},
     reaching::{at_address_or_name, sample, unsampled},
+    rosters::fetch_rosters,
     state::{SharedMembership, Task, pause},
     wire,
 };
@@ -269,7 +270,7 @@ impl JoinDriver {
     }
 
     async fn ask_for_groups(&self, member: &NodeAddr) -> Outcome {
-        let Err(why) = fetch_groups(&self.state, &self.handle, member).await else {
+        let Err(why) = fetch_rosters(&self.state, &self.handle, member, Purpose::Join).await else {
             return Outcome::Answered;
         };
         log::debug!(target: "chinwag::membership", peer:% = member, cause:% = why; "{member} welcomed this node, but listed no groups: {why}");

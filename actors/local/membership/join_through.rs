@@ -1,14 +1,15 @@
 //! Joins through one node: compares views with it, takes what members say of themselves, and the groups that list this node.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
 use actix::{Context, Handler, Message, MessageResult};
 use chinwag_protocol::{
     call::{Call, CallError, ErrorCode, ErrorKind},
-    group::{Group, GroupConfig},
+    group::Group,
     identity::{Gid, Nid, NodeAddr},
     join::MAX_CANDIDATES,
-    peer::{self, Part},
+    peer::{self},
+    roster::Purpose,
     value::Value,
 };
 
@@ -16,7 +17,8 @@ use super::{
     actor::{ActorHandle, Membership},
     comparing::{EndSync, MergeMode, SyncRequest, TakePage, compared},
     facts,
-    join_groups::{TakeListing, consult_members, fetch_groups},
+    join_groups::{TakeListing, consult_members},
+    rosters::fetch_rosters,
 };
 use crate::wiring::{
     messages::{Enter, Meet},
@@ -105,7 +107,7 @@ pub(super) async fn join_through_member(
         );
     }
     if matches!(through, Through::Seed | Through::Member) {
-        fetch_groups(state, handle, seed).await?;
+        fetch_rosters(state, handle, seed, Purpose::Join).await?;
         consult_members(state, handle, &answerer).await;
     }
     // The pages of the view have been applied by now, so gossip knows the members of `all`.
@@ -165,9 +167,7 @@ async fn join_through_passive(state: &NodeState, handle: &ActorHandle, seed: &No
             }
             continue;
         }
-        let part =
-            Part { config: GroupConfig::new(gid.clone()), members, gone: Group::default(), left: Group::default() };
-        handle.ask(TakeListing { part, without: BTreeMap::new(), from: seed.clone() }).await??;
+        handle.ask(TakeListing { gid: gid.clone(), members, from: seed.clone() }).await??;
     }
     let candidates = known
         .iter()
@@ -220,8 +220,8 @@ impl Handler<BeginJoining> for Membership {
         }
         let sync = membership.swim.begin_joining(&seed);
         let joins = !matches!(through, Through::Rejoin);
-        let groups = joins.then(|| self.state.started_in(membership.swim.incarnation().life));
-        MessageResult(self.sync_request(&membership, sync, through.merge_mode().of(&membership, &seed), groups))
+        let joining = joins.then(|| self.state.declared(membership.swim.incarnation().life));
+        MessageResult(self.sync_request(&membership, sync, through.merge_mode().of(&membership, &seed), joining))
     }
 }
 

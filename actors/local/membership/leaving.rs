@@ -118,7 +118,7 @@ impl Membership {
 async fn staying<'a>(state: &NodeState, members: impl Iterator<Item = &'a Member>) -> Option<&'a Member> {
     let stays = |reply: Reply| match reply.map(Answer::into_value) {
         Ok(lifecycle) => !matches!(lifecycle.get("phase").and_then(Value::as_str), Some("draining" | "left" | "ended")),
-        // an earlier release knows no phases
+        // a member that is too busy to answer still stays
         Err(why) => !matches!(Outcome::of_error(&why), Outcome::Ending | Outcome::Refused | Outcome::Silent),
     };
     let ask = |member: &'a Member| {

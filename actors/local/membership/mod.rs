@@ -12,8 +12,6 @@
 //! | `rejoin()` | null; a node that has left takes part again |
 //! | `remove(node or nodes)` | null; this node treats those as if they had left |
 //! | `look()` | null; the node reads its seeds again, and asks those that are no members |
-//! | `declared(gid)` | the lives, by NID, of the living nodes that declare the group |
-//! | `inherit(gid, lives)` | null; overrules these declarations on this node, which is about to get the view of a parent without rosters |
 //! | `defer(among, method, gid[, argument])` | null; the members of `among` are about to get this call of `groups`, and those that are away get it when they return. The method `admit` is an `add` whose node is given the group. |
 //!
 //! The requests between nodes are methods of `local.gossip`, see [`peer`](chinwag_protocol::peer).

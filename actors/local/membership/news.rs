@@ -167,12 +167,12 @@ impl Membership {
         let (updates, addresses) = wire::parts(news);
         let with_groups = |waiting: &Update<Nid>| {
             let life = waiting.incarnation.life;
-            addresses.iter().any(|known| known.nid == waiting.peer && known.groups.is_some() && known.life >= life)
+            addresses.iter().any(|known| known.nid == waiting.peer && known.declared.is_some() && known.life >= life)
         };
         // An update that another node has broadcast is not broadcast again, unless it lacks the groups of a newcomer.
-        membership.news.drop_if(|Entry { update: waiting, groups, .. }| {
+        membership.news.drop_if(|Entry { update: waiting, declared, .. }| {
             let is_said = updates.iter().any(|update| update.says_the_same_as(waiting));
-            is_said && (groups.is_none() || with_groups(waiting))
+            is_said && (declared.is_none() || with_groups(waiting))
         });
         membership.note(addresses);
         let introduces_me = updates.iter().any(|update| update.peer == me && update.claim == Claim::Alive);

@@ -45,11 +45,7 @@ impl Membership {
             self.compare_rosters(&mut membership);
         }
         let page = rosters.answer(&peer, &query, &self.state.groups.borrow()).to_value()?;
-        // a node of an earlier release states no offset, and takes no parts
-        Ok(match argument(3).as_f64() {
-            Some(offset) => part_of_page(page, offset as usize),
-            None => page,
-        })
+        Ok(part_of_page(page, argument(3).as_f64().unwrap_or(0.0) as usize))
     }
 
     fn set_clock_of_rosters(&self) {

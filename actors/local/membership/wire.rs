@@ -16,14 +16,13 @@ use chinwag_protocol::{
 pub(crate) use chinwag_protocol::join::STRANGER;
 
 /// The methods of membership, which `local.gossip` has in addition to its own.
-pub(crate) const METHODS: [&str; 7] = ["changes", "facts", "listing", "news", "ping", "relay", "sync"];
+pub(crate) const METHODS: [&str; 9] = ["changes", COLLECT, "facts", "news", "ping", "relay", ROSTERS, SETTLED, "sync"];
 
 /// The method of `local.gossip` that answers whether a node is settled. Its request and its answer are plain values.
 pub(super) const SETTLED: &str = "settled";
 
-/// Two more such methods: one gives news to a collector, and one asks for the groups that list a node that joins.
+/// The method that gives news to a collector.
 pub(super) const COLLECT: &str = "collect";
-pub(super) const DIFFERENCES: &str = "differences";
 
 /// The method that compares rosters.
 pub(super) const ROSTERS: &str = "rosters";

@@ -312,7 +312,7 @@ async fn indirect_pairs<'a>(client: &Client, alive: &[&'a Member]) -> Vec<(&'a M
     pairs
 }
 
-/// Whether members are still catching up. Those of earlier releases do not say. Returns the members that do not refuse calls because they
+/// Whether members are still catching up. Returns the members that do not refuse calls because they
 /// are about to end.
 async fn lifecycles(client: &Client, mut members: Vec<Member>, findings: &mut Findings) -> Vec<Member> {
     let mut quick = client.of(client.node.clone());

@@ -10,7 +10,7 @@ fn ms(count: u64) -> Duration {
 fn news(port: u16, claim: Claim) -> Entry {
     let node = NodeAddr::new("127.0.0.1", port);
     let update = Update { peer: node.key(), incarnation: Incarnation { life: 1, turn: 1 }, claim, by: node.key() };
-    Entry { update, node, groups: None, remembered: None }
+    Entry { update, node, declared: None }
 }
 
 /// Returns when a collector sends, and how many pieces, if so many verdicts reach it within two seconds.

@@ -7,28 +7,34 @@ use serde::{Deserialize, Serialize};
 use super::fields::{CompactAddress, CompactStatement, List, bad, exact, pack};
 use crate::{
     call::CallError,
-    group::Member,
+    group::{MAX_GROUPS, Member},
     identity::{Gid, Nid},
     packed::Packed,
     peer::{
-        Answer, Body, Compared, Entry, MAX_HEARD, MAX_LISTED_GROUPS, Method, Ping, Pong, Relay, Relayed, Reply,
-        Request, Stated, Sync, fields,
-        membership::{MORE_GROUPS, divide, unite},
+        Answer, Body, Compared, Declared, Entry, MAX_HEARD, MAX_LISTED_GROUPS, Method, Ping, Pong, Relay, Relayed,
+        Reply, Request, Stated, Sync, fields,
     },
     swim::{Claim, Incarnation, MAX_ENTRIES, MAX_PARTS, Update},
 };
 
-type ListedGroups = Option<List<Gid, MAX_LISTED_GROUPS>>;
-
-/// The further groups of the entry in a pong. They follow the answer, where earlier releases do not look.
-type MoreGroups = [List<Gid, MORE_GROUPS>; 2];
-
-fn groups_of(groups: &Option<Vec<Gid>>) -> ListedGroups {
-    divide(groups.clone()).0.map(List)
+#[derive(Serialize, Deserialize)]
+struct CompactDeclared {
+    groups: List<Gid, MAX_GROUPS>,
+    remembered: Option<List<Gid, MAX_GROUPS>>,
+    started: Option<u64>,
 }
 
-fn read_groups(groups: ListedGroups) -> Option<Vec<Gid>> {
-    groups.map(|groups| groups.0)
+impl CompactDeclared {
+    fn of(declared: &Declared) -> CompactDeclared {
+        let Declared { groups, remembered, started } = declared.clone();
+        CompactDeclared { groups: List(groups), remembered: remembered.map(List), started }
+    }
+
+    fn read(self) -> Result<Declared, CallError> {
+        let CompactDeclared { groups, remembered, started } = self;
+        exact([started.unwrap_or(0)])?;
+        Ok(Declared { groups: groups.0, remembered: remembered.map(|remembered| remembered.0), started })
+    }
 }
 
 /// A statement with the hashes of the view and of the facts, and the number of calls.
@@ -56,24 +62,24 @@ struct CompactEntry<'a> {
     incarnation: (u64, u32),
     claim: Claim,
     by: [u8; 32],
-    groups: [ListedGroups; 2],
+    declared: Option<CompactDeclared>,
 }
 
 impl<'a> CompactEntry<'a> {
-    fn of(Entry { update, node, groups, remembered }: &'a Entry) -> CompactEntry<'a> {
+    fn of(Entry { update, node, declared }: &'a Entry) -> CompactEntry<'a> {
         let Update { incarnation: Incarnation { life, turn }, claim, by, .. } = *update;
-        let groups = [groups, remembered].map(groups_of);
-        CompactEntry { node: CompactAddress::of(node), incarnation: (life, turn), claim, by: *by.as_bytes(), groups }
+        let declared = declared.as_ref().map(CompactDeclared::of);
+        CompactEntry { node: CompactAddress::of(node), incarnation: (life, turn), claim, by: *by.as_bytes(), declared }
     }
 
     fn read(self) -> Result<Entry, CallError> {
-        let CompactEntry { node, incarnation: (life, turn), claim, by, groups } = self;
+        let CompactEntry { node, incarnation: (life, turn), claim, by, declared } = self;
         let node = node.read()?;
         let [life] = exact([life])?;
-        let [groups, remembered] = groups.map(read_groups);
+        let declared = declared.map(CompactDeclared::read).transpose()?;
         let update =
             Update { peer: node.key(), incarnation: Incarnation { life, turn }, claim, by: Nid::from_bytes(by) };
-        Ok(Entry { update, node, groups, remembered })
+        Ok(Entry { update, node, declared })
     }
 }
 
@@ -84,7 +90,7 @@ enum CompactMembershipRequest<'a> {
         about: Option<CompactEntry<'a>>,
         inquire: Option<CompactAddress<'a>>,
         heard: List<(Gid, u64), MAX_HEARD>,
-        welcome: ListedGroups,
+        welcome: Option<List<Gid, MAX_LISTED_GROUPS>>,
         kept: bool,
         merge: Option<u64>,
     },
@@ -94,34 +100,29 @@ enum CompactMembershipRequest<'a> {
         first: usize,
         news: List<CompactEntry<'a>, MAX_ENTRIES>,
         merge: Option<u64>,
-        joining: bool,
-        groups: [ListedGroups; 2],
+        joining: Option<CompactDeclared>,
     },
 }
 
 pub(super) fn write_request(Request { from, stated, body }: &Request) -> Option<Packed> {
     let form = match body {
-        // these are written as values
-        Body::Ping(Ping { about: Some(entry), .. }) if entry.has_many_groups() => return None,
-        Body::Sync(Sync { groups: Some(groups), .. }) if groups.len() > MAX_LISTED_GROUPS => return None,
         Body::Ping(Ping { about, inquire, heard, welcome, kept, merge }) => CompactMembershipRequest::Ping {
             about: about.as_deref().map(CompactEntry::of),
             inquire: inquire.as_ref().map(CompactAddress::of),
             heard: List(heard.iter().take(MAX_HEARD).cloned().collect()),
-            welcome: groups_of(welcome),
+            welcome: welcome.clone().map(List),
             kept: *kept,
             merge: *merge,
         },
         Body::Relay(Relay { to, budget }) => CompactMembershipRequest::Relay(CompactAddress::of(to), *budget),
-        Body::Sync(Sync { parts, first, news, merge, joining, groups, remembered }) => CompactMembershipRequest::Sync {
+        Body::Sync(Sync { parts, first, news, merge, joining }) => CompactMembershipRequest::Sync {
             parts: List(parts.clone()),
             first: *first,
             news: List(news.iter().map(CompactEntry::of).collect()),
             merge: *merge,
-            joining: *joining,
-            groups: [groups, remembered].map(groups_of),
+            joining: joining.as_ref().map(CompactDeclared::of),
         },
-        Body::Gossip(_) | Body::Listing(_) | Body::Facts(_) => return None,
+        Body::Gossip(_) | Body::Facts(_) => return None,
     };
     Some(pack(&(CompactAddress::of(&from.as_ref()?.node), CompactHead::of(stated), form)))
 }
@@ -133,15 +134,15 @@ pub(super) fn read_request(bytes: &[u8], last: &mut Option<Member>) -> Result<Re
             about: about.map(CompactEntry::read).transpose()?.map(Box::new),
             inquire: inquire.map(CompactAddress::read).transpose()?,
             heard: heard.0,
-            welcome: read_groups(welcome),
+            welcome: welcome.map(|welcome| welcome.0),
             kept,
             merge,
         }),
         CompactMembershipRequest::Relay(to, budget) => Body::Relay(Relay { to: to.read()?, budget }),
-        CompactMembershipRequest::Sync { parts, first, news, merge, joining, groups } => {
+        CompactMembershipRequest::Sync { parts, first, news, merge, joining } => {
             let news = news.read(CompactEntry::read)?;
-            let [groups, remembered] = groups.map(read_groups);
-            Body::Sync(Sync { parts: parts.0, first, news, merge, joining, groups, remembered })
+            let joining = joining.map(CompactDeclared::read).transpose()?;
+            Body::Sync(Sync { parts: parts.0, first, news, merge, joining })
         }
     };
     Ok(Request { from: from.read_sender(last)?, stated: head.read()?, body })
@@ -164,10 +165,6 @@ enum AnswerForm<'a> {
 
 pub(super) fn write_answer(answer: &Answer) -> Option<Packed> {
     let (stated, form) = match answer {
-        Answer::Pong(Pong { stated, about: Some(entry) }) if entry.has_many_groups() => {
-            let more: MoreGroups = [&entry.groups, &entry.remembered].map(|groups| List(divide(groups.clone()).1));
-            return Some(pack(&(CompactHead::of(stated), AnswerForm::Pong(Some(CompactEntry::of(entry))), more)));
-        }
         Answer::Pong(Pong { stated, about }) => (stated, AnswerForm::Pong(about.as_deref().map(CompactEntry::of))),
         Answer::Relayed(Relayed { stated, reached, peer }) => {
             (stated, AnswerForm::Relayed(*reached, peer.as_ref().map(CompactHead::of)))
@@ -177,23 +174,17 @@ pub(super) fn write_answer(answer: &Answer) -> Option<Packed> {
             let entries = List(entries.iter().map(CompactEntry::of).collect());
             (stated, AnswerForm::Compared { from, parts: *parts, differing: differing.clone(), entries, next: *next })
         }
-        Answer::Gossip(_) | Answer::Performed(_) | Answer::Listed(_) | Answer::Facts(..) => return None,
+        Answer::Gossip(_) | Answer::Performed(_) | Answer::Facts(..) => return None,
     };
     Some(pack(&(CompactHead::of(stated), form)))
 }
 
 pub(super) fn read_answer(method: Method, bytes: &[u8]) -> Reply {
-    let ((head, form), rest): ((CompactHead<'_>, _), _) = postcard::take_from_bytes(bytes).map_err(bad)?;
+    let (head, form): (CompactHead<'_>, _) = postcard::from_bytes(bytes).map_err(bad)?;
     let stated = head.read()?;
     Ok(match (method, form) {
         (Method::Ping, AnswerForm::Pong(about)) => {
-            let mut about = about.map(CompactEntry::read).transpose()?.map(Box::new);
-            if let Some((entry, [groups, remembered])) =
-                about.as_mut().zip(postcard::from_bytes::<MoreGroups>(rest).ok())
-            {
-                entry.groups = unite(entry.groups.take(), groups.0);
-                entry.remembered = unite(entry.remembered.take(), remembered.0);
-            }
+            let about = about.map(CompactEntry::read).transpose()?.map(Box::new);
             Answer::Pong(Pong { stated, about })
         }
         (Method::Relay, AnswerForm::Relayed(reached, peer)) => {

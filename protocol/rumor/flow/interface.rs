@@ -130,8 +130,8 @@ pub enum Question {
     Positions { digest: u64, is_mutual: bool },
     /// How far have you come yourself?
     OwnPosition,
-    /// How far had you come with the rumors that have at least this `age`? `with_writes`: and which of your rumors were only writes?
-    EarlierPositions { age: Duration, with_writes: bool },
+    /// How far had you come with the rumors that have at least this `age`, and which of your rumors were only writes?
+    EarlierPositions { age: Duration },
 }
 
 /// How a question ends.

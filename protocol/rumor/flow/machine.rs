@@ -193,13 +193,10 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
             Question::OwnPosition => {
                 self.positions.get((context.gossip.me, life)).map_or(&[][..], std::slice::from_ref)
             }
-            Question::EarlierPositions { age, with_writes } => {
+            Question::EarlierPositions { age } => {
                 let Some(sending) = &self.sending else { return Reply::Unable };
                 let positions = sending.milestones.older_than(context.now, age, context.gossip.me);
-                if with_writes {
-                    return Reply::History { life, positions, writes: sending.writes.clone() };
-                }
-                return Reply::Positions { life, positions };
+                return Reply::History { life, positions, writes: sending.writes.clone() };
             }
             Question::Positions { digest, .. } if digest == digest_of(self.current_positions(context)) => &[],
             Question::Positions { digest, is_mutual } => {

@@ -439,7 +439,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
         self.held.range((from, Bound::Unbounded)).next().map(|(origin, _)| *origin)
     }
 
-    /// Notes that a rumor without a place was run, such as one that a node of an earlier release has passed on.
+    /// Notes that a rumor without a place was run.
     pub fn passed(&mut self, origin: P) {
         for (_, done) in self.done.range_mut((origin, 0)..=(origin, u64::MAX)) {
             done.number = None;
@@ -592,7 +592,6 @@ impl<P: Copy + Ord, T> Order<P, T> {
             if is_counted || sequence <= done.lost {
                 return Some((origin, Step::Skip(rumor)));
             }
-            // a relay of an earlier release does not say which rumor with replay precedes this one
             done.has_overtaken = true;
             done.sequence = done.sequence.max(sequence);
             self.save(origin, arrival.place.life, done, &machine.config);

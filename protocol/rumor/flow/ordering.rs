@@ -164,7 +164,7 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         let is_missing = sequence > 0 && !context.gossip.knows(&id);
         if is_missing && context.host.can_ask(origin) && !context.host.has_ended(origin, incarnation) {
             let age = context.gossip.length_of_stay(context.now).unwrap_or(BEFORE_EVERY_RUMOR);
-            return Some(Output::Ask { to: origin, question: Question::EarlierPositions { age, with_writes: true } });
+            return Some(Output::Ask { to: origin, question: Question::EarlierPositions { age } });
         }
         let is_answered = true;
         self.order.note_end_of_dating(origin, is_answered);

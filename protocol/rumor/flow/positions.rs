@@ -132,7 +132,7 @@ impl<P: PeerId> Positions<P> {
     }
 }
 
-/// The digest by which a member asks for the dormant positions, too. To earlier releases, it is one that differs.
+/// The digest by which a member asks for the dormant positions, too.
 pub(super) const ALL_POSITIONS: u64 = u64::MAX;
 
 /// Returns a number that is equal on members with the same positions.

@@ -47,8 +47,8 @@ const ROUNDS: u32 = 3;
 const PAGES: usize = 4;
 
 impl<P: PeerId, M: Content> Gossip<P, M> {
-    /// Returns whether the age of a push may leave out a wait, so that only the sponsor can tell whether it is old. One of an earlier release
-    /// may have waited at its sender until this process opened its port, and any may have waited while this process was paused.
+    /// Returns whether the age of a push may leave out a wait, so that only the sponsor can tell whether it is old. One that a reference node
+    /// relays may have waited there until this process opened its port, and any may have waited while this process was paused.
     pub(crate) fn awaits_sponsor(&self, turn: &Turn<'_, P, M>) -> bool {
         let has_just_started = || turn.now < self.config.transit && turn.view.is_joining();
         let was_paused = || {

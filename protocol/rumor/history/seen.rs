@@ -26,7 +26,7 @@ const LIFE_BYTES: usize = 160;
 /// The bytes that an opaque id takes in the map and the set, besides its text.
 const OPAQUE_BYTES: usize = 96;
 
-/// How many lives of an origin are remembered although their rumors have expired. Earlier releases store no more than this.
+/// How many lives of an origin are remembered although their rumors have expired. Older state files hold no more than this.
 const USUAL_LIVES: usize = 4;
 
 /// The result of marking an id as seen.

@@ -78,7 +78,7 @@ pub struct StoredStay<P> {
 
 /// What a node has really seen of a stream in which it has not come beyond the rumors from before its stay.
 ///
-/// The [`SeenLife`] of that stream counts all of these as seen, so that earlier releases run none of them.
+/// The [`SeenLife`] of that stream counts all of these as seen.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Prehistory<P> {
     /// The origin and its life.

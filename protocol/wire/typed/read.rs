@@ -112,7 +112,7 @@ impl<'de> Visitor<'de> for Typed<'_, '_> {
         }
     }
 
-    /// Older nodes send a nested value as a JSON string.
+    /// Older reference nodes send a nested value as a JSON string.
     fn visit_str<E: Error>(self, text: &str) -> Result<Value, E> {
         let Self { context, depth } = self;
         context.read_again(text, Nested { context, depth })

@@ -196,8 +196,7 @@ async function services() {
   const [own, offers, hosts, ...timers] = await Promise.all([
     status("services"),
     status("offers"),
-    // a node of an earlier release knows none
-    status("hosts").catch(() => ({})),
+    status("hosts"),
     ...gids.slice(0, 20).map((gid) => call(node, gid, "gossip", "list").catch(() => ({}))),
   ]);
   await frame();
@@ -231,8 +230,7 @@ function parts({ calls: { bounds }, part_calls: times = {}, part_counts: counts 
 async function sharing() {
   const { node } = state;
   const metrics = await status("metrics");
-  // a node of an earlier release has neither
-  const { topics = {}, values = {}, phase = "ready", slow_subscribers: slowSubscribers = [] } = metrics;
+  const { topics, values, phase, slow_subscribers: slowSubscribers } = metrics;
   await frame();
   if (node !== state.node) return;
   parts(metrics);
@@ -259,7 +257,7 @@ function rows(panel, numbers, all) {
 
 async function names() {
   const { node } = state;
-  // a node of an earlier release has none of these
+  // a node that has not caught up refuses to list topics and values
   const [topics, values, links] = await Promise.all(["topics", "values", "links"].map((key) => status(key, { most: 100 }).catch(() => undefined)));
   const each = (byGroup, row) => Object.entries(byGroup ?? {}).flatMap(([gid, all]) => (Array.isArray(all) ? all.map((one) => [one.name, gid, ...row(one)]) : []));
   await frame();
