@@ -1,5 +1,7 @@
 //! The actors of a chinwag node: one actix actor for each service, and those that start and supervise them.
 //!
+//! This crate is internal. Apart from what the crate `chinwag` exports, any release can change it.
+//!
 //! A decision is made in [`chinwag_protocol`]. An actor translates: it turns a message into an input of a state machine,
 //! and each output into a send, a timer or an event.
 //!
@@ -85,7 +87,6 @@ pub mod local;
 pub mod node;
 pub mod offer;
 mod outbound;
-#[doc(hidden)]
 pub mod page;
 mod persistence;
 mod platform;
@@ -99,18 +100,14 @@ pub mod sharing;
 mod telemetry;
 mod wiring;
 
-#[doc(hidden)]
 pub use self::{
     group::backup::check_record,
-    runtime::{guest, task, watch},
-};
-pub use self::{
     handle::crossing,
     limits::load,
     node::environment,
     platform::{durable, launcher, transport},
     request::{script, stub},
-    runtime::{backoff, clock, time_limit},
+    runtime::{backoff, clock, guest, task, time_limit, watch},
     telemetry::{meters, metrics},
 };
 

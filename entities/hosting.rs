@@ -11,8 +11,9 @@ use std::{
 
 use chinwag::{
     AnyOffer, Builder, CallError, ErrorKind, Gid, Group, Named, NodeHandle, Offer, Part, PartReport, Phase, Progress,
-    actors::watch, watchable::Watchable,
+    watchable::Watchable,
 };
+use chinwag_actors::watch;
 use tokio::time::sleep;
 
 use crate::{

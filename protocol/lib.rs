@@ -1,6 +1,8 @@
 //! The protocols of chinwag as pure state machines and values: the messages between nodes, and what each node does with
 //! them.
 //!
+//! This crate is internal. Apart from what the crate `chinwag` exports, any release can change it.
+//!
 //! | what nodes exchange | where |
 //! |---|---|
 //! | *addresses* and the identifiers of nodes and groups | [`identity`] |

@@ -40,8 +40,7 @@ use crate::{
 /// `draw` is a random number, all of whose bits are used.
 ///
 /// ```
-/// # use chinwag_protocol::prelude as chinwag;
-/// use chinwag::protocol::routing::of_two;
+/// use chinwag_protocol::routing::of_two;
 /// let loads = [7, 0, 7];
 /// // whichever two are drawn, the idle member wins if it is one of them
 /// assert_eq!(of_two(2, |index| loads[index], 0x1234_5678_9abc_def0), Some(1));
@@ -65,8 +64,7 @@ pub fn of_two(members: usize, load: impl Fn(usize) -> u64, draw: u64) -> Option<
 /// Returns the index of the least loaded of up to eight members, and of more what [`of_two`] returns. `draw` decides between equal loads.
 ///
 /// ```
-/// # use chinwag_protocol::prelude as chinwag;
-/// use chinwag::protocol::routing::{least_loaded, mix};
+/// use chinwag_protocol::routing::{least_loaded, mix};
 /// assert!((0..100).all(|draw| least_loaded(3, |index| [1, 0, 1][index], mix(draw)) == Some(1)));
 /// ```
 pub fn least_loaded(members: usize, load: impl Fn(usize) -> u64, draw: u64) -> Option<usize> {
@@ -115,8 +113,7 @@ pub const DRAINING: &str = "draining";
 /// are no others.
 ///
 /// ```
-/// # use chinwag_protocol::prelude as chinwag;
-/// use chinwag::protocol::routing::open;
+/// use chinwag_protocol::routing::open;
 /// let drains = |member: &&str| member.starts_with('-');
 /// assert_eq!(open(&["ann", "bob", "-eve"], drains), ["ann", "bob"]);
 /// assert_eq!(open(&["-eve"], drains), ["-eve"]);
@@ -178,8 +175,7 @@ impl io::Write for Fnv {
 /// consecutive multiples of [`STEP`] serve as random draws.
 ///
 /// ```
-/// # use chinwag_protocol::prelude as chinwag;
-/// use chinwag::protocol::routing::{STEP, mix};
+/// use chinwag_protocol::routing::{STEP, mix};
 /// assert_ne!(mix(STEP), mix(STEP.wrapping_mul(2)));
 /// ```
 pub const fn mix(number: u64) -> u64 {
@@ -197,8 +193,7 @@ pub type Filters = [(Text, Value)];
 /// Returns whether a member has all tags that the filters name, with [matching](is_match) values.
 ///
 /// ```
-/// # use chinwag_protocol::prelude as chinwag;
-/// use chinwag::{Value, protocol::routing::is_tagged};
+/// use chinwag_protocol::{routing::is_tagged, prelude::{Value}};
 /// let (zone, b) = ("zone".into(), Value::from("b"));
 /// let tag = |name: &str| (name == "zone").then_some(&b);
 /// assert!(is_tagged(&[(zone, "b".into())], tag));
@@ -212,8 +207,7 @@ pub fn is_tagged<'a>(filters: &Filters, tag: impl Fn(&str) -> Option<&'a Value>)
 /// because people cannot tell the two apart in a list of members.
 ///
 /// ```
-/// # use chinwag_protocol::prelude as chinwag;
-/// use chinwag::protocol::routing::is_match;
+/// use chinwag_protocol::routing::is_match;
 /// assert!(is_match(&"2".into(), &2.into()));
 /// assert!(!is_match(&"1.10".into(), &1.1.into()));
 /// ```

@@ -141,8 +141,8 @@
 //! An application depends on this crate. `chinwag-entities` adds actors whose state is in a database, and `chinwag-simulation` runs many
 //! nodes in one process, in virtual time, for tests. `chinwag-cli` is the program `chinwag`.
 //!
-//! This crate adds HTTP and child processes to two others, and exports what applications need of them. `chinwag-protocol` has the pure
-//! state machines and values, and `chinwag-actors` has one actor for each service.
+//! This crate adds HTTP and child processes to two internal ones, and exports what applications need of them. `chinwag-protocol` has the
+//! pure state machines and values, and `chinwag-actors` has one actor for each service.
 //!
 //! | feature | adds |
 //! |---|---|
@@ -165,8 +165,7 @@ mod about;
 mod bind;
 mod builder;
 mod clock;
-#[doc(hidden)]
-pub mod config;
+mod config;
 mod data;
 mod ending;
 mod engine;
@@ -177,12 +176,10 @@ mod guest;
 mod handles;
 mod heap;
 mod heritage;
-#[doc(hidden)]
-pub mod http;
+mod http;
 mod keyring;
 mod keys;
-#[doc(hidden)]
-pub mod launcher;
+mod launcher;
 mod mount;
 mod node;
 mod output;
@@ -229,13 +226,18 @@ mod tls {
 mod tls;
 pub mod watchable;
 
-/// The types of the actors that applications meet. The actors themselves are in the crate `chinwag-actors`.
+/// The less usual types of handles, offers, settings and figures.
 pub mod actors {
-    pub use chinwag_actors::{
-        backoff, handle, lifecycle, load, meters, metrics, offer, service, settings, sharing, stub, transport,
-    };
-    #[doc(hidden)]
-    pub use chinwag_actors::{clock::Uptime, watch};
+    pub use chinwag_actors::{lifecycle, load, meters, metrics, offer, service, settings, sharing, stub, transport};
+
+    /// The handles of a node, of its groups and of their services.
+    pub mod handle {
+        pub use chinwag_actors::handle::{
+            Answers, CallbackFuture, DrainNotice, Draining, Group, GroupComm, GroupGossip, GroupGroups, GroupRoutes,
+            GroupStatus, Health, Lasting, LocalComm, LocalGroups, LocalMembership, LocalRoutes, LocalStatus, Member,
+            NodeHandle, TagMap, Tags,
+        };
+    }
 
     /// Shipped functions: their settings, and what a program needs that runs them itself.
     pub mod scripts {
@@ -247,11 +249,29 @@ pub mod actors {
     }
 }
 
-/// The types of the protocols that applications meet. The state machines are in the crate `chinwag-protocol`.
+/// The less usual types of calls, values, groups and membership.
 pub mod protocol {
-    #[doc(hidden)]
-    pub use chinwag_protocol::assumptions;
-    pub use chinwag_protocol::{Chance, auth, call, fanout, group, identity, overlay, routing, swim, value, wire};
+    pub use chinwag_protocol::{Chance, call, fanout, identity, overlay, value, wire};
+
+    /// The secrets of a cluster.
+    pub mod auth {
+        pub use chinwag_protocol::auth::{Key, KeyId, KeyRole, Keyring, KeyringError, MIN_SECRET_BYTES};
+    }
+
+    /// The members and the options of a group.
+    pub mod group {
+        pub use chinwag_protocol::group::{Group, GroupConfig, MAX_GROUPS, MAX_MEMBERS, MAX_OPTION_BYTES, Member};
+    }
+
+    /// Which member owns a key.
+    pub mod routing {
+        pub use chinwag_protocol::routing::{hash_key, of_key};
+    }
+
+    /// The status of members, and the settings of failure detection.
+    pub mod swim {
+        pub use chinwag_protocol::swim::{Incarnation, Status, SwimConfig, SwimConfigError};
+    }
 
     /// Calls on large groups.
     pub mod tree {
@@ -263,9 +283,9 @@ pub mod protocol {
 pub mod tools {
     pub use chinwag_protocol::PROTOCOL_VERSION;
 
-    #[doc(hidden)]
-    pub use crate::seeds::read_seed_file;
     pub use crate::{files::raise_file_limit, signals::shutdown_signal, text::read_text};
+    #[doc(hidden)]
+    pub use crate::{launcher::RunningChildren, seeds::read_seed_file};
 
     /// Returns a page for browsers that shows a recorded run of the simulator. The recording is JSON, compressed with gzip and written in
     /// base64.

@@ -42,7 +42,6 @@ pub trait Server {
 
 impl NodeHandle {
     /// Takes the steps from a stop to the end of the process. Returns false if the node had no actors left that could say farewell.
-    #[doc(hidden)]
     pub async fn wind_down(&self, server: &impl Server) -> bool {
         self.refuse_calls();
         // a drain that has used all its time leaves only that of the farewell

@@ -7,7 +7,6 @@
 mod answers;
 pub mod crossing;
 mod drain_notice;
-#[doc(hidden)]
 pub mod ending;
 mod group;
 mod group_services;

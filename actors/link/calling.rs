@@ -130,7 +130,6 @@ impl<N: Network> Links<N> {
     }
 
     /// Limits the number of links that are open at a time to `most`.
-    #[doc(hidden)]
     #[must_use]
     pub fn limited_to(self, most: usize) -> Links<N> {
         self.0.most.set(most.clamp(1, MOST_LINKS));
@@ -163,7 +162,6 @@ impl<N: Network> Links<N> {
     }
 
     /// Returns whether a message in a lane of the link to a peer waits for the socket.
-    #[doc(hidden)]
     pub fn is_congested(&self, to: &NodeAddr, lane: Lane) -> bool {
         self.0.find(to).is_some_and(|link| link.end.borrow().frames.is_congested(lane))
     }

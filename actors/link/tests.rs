@@ -217,7 +217,7 @@ impl Linked {
     }
 
     async fn carry(&self, method: &str, manner: Manner) -> Carried<()> {
-        self.0.carry(&self.1, (Instant::now() + Duration::from_secs(5), manner), |_| Ok(parcel(method))).await.unwrap()
+        self.0.carry(&self.1, (Instant::now() + Duration::from_secs(5), manner), || Ok(parcel(method))).await.unwrap()
     }
 
     /// Returns what the node has run once nothing happens any more, and the number of connections.

@@ -60,7 +60,6 @@ pub async fn enter_groups(node: &NodeHandle, groups: &[Gid]) {
 }
 
 /// Makes a node a candidate for a singleton.
-#[doc(hidden)]
 pub type StartSingleton =
     Box<dyn FnOnce(&NodeHandle) -> Pin<Box<dyn Future<Output = Result<(), CallError>> + Send>> + Send + Sync>;
 
@@ -81,7 +80,6 @@ impl FirstOffers {
     }
 
     /// Does the same for a node that can also run these singletons.
-    #[doc(hidden)]
     pub fn with_singletons(actors: Vec<AnyOffer>, singletons: Vec<StartSingleton>) -> (FirstOffers, Option<NewPart>) {
         let pending = watch::Sender::new(());
         let offering = pending.subscribe();

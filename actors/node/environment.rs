@@ -74,7 +74,6 @@ pub struct Environment {
     /// Reads the time of day, which can jump. With `None`, it is `incarnation` in milliseconds at the start, and follows `clock`.
     pub time_of_day: Option<TimeOfDay>,
     /// Set where tokio's clock stands still while the machine sleeps.
-    #[doc(hidden)]
     pub boot_clock: Option<BootClock>,
     /// The parts that the application adds to the node's lifecycle.
     pub parts: Vec<NewPart>,
@@ -95,7 +94,6 @@ pub struct Environment {
     /// Shares the node's sets of members with other nodes, beyond those that it starts with.
     pub sharing: Option<Sharing>,
     /// Holds the records of the node's members. The nodes of a simulation can have the same one.
-    #[doc(hidden)]
     pub members: MemberTable,
     /// The zones of all nodes, in a simulation whose nodes take no part in membership.
     pub zones: Option<Arc<Zones>>,

@@ -7,7 +7,6 @@
 //! status.stop, NodeHandle::begin_stop -> Stop: calls Environment::on_stop; the caller of start closes the node once calls are answered
 //! ```
 
-#[doc(hidden)]
 pub mod blueprint;
 mod draining;
 pub mod environment;

@@ -30,7 +30,6 @@ pub trait Storage: Send + Sync {
     }
 
     /// Returns the rosters and the times of former processes. A node calls this once, at its start.
-    #[doc(hidden)]
     fn take_history(&self) -> StoredHistory {
         StoredHistory::default()
     }
@@ -40,7 +39,6 @@ pub trait Storage: Send + Sync {
 }
 
 /// What a storage knows of the groups and lives of former processes.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct StoredHistory {
     /// The rosters that the former process has left.

@@ -347,7 +347,6 @@ impl Origin {
     }
 
     /// Whether this is such an origin.
-    #[doc(hidden)]
     pub const fn is_endless(&self) -> bool {
         self.is_endless
     }

@@ -93,11 +93,9 @@ impl Clock {
 }
 
 /// Reads a clock that never jumps, and that goes on while the machine sleeps. It shows zero if the system lacks it.
-#[doc(hidden)]
 pub type BootClock = fn() -> Duration;
 
 /// The time since a node started, by its clock and with the sleep of its machine. To the protocols, a sleep is thus a pause.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct Uptime {
     clock: Clock,
@@ -107,6 +105,7 @@ pub struct Uptime {
 }
 
 impl Uptime {
+    /// Begins to count now.
     pub fn start(clock: Clock, boot_clock: Option<BootClock>) -> Uptime {
         Uptime {
             clock,
@@ -121,6 +120,7 @@ impl Uptime {
         Uptime::start(Clock::default(), self.boot_clock.map(|(read, _)| read))
     }
 
+    /// Returns the time since the start.
     pub fn read(&self) -> Duration {
         self.clock.to_local(match self.boot_clock {
             Some((read, started)) => read().saturating_sub(started),

@@ -41,7 +41,6 @@ pub trait Interpreter {
     fn memory(&self) -> usize;
 
     /// Returns the heap of the engine, if that runs in another process than the node.
-    #[doc(hidden)]
     fn separate_heap(&self) -> Option<Heap> {
         None
     }
@@ -94,6 +93,5 @@ pub enum Job {
     /// Source text at top level. The answer is its value, formatted as at a prompt.
     Source(Script),
     /// The texts of functions, which are compiled and not run. The answer has the syntax error of each, or null.
-    #[doc(hidden)]
     Check(Vec<String>),
 }

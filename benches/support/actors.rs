@@ -6,8 +6,9 @@ use actix::{Actor, Context, Handler, Message};
 use chinwag::{
     Node, NodeAddr, Offer, RemoteRecipient,
     actors::handle::NodeHandle,
-    protocol::routing::{STEP, hash_key, mix, of_key, of_two},
+    protocol::routing::{hash_key, of_key},
 };
+use chinwag_protocol::routing::{STEP, mix, of_two};
 use serde::{Deserialize, Serialize};
 
 use super::{

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use chinwag::{
-    Call, ErrorKind, Gid, HttpTransport, NodeAddr, Value, actors::transport::Transport as _, launcher::RunningChildren,
-    protocol::call::CallContext,
+    Call, ErrorKind, Gid, HttpTransport, NodeAddr, Value, actors::transport::Transport as _,
+    protocol::call::CallContext, tools::RunningChildren,
 };
 use futures_util::future::join_all;
 

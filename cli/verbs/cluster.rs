@@ -7,8 +7,9 @@ use std::{
 
 use chinwag::{
     Answer, Call, CallError, ErrorKind, Gid, NodeAddr, Remote, Value,
-    protocol::{group::Group, identity::Nid, routing::is_match, value::Object},
+    protocol::{group::Group, identity::Nid, value::Object},
 };
+use chinwag_protocol::routing::is_match;
 use futures_util::{Stream, StreamExt as _, stream};
 
 use crate::{

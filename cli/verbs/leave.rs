@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use chinwag::{CallError, ErrorKind, Gid, NodeAddr, Remote, Value, protocol::group::Group};
+use chinwag::{CallError, Gid, NodeAddr, Remote, Value, protocol::group::Group};
 use clap::Args;
 use futures_util::{StreamExt as _, stream};
 

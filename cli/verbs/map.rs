@@ -1,6 +1,6 @@
 //! `chinwag map` and `chinwag counter`: the values that the members of a group share.
 
-use chinwag::{Call, ErrorKind, Gid, Value};
+use chinwag::{Call, Gid, Value};
 use clap::{Args, Subcommand};
 
 use super::{

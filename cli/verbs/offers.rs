@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use chinwag::{Call, ErrorKind, Gid, Remote, Value, protocol::value::Object};
+use chinwag::{ErrorKind, Remote, Value, protocol::value::Object};
 use clap::{Args, Subcommand};
 use futures_util::future::join_all;
 

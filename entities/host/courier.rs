@@ -2,7 +2,8 @@
 
 use std::{rc::Rc, time::Duration};
 
-use chinwag::{CallError, ErrorKind, actors::backoff::Backoff};
+use chinwag::{CallError, ErrorKind};
+use chinwag_actors::backoff::Backoff;
 use tokio::time::{Instant, sleep};
 
 use super::{channels::Channel, job::Job, state::Host, stuck::STUCK_TIME};

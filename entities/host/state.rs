@@ -8,10 +8,8 @@ use std::{
     sync::Arc,
 };
 
-use chinwag::{
-    CallError, ErrorKind,
-    protocol::routing::{STEP, mix},
-};
+use chinwag::{CallError, ErrorKind};
+use chinwag_protocol::routing::{STEP, mix};
 use futures_util::FutureExt;
 use tokio::{
     sync::Semaphore,

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use chinwag::actors::Uptime;
+use chinwag_actors::clock::Uptime;
 use chinwag_protocol::sync::Mutex;
 
 /// The two clocks may drift apart by one part in this number, which is the most by which NTP changes the rate of a clock.

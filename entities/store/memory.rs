@@ -2,8 +2,10 @@
 
 use std::{collections::BTreeMap, ops::Bound, sync::Arc, time::Duration};
 
-use chinwag::protocol::routing::{STEP, mix};
-use chinwag_protocol::sync::{Mutex, MutexGuard};
+use chinwag_protocol::{
+    routing::{STEP, mix},
+    sync::{Mutex, MutexGuard},
+};
 use tokio::time::{Instant, sleep};
 
 use super::backend::{

@@ -5,7 +5,8 @@ use std::sync::{
     atomic::{AtomicU64, Ordering::SeqCst},
 };
 
-use chinwag::{CallError, ErrorKind, actors::watch, watchable::SharedAnswer};
+use chinwag::{CallError, ErrorKind, watchable::SharedAnswer};
+use chinwag_actors::watch;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 use crate::query::Observed;

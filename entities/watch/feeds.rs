@@ -2,7 +2,8 @@
 
 use std::{collections::BTreeMap, future::ready, sync::Arc, time::Duration};
 
-use chinwag::{AnyOffer, CallError, ErrorKind, Gid, Nid, Value, actors::watch, protocol::call::DEFAULT_DEADLINE};
+use chinwag::{AnyOffer, CallError, ErrorKind, Gid, Nid, Value, protocol::call::DEFAULT_DEADLINE};
+use chinwag_actors::watch;
 use chinwag_protocol::sync::{Mutex, MutexGuard};
 use futures_util::future::{join, join_all};
 use serde::{Serialize, de::DeserializeOwned};

@@ -8,7 +8,8 @@ use std::{
     task::{Context, Poll},
 };
 
-use chinwag::{CallError, actors::watch};
+use chinwag::CallError;
+use chinwag_actors::watch;
 use futures_util::{
     Stream, StreamExt,
     stream::{self, BoxStream},

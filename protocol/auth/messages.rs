@@ -28,8 +28,7 @@ const SIGNED: u8 = 1;
 /// their clocks can differ.
 ///
 /// ```
-/// # use chinwag_protocol::prelude as chinwag;
-/// use chinwag::protocol::auth::{Key, KeyRole, Messages, Signer};
+/// use chinwag_protocol::auth::{Key, KeyRole, Messages, Signer};
 ///
 /// let key = Key::new("a-secret-of-sufficient-length", KeyRole::Cluster)?;
 /// let [mut sender, mut receiver] = [(); 2].map(|()| Messages::new(b"127.0.0.1:8080", [7; 16]));

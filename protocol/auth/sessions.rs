@@ -142,8 +142,7 @@ impl Session {
 /// The sessions of the senders that call a node.
 ///
 /// ```
-/// # use chinwag_protocol::prelude as chinwag;
-/// use chinwag::protocol::auth::{Refused, Sessions};
+/// use chinwag_protocol::auth::{Refused, Sessions};
 /// use std::time::Duration;
 ///
 /// let mut sessions = Sessions::new([7; 32], 1_000);

@@ -23,8 +23,7 @@ const MAC_BYTES: usize = 16;
 /// Hashes a body as it arrives.
 ///
 /// ```
-/// # use chinwag_protocol::prelude as chinwag;
-/// use chinwag::protocol::auth::BodyHasher;
+/// use chinwag_protocol::auth::BodyHasher;
 /// let mut hasher = BodyHasher::default();
 /// hasher.update(b"[");
 /// hasher.update(b"]");
@@ -67,8 +66,7 @@ pub struct Subject<'a> {
 /// What a signed request states of itself: who signed it, when, and as which request of a session.
 ///
 /// ```
-/// # use chinwag_protocol::prelude as chinwag;
-/// use chinwag::protocol::auth::{Challenge, Key, KeyRole, Stamp, Subject};
+/// use chinwag_protocol::auth::{Challenge, Key, KeyRole, Stamp, Subject};
 ///
 /// let key = Key::new("a-secret-of-sufficient-length", KeyRole::Cluster).unwrap();
 /// let subject = Subject { method: "PUT", host: b"127.0.0.1:8080", path: "/local/status/get", headers: [b""; 4] };

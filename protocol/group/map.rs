@@ -57,8 +57,7 @@ pub struct Era {
 /// A node's map from names to groups.
 ///
 /// ```
-/// # use chinwag_protocol::prelude as chinwag;
-/// use chinwag::{Gid, GroupConfig, NodeAddr, protocol::group::Groups};
+/// use chinwag_protocol::{group::Groups, prelude::{Gid, GroupConfig, NodeAddr}};
 /// let me = NodeAddr::new("127.0.0.1", 8080);
 /// let mut groups = Groups::new(me.clone());
 /// let browncs = Gid::new("browncs").unwrap();

@@ -79,8 +79,7 @@
 //! do. It has no clock and does no I/O, and the same inputs with the same generator give the same outputs.
 //!
 //! ```
-//! # use chinwag_protocol::prelude as chinwag;
-//! use chinwag::protocol::{Chance, swim::{Input, MemberEvent, Outcome, Output, Statement, Status, Swim, SwimConfig}};
+//! use chinwag_protocol::{Chance, swim::{Input, MemberEvent, Outcome, Output, Statement, Status, Swim, SwimConfig}};
 //! use std::time::Duration;
 //!
 //! let (me, peer) = (1_u32, 2_u32);

@@ -2,7 +2,7 @@
 
 mod accepted;
 mod answers;
-pub mod client;
+mod client;
 pub(crate) mod connection;
 #[cfg(feature = "dashboard")]
 pub(crate) mod dashboard;
@@ -28,7 +28,7 @@ mod request;
 mod requests;
 pub(crate) mod resolve;
 mod response;
-pub mod server;
+pub(crate) mod server;
 mod signer;
 mod slow;
 pub(crate) mod socket;

@@ -14,10 +14,8 @@ use std::{
     time::Duration,
 };
 
-use chinwag::{
-    Call, Gid,
-    protocol::routing::{STEP, mix},
-};
+use chinwag::{Call, Gid};
+use chinwag_protocol::routing::{STEP, mix};
 use tokio::time::sleep;
 
 use crate::support::{

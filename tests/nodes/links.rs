@@ -18,11 +18,14 @@ use chinwag::{
     Value,
     actors::transport::{Transport, contract},
     protocol::{
-        auth::{BodyHasher, Challenge, Key, KeyRole, Keyring, Messages, Stamp, Subject},
+        auth::{Key, KeyRole, Keyring},
         call::{CallContext, Reply},
     },
 };
-use chinwag_protocol::link::{CallerEnd, Parcel};
+use chinwag_protocol::{
+    auth::{BodyHasher, Challenge, Messages, Stamp, Subject},
+    link::{CallerEnd, Parcel},
+};
 use futures_util::{
     SinkExt as _, StreamExt as _,
     future::{Either, join_all},

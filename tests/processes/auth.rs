@@ -15,10 +15,11 @@ use chinwag::{
     Call, CallError, ErrorKind, Gid, HttpTransport, Limits, Node, NodeAddr, Remote, Value,
     actors::transport::Transport,
     protocol::{
-        auth::{BodyHasher, Challenge, Key, KeyRole, Keyring, Stamp, Subject},
+        auth::{Key, KeyRole, Keyring},
         call::{CallContext, Reply, Rights},
     },
 };
+use chinwag_protocol::auth::{BodyHasher, Challenge, Stamp, Subject};
 
 use crate::support::{
     folder::Folder,

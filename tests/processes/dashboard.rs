@@ -13,8 +13,9 @@ use std::{
 use actix::{Actor, Context, Handler, Message};
 use chinwag::{
     DashboardMode, Node, Offer,
-    protocol::auth::{BodyHasher, Challenge, Key, KeyRole, Stamp, Subject},
+    protocol::auth::{Key, KeyRole},
 };
+use chinwag_protocol::auth::{BodyHasher, Challenge, Stamp, Subject};
 use serde::{Deserialize, Serialize};
 
 use crate::support::{

@@ -7,14 +7,12 @@ use std::{
     time::Duration,
 };
 
-use chinwag::{
-    ErrorKind, Gid, NodeAddr, Remote, Service, Value,
-    actors::handle::NodeHandle,
-    membership::Settings,
-    protocol::routing::{STEP, mix},
-};
+use chinwag::{ErrorKind, Gid, NodeAddr, Remote, Service, Value, actors::handle::NodeHandle, membership::Settings};
 use chinwag_actors::durable::{Durable, Storage, StoredHistory};
-use chinwag_protocol::durable::{self, Change, Entries, LeftRumor, Memory, apply, read_rumors};
+use chinwag_protocol::{
+    durable::{self, Change, Entries, LeftRumor, Memory, apply, read_rumors},
+    routing::{STEP, mix},
+};
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 

@@ -1,10 +1,7 @@
 //! Findings about what the promises assume: no record of a node overflows, and no clock is stepped.
 
-use chinwag::{
-    Value,
-    actors::load::Fill,
-    protocol::assumptions::{CLOCK_STEPS, Record},
-};
+use chinwag::{Value, actors::load::Fill};
+use chinwag_protocol::assumptions::{CLOCK_STEPS, Record};
 
 use super::findings::Findings;
 

@@ -11,8 +11,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use chinwag::protocol::routing::mix;
-use chinwag_protocol::sync;
+use chinwag_protocol::{routing::mix, sync};
 use rusqlite::{Connection, ErrorCode, OpenFlags, OptionalExtension, TransactionBehavior, params};
 use tokio::{sync::Mutex, task::spawn_blocking};
 

@@ -17,7 +17,7 @@ use std::{
     time::Duration,
 };
 
-use chinwag::protocol::routing::mix;
+use chinwag_protocol::routing::mix;
 use rusqlite::{Connection, ErrorCode, OpenFlags, TransactionBehavior};
 
 const DRAW: &str = "

@@ -7,8 +7,9 @@ use std::{
     time::Duration,
 };
 
-use chinwag::{Group, Performed, protocol::routing::mix};
+use chinwag::{Group, Performed};
 use chinwag_entities::{Context, Entities, Entity, GroupExt, Handle, Message, Store};
+use chinwag_protocol::routing::mix;
 use serde::{Deserialize, Serialize};
 use todc_utils::{Action, WGLChecker, specifications::Specification};
 

@@ -2,7 +2,8 @@
 
 use std::{cell::Cell, time::Duration};
 
-use chinwag::{Call, Gid, Node, NodeAddr, Value, protocol::routing::mix};
+use chinwag::{Call, Gid, Node, NodeAddr, Value};
+use chinwag_protocol::routing::mix;
 use futures_util::future::{join, join_all};
 use nix::sys::signal::Signal;
 use tokio::time::sleep;
