@@ -74,13 +74,8 @@ pub struct FirstOffers {
 struct FirstOffersPart(watch::Receiver<()>);
 
 impl FirstOffers {
-    /// Returns the actors, and the part that waits for them if there are any.
-    pub fn new(actors: Vec<AnyOffer>) -> (FirstOffers, Option<NewPart>) {
-        FirstOffers::with_singletons(actors, Vec::new())
-    }
-
-    /// Does the same for a node that can also run these singletons.
-    pub fn with_singletons(actors: Vec<AnyOffer>, singletons: Vec<StartSingleton>) -> (FirstOffers, Option<NewPart>) {
+    /// Returns the actors and singletons, and the part that waits for them if there are any.
+    pub fn new(actors: Vec<AnyOffer>, singletons: Vec<StartSingleton>) -> (FirstOffers, Option<NewPart>) {
         let pending = watch::Sender::new(());
         let offering = pending.subscribe();
         let part = (!actors.is_empty() || !singletons.is_empty())

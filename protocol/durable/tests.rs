@@ -218,7 +218,8 @@ fn a_state_is_the_same_in_the_next_process() {
     assert_eq!(next.groups_of(&me.key()).collect::<Vec<_>>(), [&gid]);
     let life = next.begin(&mut entries, &me, 2_000);
     let remembered = next.gossip.remove(&gid).unwrap();
-    let mut resumed = Gossip::resume(me.key(), life, Arc::new(GossipConfig::default()), remembered, EPOCH + 1_000_000);
+    let mut resumed =
+        Gossip::resume(me.key(), life, Arc::new(GossipConfig::default()), remembered, EPOCH + 1_000_000, None);
     assert!(resumed.has_entered());
     assert_eq!([1, 2, 3].map(|sequence| hear(&mut resumed, sequence)), [Answer::Fresh, Answer::Had, Answer::Fresh]);
 

@@ -292,21 +292,6 @@ impl Groups {
         self.check_members(gid, members.len())
     }
 
-    /// Like [`put`](Groups::put), but a group with an equal configuration counts as the same group as before. Use it
-    /// for a set that contains all members of the group.
-    ///
-    /// # Errors
-    /// As in [`put`](Groups::put).
-    pub fn widen(&mut self, config: GroupConfig, members: Group) -> Result<Arc<Group>, CallError> {
-        let gid = config.gid.clone();
-        let before = self.entries.get(&gid).map(|entry| entry.config.clone()).filter(|before| **before == config);
-        let put = self.put(config, members)?;
-        if let (Some(before), Some(entry)) = (before, self.entries.get_mut(&gid)) {
-            entry.config = before;
-        }
-        Ok(put)
-    }
-
     /// Like [`put`](Groups::put), but without copying the set, so that many nodes of one program can share it. If this
     /// node is in the set and has not met any other, the set also becomes its `all`.
     ///
@@ -333,33 +318,15 @@ impl Groups {
     /// [`ErrorKind::UnknownGroup`], [`ErrorKind::Reserved`] for `local`, and [`ErrorKind::Busy`] past [`MAX_MEMBERS`].
     /// Nothing has changed then.
     pub fn add(&mut self, gid: &Gid, node: NodeAddr) -> Result<Arc<Group>, CallError> {
-        self.add_with(gid, node, |_, members, node| {
-            let nid = node.nid();
-            let is_under_own_sid = members.sid_of(&nid).is_some_and(|sid| is_sid_of(sid, &nid));
-            if !is_under_own_sid || members.by_nid(&nid).is_none_or(|held| held.node != node) {
-                Arc::make_mut(members).add_under_sid(node);
-            }
-        })
-    }
-
-    /// Like [`add`](Groups::add), but a member under any key stays as it is.
-    ///
-    /// # Errors
-    /// As in [`add`](Groups::add).
-    pub fn enroll(&mut self, gid: &Gid, node: NodeAddr) -> Result<Arc<Group>, CallError> {
-        self.add_with(gid, node, insert)
-    }
-
-    fn add_with(
-        &mut self,
-        gid: &Gid,
-        node: NodeAddr,
-        insert: impl FnOnce(&SharedStorage, &mut Arc<Group>, NodeAddr),
-    ) -> Result<Arc<Group>, CallError> {
         self.check_writable(gid)?;
         self.check_add(gid, &node)?;
         let entry = self.entries.get_mut(gid).ok_or_else(|| unknown(gid))?;
-        insert(&self.storage, &mut entry.members, node.clone());
+        let members = &mut entry.members;
+        let nid = node.nid();
+        let is_under_own_sid = members.sid_of(&nid).is_some_and(|sid| is_sid_of(sid, &nid));
+        if !is_under_own_sid || members.by_nid(&nid).is_none_or(|held| held.node != node) {
+            Arc::make_mut(members).add_under_sid(node.clone());
+        }
         self.meet([node]);
         self.get(gid)
     }

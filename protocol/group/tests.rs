@@ -182,8 +182,6 @@ fn a_node_under_a_chosen_key_is_added_under_its_sid_too() {
     let set = Value::Object([("507aa", second.to_value())].into_iter().collect());
     let mut groups = Groups::new(first);
     groups.put(GroupConfig::new(gid("g")), Group::from_value(&set).unwrap()).unwrap();
-    // news of the node does not add a key, but an operator does
-    assert_eq!(groups.enroll(&gid("g"), second.clone()).unwrap().len(), 1);
     for _ in 0..2 {
         let after = groups.add(&gid("g"), second.clone()).unwrap();
         assert_eq!(
@@ -358,7 +356,8 @@ fn a_group_that_was_put_as_an_array_keeps_its_keys_and_knows_the_sids() {
 fn groups_of_the_same_nodes_hold_each_of_them_and_their_ring_once() {
     let mut groups = Groups::new(node(1));
     groups.put(GroupConfig::new(gid("g")), (1..=20).rev().map(node).collect()).unwrap();
-    groups.enroll(&gid("g"), node(21)).unwrap();
+    groups.meet([node(21)]);
+    assert!(groups.restore(&gid("g"), &node(21).sid(), &node(21)));
     let [all, other] = [Gid::all(), gid("g")].map(|gid| groups.get(&gid).unwrap());
     let is_shared =
         |port| std::ptr::eq(all.by_nid(&node(port).key()).unwrap(), other.by_nid(&node(port).key()).unwrap());

@@ -289,11 +289,6 @@ impl<P: PeerId> Swim<P> {
         self.lives.limits(now)
     }
 
-    /// Returns the latest life of a peer that counts against an earlier one that the peer states: see [`Lives::held`].
-    pub fn latest_held_life(&self, now: Duration) -> u64 {
-        self.lives.held(now)
-    }
-
     /// Notes what this node's clock shows at `now`, in milliseconds since 1970.
     pub fn set_clock(&mut self, now: Duration, clock: u64) {
         self.lives.set_clock(now, clock);

@@ -104,7 +104,7 @@ impl Net {
     fn blueprint(&self, index: usize) -> Blueprint {
         let Some(build) = &self.0.setup.build else {
             let settings = self.0.settings.clone();
-            let offers = FirstOffers::new(Vec::new()).0;
+            let offers = FirstOffers::new(Vec::new(), Vec::new()).0;
             return Blueprint {
                 settings,
                 limits: Limits::default(),

@@ -127,7 +127,7 @@ impl Builder {
             config.tag(&name, value)?;
         }
         let mounted = self.mounted.map(|address| address.parse().map_err(ConfigError::Mounted)).transpose()?;
-        let (offers, offering) = FirstOffers::with_singletons(offers, self.singletons);
+        let (offers, offering) = FirstOffers::new(offers, self.singletons);
         let parts = offering.into_iter().chain(self.parts).collect();
         let setup = Setup { config, services, distributed, parts, children, seed, report };
         Ok(Prepared { setup, mounted, on_start, offers })

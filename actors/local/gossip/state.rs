@@ -151,11 +151,11 @@ impl GossipState {
         let start = state.time_of_day().saturating_sub(state.now().as_micros() as u64).cast_signed();
         let stay = former.stays.remove(gid).map(|stay| StoredStay { began: stay.began.saturating_sub(start), ..stay });
         let machine = match former.groups.remove(gid) {
-            Some(remembered) => rumor::Gossip::resume_stay(me, life, config, remembered, self.epoch, stay)
+            Some(remembered) => rumor::Gossip::resume(me, life, config, remembered, self.epoch, stay)
                 .with_counts(former.counts.remove(gid).unwrap_or_default()),
             None if former.life > 0 => {
                 let remembered = Remembered { life: former.life, entered: founded, seen: Vec::new() };
-                rumor::Gossip::resume_stay(me, life, config, remembered, self.epoch, stay)
+                rumor::Gossip::resume(me, life, config, remembered, self.epoch, stay)
             }
             None if founded => rumor::Gossip::new(me, life, config),
             None => rumor::Gossip::newcomer(me, life, config),

@@ -303,11 +303,6 @@ impl<P: PeerId, T, W> Flow<P, T, W> {
         self.positions.take_overflows()
     }
 
-    /// Returns the rumors that wait, in order, because the group ends.
-    pub fn into_rumors(self) -> impl Iterator<Item = T> {
-        self.order.into_rumors()
-    }
-
     fn sending(&mut self) -> &mut OriginState<P, W> {
         self.sending.get_or_insert_default()
     }

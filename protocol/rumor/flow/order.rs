@@ -733,11 +733,6 @@ impl<P: Copy + Ord, T> Order<P, T> {
     pub fn waiting(&self) -> usize {
         self.count
     }
-
-    /// Returns all rumors that wait, in order, because the group ends.
-    pub fn into_rumors(self) -> impl Iterator<Item = T> {
-        self.held.into_values().flat_map(|held| held.rumors.into_values()).filter_map(|waiting| waiting.arrival.rumor)
-    }
 }
 
 #[cfg(test)]

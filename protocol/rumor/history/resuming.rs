@@ -40,23 +40,10 @@ const WITNESSES: usize = 4;
 
 impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Creates the gossip of a node that was restarted, in a life after every earlier one. `epoch` is the start of this
-    /// process on the clock of the stored times, in microseconds.
+    /// process on the clock of the stored times, in microseconds. A stay that is not stored began before every rumor.
     ///
     /// Give [`Input::Enter`](crate::rumor::Input::Enter) as for a newcomer: a node that had entered is inside at once.
     pub fn resume(
-        me: P,
-        incarnation: u64,
-        config: Arc<GossipConfig>,
-        remembered: Remembered<P>,
-        epoch: i64,
-    ) -> Gossip<P, M> {
-        let stay = None;
-        Gossip::resume_stay(me, incarnation, config, remembered, epoch, stay)
-    }
-
-    /// Like [`resume`](Self::resume), for a stay that [began](Self::stay_began) at a known time, in microseconds since the start of this
-    /// process. Any other began before every rumor.
-    pub fn resume_stay(
         me: P,
         incarnation: u64,
         config: Arc<GossipConfig>,

@@ -71,7 +71,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Notes that a newcomer has come into the group only now, and not at the start of its process.
-    pub fn comes_at(&mut self, now: Duration) {
+    #[cfg(test)]
+    pub(crate) fn comes_at(&mut self, now: Duration) {
         if !self.has_entered() {
             self.stay = Stay::of_newcomer(micros(now));
         }

@@ -179,7 +179,7 @@ fn a_restarted_node_that_is_sent_a_forgery_does_not_perform_the_real_rumor_again
     pair.heal();
     pair.start();
     let remembered = Remembered { life: 1, entered: true, seen: pair.nodes[1].take_changes(0) };
-    pair.nodes[1] = Gossip::resume(VICTIM, 2, Arc::default(), remembered, 0);
+    pair.nodes[1] = Gossip::resume(VICTIM, 2, Arc::default(), remembered, 0, None);
     pair.lie(forgery(1));
     assert!(!pair.agree());
     pair.wait(10);

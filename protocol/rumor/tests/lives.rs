@@ -137,7 +137,7 @@ fn is_performed(driver: &mut Driver, member: &mut GossipNode, life: u64, sequenc
 
 fn restarted(mut member: GossipNode) -> GossipNode {
     let remembered = Remembered { life: 1, entered: true, seen: member.take_changes(0) };
-    Gossip::resume(1, 2, Arc::default(), remembered, 2_000_000)
+    Gossip::resume(1, 2, Arc::default(), remembered, 2_000_000, None)
 }
 
 #[test]

@@ -16,7 +16,7 @@ fn storing(me: u32) -> GossipNode {
 fn restart(me: u32, mut ended: GossipNode, entered: bool) -> GossipNode {
     let seen = ended.take_changes(EPOCH);
     let remembered = Remembered { life: 1, entered, seen };
-    Gossip::resume(me, 2, Arc::new(GossipConfig::default()), remembered, EPOCH + DOWN)
+    Gossip::resume(me, 2, Arc::new(GossipConfig::default()), remembered, EPOCH + DOWN, None)
 }
 
 /// Makes a node compare with peer 0 until it lacks nothing. Returns the rumors that it runs.
@@ -75,7 +75,7 @@ fn changes_of_several_times_add_up_to_what_was_seen() {
     }
     assert_eq!(former.take_changes(EPOCH), []);
     let remembered = Remembered { life: 1, entered: true, seen };
-    let mut node: GossipNode = Gossip::resume(1, 2, Arc::new(GossipConfig::default()), remembered, EPOCH + DOWN);
+    let mut node: GossipNode = Gossip::resume(1, 2, Arc::new(GossipConfig::default()), remembered, EPOCH + DOWN, None);
     let mut answer =
         |sequence| performs(&driver.ask(&mut node, 0, Request::Push(rumor(numbered(7, 1, sequence), 9))).1);
     assert_eq!([1, 2, 3, 4, 7, 8].map(&mut answer), [0, 0, 0, 1, 0, 1]);
@@ -90,7 +90,7 @@ fn a_clock_that_is_set_ahead_between_two_processes_loses_no_rumor_and_repeats_no
     }
     let remembered = Remembered { life: 1, entered: true, seen: former.take_changes(EPOCH) };
     let hour = 3_600_000_000;
-    let mut node: GossipNode = Gossip::resume(1, 2, Arc::new(GossipConfig::default()), remembered, EPOCH + hour);
+    let mut node: GossipNode = Gossip::resume(1, 2, Arc::new(GossipConfig::default()), remembered, EPOCH + hour, None);
     driver.tell(&mut node, Input::Timer(Timer::Tick));
     let performed = |id| performs(&driver.ask(&mut node, 0, push(id)).1);
     assert_eq!([numbered(7, 1, 1), numbered(7, 1, 2), Id::Opaque("m".into())].map(performed), [1, 0, 0]);
@@ -149,7 +149,7 @@ fn exactly_the_rumors_that_still_waited_are_performed_after_a_restart() {
         (0..rumors.len()).filter(|index| waits(*index) == 0).for_each(|index| former.reserve(&rumors[index].id));
         seen.extend(former.take_changes(EPOCH));
         let remembered = Remembered { life: 1, entered: true, seen };
-        let mut node: GossipNode = Gossip::resume(1, 2, Arc::default(), remembered, EPOCH + DOWN);
+        let mut node: GossipNode = Gossip::resume(1, 2, Arc::default(), remembered, EPOCH + DOWN, None);
         for (index, rumor) in rumors.iter().enumerate() {
             assert_eq!(performs(&driver.ask(&mut node, 0, Request::Push(rumor.clone())).1), waits(index), "{subset:b}");
         }
