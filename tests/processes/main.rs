@@ -46,6 +46,7 @@ mod tables;
 mod tutorial;
 mod up;
 mod verbs;
+mod versions;
 mod whole_group;
 
 /// The test that each process of a [`support::members::Member`] runs.
