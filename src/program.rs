@@ -46,9 +46,9 @@ impl Program {
 /// are skipped, because what they contain depends on where the process happens to run.
 fn find(beside: Option<&Path>, path: Option<&OsStr>) -> Result<PathBuf, CallError> {
     let name = format!("chinwag{}", env::consts::EXE_SUFFIX);
-    let listed = path.into_iter().flat_map(env::split_paths).filter(|directory| directory.is_absolute());
-    let mut candidates = beside.map(Path::to_owned).into_iter().chain(listed).map(|directory| directory.join(&name));
-    candidates.find(|program| is_executable(program)).ok_or_else(|| {
+    let found = beside.and_then(|directory| which::which(directory.join(&name)).ok());
+    let found = found.or_else(|| which::which_in_global(&name, path).ok()?.find(|program| program.is_absolute()));
+    found.ok_or_else(|| {
         let beside =
             beside.map_or_else(|| "beside this executable".to_owned(), |path| format!("in {}", path.display()));
         let message = format!(
@@ -57,17 +57,6 @@ fn find(beside: Option<&Path>, path: Option<&OsStr>) -> Result<PathBuf, CallErro
         );
         CallError::new(ErrorKind::SpawnFailed, message)
     })
-}
-
-#[cfg(unix)]
-fn is_executable(file: &Path) -> bool {
-    use std::os::unix::fs::PermissionsExt as _;
-    file.metadata().is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o111 != 0)
-}
-
-#[cfg(not(unix))]
-fn is_executable(file: &Path) -> bool {
-    file.is_file()
 }
 
 #[cfg(test)]

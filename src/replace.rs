@@ -51,30 +51,16 @@ pub(crate) fn check_folder(folder: &Path) -> io::Result<()> {
     if !existing.metadata()?.is_dir() {
         return Err(io::ErrorKind::NotADirectory.into());
     }
-    #[cfg(any(target_os = "linux", target_os = "macos"))]
-    check_access(existing).and_then(|()| check_room(existing))?;
+    #[cfg(unix)]
+    {
+        use nix::unistd::{AccessFlags, access};
+        access(existing, AccessFlags::W_OK | AccessFlags::X_OK)?;
+        // some file systems state no size
+        if nix::sys::statvfs::statvfs(existing).is_ok_and(|disk| disk.blocks() > 0 && disk.blocks_available() == 0) {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+    }
     Ok(())
-}
-
-#[cfg(any(target_os = "linux", target_os = "macos"))]
-#[allow(unsafe_code, reason = "the standard library cannot tell whether this user may write")]
-fn check_access(folder: &Path) -> io::Result<()> {
-    let path = std::ffi::CString::new(folder.as_os_str().as_encoded_bytes())?;
-    // SAFETY: the call only reads the path, which ends with a zero.
-    let status = unsafe { libc::access(path.as_ptr(), libc::W_OK | libc::X_OK) };
-    if status == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
-}
-
-#[cfg(any(target_os = "linux", target_os = "macos"))]
-#[allow(unsafe_code, reason = "the standard library cannot tell whether a disk is full")]
-fn check_room(folder: &Path) -> io::Result<()> {
-    let path = std::ffi::CString::new(folder.as_os_str().as_encoded_bytes())?;
-    let mut disk = std::mem::MaybeUninit::<libc::statvfs>::uninit();
-    // SAFETY: the path ends with a zero, and the call fills the whole struct if it succeeds.
-    let disk = unsafe { (libc::statvfs(path.as_ptr(), disk.as_mut_ptr()) == 0).then(|| disk.assume_init()) };
-    // some file systems state no size
-    let is_full = disk.is_some_and(|disk| disk.f_blocks > 0 && disk.f_bavail == 0);
-    if is_full { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
 }
 
 /// Brings the names in the folder of a file to the disk.

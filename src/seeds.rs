@@ -9,7 +9,7 @@ use std::{
 
 use chinwag_actors::settings::Seed;
 
-use crate::text::read_bytes;
+use crate::text::read_lossy;
 
 /// The most bytes of a file of seeds: the addresses of tens of thousands of nodes.
 const MOST_BYTES: u64 = 1 << 20;
@@ -29,7 +29,7 @@ pub fn read_seed_file(path: &Path) -> io::Result<Vec<String>> {
 
 fn read(file: impl io::Read) -> io::Result<Vec<String>> {
     // comments can be in any encoding
-    addresses(&String::from_utf8_lossy(&read_bytes(file, MOST_BYTES)?)).map_err(io::Error::other)
+    addresses(&read_lossy(file, MOST_BYTES)?).map_err(io::Error::other)
 }
 
 /// Reads addresses that lines, commas or spaces separate. `#` begins a comment.

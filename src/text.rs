@@ -4,6 +4,8 @@
 
 use std::io::{self, Read};
 
+use encoding_rs::UTF_8;
+
 /// Reads all text of a file or a stream, in UTF-8 or, after a byte order mark, in UTF-16. The mark is not part of the text.
 ///
 /// # Errors
@@ -16,39 +18,32 @@ use std::io::{self, Read};
 /// # Ok::<(), std::io::Error>(())
 /// ```
 pub fn read_text(source: impl Read, most_bytes: u64) -> io::Result<String> {
-    String::from_utf8(read_bytes(source, most_bytes)?).map_err(|why| {
-        let valid = &why.as_bytes()[..why.utf8_error().valid_up_to()];
-        let line = valid.iter().filter(|byte| **byte == b'\n').count() + 1;
-        invalid(format!("it is not text in UTF-8, from line {line} on; save it as UTF-8"))
-    })
+    let bytes = read_bytes(source, most_bytes)?;
+    let (text, encoding, is_malformed) = UTF_8.decode(&bytes);
+    if is_malformed {
+        let line = text.split(char::REPLACEMENT_CHARACTER).next().unwrap_or_default().matches('\n').count() + 1;
+        return Err(invalid(format!("it is not text in {}, from line {line} on; save it as UTF-8", encoding.name())));
+    }
+    Ok(text.into_owned())
 }
 
-/// Reads all text of `source` as [`read_text`] does, and keeps bytes that are not UTF-8. Formats such as PEM allow them between their
-/// parts.
-pub(crate) fn read_bytes(source: impl Read, most_bytes: u64) -> io::Result<Vec<u8>> {
+/// Reads all text of `source` as [`read_text`] does, with U+FFFD in place of bytes in another encoding. Comments may have such bytes, and
+/// PEM allows them between its parts.
+pub(crate) fn read_lossy(source: impl Read, most_bytes: u64) -> io::Result<String> {
+    Ok(UTF_8.decode(&read_bytes(source, most_bytes)?).0.into_owned())
+}
+
+fn read_bytes(source: impl Read, most_bytes: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     source.take(most_bytes.saturating_add(1)).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > most_bytes {
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, format!("it is larger than {most_bytes} bytes")));
     }
-    match bytes.as_slice() {
-        [0xef, 0xbb, 0xbf, text @ ..] => Ok(text.to_vec()),
-        [0xff, 0xfe, text @ ..] => from_utf16(text, u16::from_le_bytes),
-        [0xfe, 0xff, text @ ..] => from_utf16(text, u16::from_be_bytes),
-        [_, 0, _, 0, ..] | [0, _, 0, _, ..] => {
-            Err(invalid("it looks like UTF-16 without a byte order mark; save it as UTF-8".to_owned()))
-        }
-        _ => Ok(bytes),
+    // this is also valid UTF-8, so it would silently be another secret
+    if let [_, 0, _, 0, ..] | [0, _, 0, _, ..] = bytes[..] {
+        return Err(invalid("it looks like UTF-16 without a byte order mark; save it as UTF-8".to_owned()));
     }
-}
-
-fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> io::Result<Vec<u8>> {
-    let (pairs, rest) = bytes.as_chunks();
-    let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
-    match text {
-        Ok(text) if rest.is_empty() => Ok(text.into_bytes()),
-        _ => Err(invalid("it begins like UTF-16 and is not text; save it as UTF-8".to_owned())),
-    }
+    Ok(bytes)
 }
 
 fn invalid(why: String) -> io::Error {
@@ -78,7 +73,7 @@ mod tests {
         for (saved, says) in [
             (b"a = 1\nzone = 'Z\xfcrich'".to_vec(), "from line 2 on"),
             (utf16(TEXT, u16::to_le_bytes), "UTF-16 without a byte order mark"),
-            (b"\xff\xfea\0b".to_vec(), "begins like UTF-16"),
+            (b"\xff\xfea\0b".to_vec(), "not text in UTF-16LE"),
             (vec![b'a'; 101], "larger than 100 bytes"),
         ] {
             let why = read_text(&saved[..], 100).unwrap_err().to_string();

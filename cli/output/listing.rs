@@ -135,22 +135,10 @@ pub(crate) fn toned(tone: Tone, text: &str) -> String {
 
 /// Breaks a text into lines that fit the terminal. All but the first begin with `indent` spaces.
 pub(crate) fn wrapped(text: &str, indent: usize, width: Option<u16>) -> String {
-    let width = width.map_or(usize::MAX, usize::from);
-    let mut lines = String::new();
-    let mut column = indent;
-    for word in text.split(' ') {
-        let length = word.chars().count();
-        if column > indent && column.saturating_add(1 + length) > width {
-            lines += &format!("\n{:indent$}", "");
-            column = indent;
-        } else if column > indent {
-            lines.push(' ');
-            column += 1;
-        }
-        lines += word;
-        column += length;
-    }
-    lines
+    let width = width.map_or(usize::MAX, usize::from).saturating_sub(indent);
+    // an option or an address stays in one piece, so that it can be copied
+    let options = textwrap::Options::new(width).break_words(false).word_splitter(textwrap::WordSplitter::NoHyphenation);
+    textwrap::wrap(text, options).join(&format!("\n{:indent$}", ""))
 }
 
 /// Prints a value as JSON in one line.

@@ -1,6 +1,7 @@
 //! What passes between a node and a program, whether that is a command or a server.
 
 use chinwag::Value;
+use encoding_rs::UTF_8;
 
 use crate::options::typed::strict_json;
 
@@ -27,13 +28,13 @@ impl From<String> for Failed {
 
 /// Returns what a program that has failed has said, if that is JSON.
 pub(super) fn json(bytes: &[u8]) -> Option<Value> {
-    strict_json(String::from_utf8_lossy(bytes).trim_start_matches('\u{feff}')).ok().flatten()
+    strict_json(&UTF_8.decode_with_bom_removal(bytes).0).ok().flatten()
 }
 
 /// Returns the result in the output of a program: the value of JSON, `null` for nothing, and any other text as a string.
 pub(super) fn result(output: &[u8]) -> Result<Value, String> {
-    let text = String::from_utf8_lossy(output);
-    let text = text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
+    let (text, _) = UTF_8.decode_with_bom_removal(output);
+    let text = text.trim_end_matches(['\r', '\n']);
     let value = strict_json(text).map_err(|why| format!("has written JSON that cannot be used: {why}"))?;
     Ok(value.unwrap_or_else(|| if text.is_empty() { Value::Null } else { text.into() }))
 }

@@ -53,17 +53,12 @@ fn check_on_windows(program: &str) -> Result<(), String> {
 fn find(program: &str) -> Result<PathBuf, String> {
     let path = Path::new(program);
     let folders = env::var_os("PATH").unwrap_or_else(|| "/bin:/usr/bin".into());
-    let found = if program.contains('/') {
-        Some(path.to_owned()).filter(|path| may_run(path))
-    } else {
-        env::split_paths(&folders).map(|folder| folder.join(path)).find(|path| may_run(path))
-    };
     let is_address = program
         .split('/')
         .next()
         .and_then(|first| first.rsplit_once(':'))
         .is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-    found.ok_or_else(|| match program.contains('/') {
+    which::which_in(program, Some(folders), ".").map_err(|_| match program.contains('/') {
         _ if is_address => format!("{program} is no command; a URL begins with its scheme: http://{program}"),
         true if path.is_dir() => format!("{program} is a folder"),
         true if path.exists() => format!("{program} may not be run; `chmod +x` allows it"),
@@ -73,12 +68,4 @@ fn find(program: &str) -> Result<PathBuf, String> {
         }
         false => format!("{program} is not on the PATH"),
     })
-}
-
-fn may_run(path: &Path) -> bool {
-    #[cfg(unix)]
-    if !path.metadata().is_ok_and(|file| std::os::unix::fs::MetadataExt::mode(&file) & 0o111 != 0) {
-        return false;
-    }
-    path.is_file()
 }

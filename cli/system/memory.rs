@@ -100,14 +100,8 @@ mod glibc {
         let mut figures = figures.split(' ').skip(1).map_while(|pages| pages.parse::<u64>().ok());
         let all = figures.next()?;
         let of_files = figures.next()?;
-        Some(all.saturating_sub(of_files) * page())
-    }
-
-    /// The size of a page of memory, a power of two.
-    fn page() -> u64 {
-        // SAFETY: sysconf takes a number and returns one.
-        let page = unsafe { libc::sysconf(libc::_SC_PAGESIZE) };
-        u64::try_from(page).unwrap_or(4_096)
+        let page = nix::unistd::sysconf(nix::unistd::SysconfVar::PAGE_SIZE).ok()??;
+        Some(all.saturating_sub(of_files) * u64::try_from(page).ok()?)
     }
 
     /// The memory that the allocator's users hold.

@@ -1,18 +1,18 @@
-//! What this process and its threads have used of the machine, and how much memory they may use, as Linux reports it. Other systems
-//! report nothing.
+//! What this process and its threads have used of the machine, and how much memory they may use, as far as the system reports
+//! it.
 
 use std::{path::Path, time::Duration};
 
 /// The peak memory of this process in bytes, if the system reports it.
 pub(crate) fn peak_memory() -> Option<u64> {
-    #[cfg(target_os = "linux")]
-    {
-        let status = std::fs::read_to_string("/proc/self/status").ok()?;
-        let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
-        line.trim().strip_suffix(" kB")?.parse::<u64>().ok()?.checked_mul(1_024)
-    }
-    #[cfg(not(target_os = "linux"))]
-    None
+    // the peak of `getrusage` includes that of the program which has started this one
+    bytes_of("VmHWM:", &std::fs::read_to_string("/proc/self/status").ok()?)
+}
+
+/// Returns the size in a line such as `MemTotal: 4096 kB`.
+fn bytes_of(name: &str, figures: &str) -> Option<u64> {
+    let size = figures.lines().find_map(|line| line.strip_prefix(name))?;
+    size.trim().strip_suffix(" kB")?.parse::<u64>().ok()?.checked_mul(1_024)
 }
 
 /// The memory that this process may use, in bytes: that of the machine, or the lowest limit of its control groups.
@@ -21,10 +21,7 @@ pub(crate) fn memory_limit() -> Option<u64> {
 }
 
 fn lowest_limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
-    let machine = read(Path::new("/proc/meminfo")).and_then(|figures| {
-        let line = figures.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
-        line.trim().strip_suffix(" kB")?.parse::<u64>().ok()?.checked_mul(1_024)
-    });
+    let machine = read(Path::new("/proc/meminfo")).and_then(|figures| bytes_of("MemTotal:", &figures));
     let mut limits = Vec::from_iter(machine);
     for line in read(Path::new("/proc/self/cgroup")).unwrap_or_default().lines() {
         let (root, name, group) = match line.splitn(3, ':').collect::<Vec<&str>>()[..] {
@@ -42,13 +39,10 @@ fn lowest_limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
 
 /// The processor time of this thread so far, if the system reports it.
 pub(crate) fn processor_time() -> Option<Duration> {
-    #[cfg(target_os = "linux")]
-    {
-        let text = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
-        text.split_whitespace().next()?.parse().ok().map(Duration::from_nanos)
+    cfg_select! {
+        unix => nix::time::ClockId::CLOCK_THREAD_CPUTIME_ID.now().ok().map(Duration::from),
+        _ => None,
     }
-    #[cfg(not(target_os = "linux"))]
-    None
 }
 
 #[cfg(test)]

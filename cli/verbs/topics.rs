@@ -1,9 +1,6 @@
 //! `chinwag pub`, `sub` and `topics`: the messages of a topic, and who is present in it.
 
-use std::{
-    borrow::Cow,
-    io::{self, BufRead as _, Read as _},
-};
+use std::io::{self, BufRead as _, Read as _};
 
 use chinwag::{Call, Gid, Limits, Value, WhenSlow};
 use clap::Args;
@@ -108,11 +105,11 @@ pub(super) async fn publish(PubArgs { gid, topic, message, lines, connect }: Pub
             length if length > most => return Err(format!("line {number} has more than {most} bytes").into()),
             _ => {}
         }
-        let line = String::from_utf8_lossy(&bytes);
-        if let Cow::Owned(_) = line {
+        let (line, is_malformed) = encoding_rs::UTF_8.decode_with_bom_removal(&bytes);
+        if is_malformed {
             note(&format!("line {number} is not UTF-8, and is published with U+FFFD in place of the other bytes"));
         }
-        let published = match json_or_text(line.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n'])) {
+        let published = match json_or_text(line.trim_end_matches(['\r', '\n'])) {
             Ok(message) => publish(message).await,
             Err(why) => Err(why.into()),
         };

@@ -12,8 +12,6 @@ use crate::{SimulationError, scenario::Scenario};
 pub(super) const SEEDS: &str = "CHINWAG_SEEDS";
 pub(super) const SCENARIO: &str = "CHINWAG_SCENARIO";
 
-const BYTE_ORDER_MARK: char = '\u{feff}';
-
 pub(super) struct Choice {
     /// There is at least one seed.
     seeds: Vec<RangeInclusive<u64>>,
@@ -31,9 +29,12 @@ impl Choice {
         let wrong = |name, why| SimulationError::Argument(format!("{name}: {why}"));
         if let Some(path) = variable(SCENARIO) {
             let unreadable = |why: String| wrong(SCENARIO, format!("cannot read {}: {why}", path.display()));
-            let text = fs::read_to_string(&path).map_err(|why| unreadable(why.to_string()))?;
-            let json = text.trim_start_matches(BYTE_ORDER_MARK);
-            let saved: Scenario = serde_json::from_str(json).map_err(|why| unreadable(why.to_string()))?;
+            let bytes = fs::read(&path).map_err(|why| unreadable(why.to_string()))?;
+            let (json, encoding, is_malformed) = encoding_rs::UTF_8.decode(&bytes);
+            if is_malformed {
+                return Err(unreadable(format!("it is not text in {}", encoding.name())));
+            }
+            let saved: Scenario = serde_json::from_str(&json).map_err(|why| unreadable(why.to_string()))?;
             return Ok(Choice { seeds: vec![saved.seed..=saved.seed], count: 1, saved: Some(saved), is_partial: true });
         }
         let seeds = match variable(SEEDS) {

@@ -196,7 +196,10 @@ fn no_room(form: Option<Form>) -> Refusal {
 /// Reads the arguments in a body.
 fn decode(body: &[u8], limits: &Limits) -> Result<Arguments, DecodeError> {
     // a file that an editor on Windows has saved begins with a byte order mark
-    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
+    let body = match encoding_rs::Encoding::for_bom(body) {
+        Some((encoding, mark)) if encoding == encoding_rs::UTF_8 => &body[mark..],
+        _ => body,
+    };
     if body.trim_ascii_start().is_empty() {
         return Ok(Arguments { form: Form::Plain, values: Vec::new() });
     }

@@ -13,7 +13,7 @@ use tokio_rustls::rustls::pki_types::{
     pem::{self, PemObject},
 };
 
-use crate::text::read_bytes;
+use crate::text::read_lossy;
 
 /// The size limit of a file, in bytes. A bundle of all public authorities has 200 kB.
 const MAX_FILE: u64 = 1 << 20;
@@ -76,7 +76,7 @@ impl TlsFiles {
             return Err(TlsError::Uri(pattern.chars().take(80).collect()));
         }
         let text = contents(&self.key)?;
-        let key = PrivateKeyDer::from_pem_slice(&text).map_err(|why| match (instead(&text), why) {
+        let key = PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|why| match (instead(&text), why) {
             (Some(found), _) => TlsError::Unusable(
                 self.key.clone(),
                 format!("it contains no private key in PEM form that can be used, but {found}"),
@@ -113,13 +113,13 @@ fn is_pattern(pattern: &str) -> bool {
     pattern.contains("://") && !rest.contains(['{', '}']) && rest.bytes().all(|byte| byte.is_ascii_graphic())
 }
 
-fn contents(path: &Path) -> Result<Vec<u8>, TlsError> {
-    File::open(path).and_then(|file| read_bytes(file, MAX_FILE)).map_err(|why| TlsError::Unread(path.to_owned(), why))
+fn contents(path: &Path) -> Result<String, TlsError> {
+    File::open(path).and_then(|file| read_lossy(file, MAX_FILE)).map_err(|why| TlsError::Unread(path.to_owned(), why))
 }
 
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let text = contents(path)?;
-    let read: Result<Vec<_>, pem::Error> = CertificateDer::pem_slice_iter(&text).collect();
+    let read: Result<Vec<_>, pem::Error> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
     match read {
         Ok(certificates) if certificates.is_empty() => Err(match instead(&text) {
             Some(found) => {
@@ -133,15 +133,16 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
 }
 
 /// Says what a file contains in place of what was expected, if the error for a missing key or certificate would not lead to the cause.
-fn instead(file: &[u8]) -> Option<&'static str> {
-    let has = |text: &str| memchr::memmem::find(file, text.as_bytes()).is_some();
-    if has("BEGIN ENCRYPTED PRIVATE KEY") || has("Proc-Type: 4,ENCRYPTED") {
+fn instead(file: &str) -> Option<&'static str> {
+    // DER begins with 0x30 and a length. The short lengths are those of keys, and the first byte of a long one is not UTF-8.
+    const DER: [&str; 4] = ["\x30\x2e", "\x30\x41", "\x30\x77", "\x30\u{fffd}"];
+    if file.contains("BEGIN ENCRYPTED PRIVATE KEY") || file.contains("Proc-Type: 4,ENCRYPTED") {
         Some("a key that is encrypted with a password; `openssl pkey -in FILE -out NEW` writes it without one")
-    } else if has("CERTIFICATE REQUEST-----") {
+    } else if file.contains("CERTIFICATE REQUEST-----") {
         Some("a request for a certificate, which an authority has yet to sign")
-    } else if has("BEGIN OPENSSH PRIVATE KEY") {
+    } else if file.contains("BEGIN OPENSSH PRIVATE KEY") {
         Some("a key of OpenSSH; `openssl genpkey` makes one for TLS")
-    } else if let [0x30, 0x2e | 0x41 | 0x77 | 0x81..=0x83, ..] = file {
+    } else if DER.iter().any(|start| file.starts_with(start)) {
         Some("DER or PKCS #12, which `openssl x509`, `openssl pkey` and `openssl pkcs12` convert")
     } else {
         None
