@@ -17,7 +17,7 @@ use chinwag_protocol::{
     sync::{Mutex, RwLock},
 };
 
-use crate::{replace::replace_file, text::read_text};
+use crate::{private::check_secret_file, replace::replace_file, text::read_text};
 
 /// The environment variable that names the file of the cluster's secret, for the program `chinwag`. Processes that a node starts do
 /// not get it.
@@ -76,8 +76,8 @@ impl SecretsConfig {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SecretError {
-    /// The file cannot be read.
-    #[error("cannot read the secret file {file}: {1}", file = .0.display())]
+    /// The file cannot be read, or is open to every user.
+    #[error("cannot use the secret file {file}: {1}", file = .0.display())]
     Unread(PathBuf, String),
     /// The file has no valid secret.
     #[error("the secret file {file} is not valid: {1}", file = .0.display())]
@@ -94,18 +94,10 @@ pub enum SecretError {
 pub(crate) fn read(file: &Path, role: KeyRole) -> Result<Keyring, SecretError> {
     let unread = |why: &dyn std::fmt::Display| SecretError::Unread(file.to_owned(), why.to_string());
     let opened = fs::File::open(file).map_err(|why| unread(&why))?;
-    #[cfg(unix)]
-    {
-        use std::os::unix::fs::PermissionsExt as _;
-        if opened.metadata().is_ok_and(|metadata| metadata.is_file() && metadata.permissions().mode() & 0o007 != 0) {
-            log::warn!(
-                target: "chinwag::node",
-                "every user of this machine can use the secret file {}; `chmod 600` closes it", file.display()
-            );
-        }
-    }
     let text = read_text(opened, MAX_FILE_BYTES).map_err(|why| unread(&why))?;
-    Keyring::parse(&text, role).map_err(|why| SecretError::File(file.to_owned(), why))
+    let ring = Keyring::parse(&text, role).map_err(|why| SecretError::File(file.to_owned(), why))?;
+    check_secret_file(file).map_err(|why| unread(&why))?;
+    Ok(ring)
 }
 
 /// The keys that a node signs with and accepts. Its transports and its server share them.
@@ -266,9 +258,5 @@ pub(crate) fn write(file: &Path, text: &str) -> io::Result<()> {
     let name = file.file_name().unwrap_or_default().to_string_lossy().into_owned();
     // several programs may write it at once, each under a name of its own
     let new = file.with_file_name(format!(".{name}.{:016x}", rand::random::<u64>()));
-    let mut options = fs::OpenOptions::new();
-    options.write(true).create_new(true);
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    replace_file(&file, &new, &options, text.as_bytes()).map(drop)
+    replace_file(&file, &new, text.as_bytes()).map(drop)
 }

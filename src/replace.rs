@@ -3,19 +3,23 @@
 //! A name is on the disk only once its folder is synchronized.
 
 use std::{
-    fs::{self, File, OpenOptions},
+    fs::{self, File},
     io::{self, Write as _},
     path::Path,
 };
 
+use crate::private;
+
 /// Replaces `file`, or creates it. If the process or the machine crashes, the file has its old or its new content, and once this
 /// has returned, its new one.
 ///
-/// The content is first written to `new`, a file in the same folder, which is opened with `options`. A crash can leave it there.
-/// Returns the file, open for writing.
-pub(crate) fn replace_file(file: &Path, new: &Path, options: &OpenOptions, content: &[u8]) -> io::Result<File> {
+/// The content is first written to `new`, a file in the same folder. A crash can leave it there. Returns the file, open for reading
+/// and writing. Only its owner can open it.
+pub(crate) fn replace_file(file: &Path, new: &Path, content: &[u8]) -> io::Result<File> {
+    // Somebody may have opened a file that a crash has left, or put a link there. If it cannot be removed, the next step fails.
+    let _ = fs::remove_file(new);
     let replace = || -> io::Result<File> {
-        let mut out = options.open(new)?;
+        let mut out = private::file_options().read(true).write(true).create_new(true).open(new)?;
         out.write_all(content)?;
         // otherwise the new name could reach the disk before the content does
         out.sync_all()?;
@@ -41,7 +45,7 @@ pub(crate) fn remove_file(file: &Path) -> io::Result<()> {
 pub(crate) fn create_folder(folder: &Path) -> io::Result<()> {
     let is_missing = |folder: &&Path| !folder.as_os_str().is_empty() && !folder.exists();
     let missing: Vec<&Path> = folder.ancestors().take_while(is_missing).collect();
-    fs::create_dir_all(folder)?;
+    private::create_folders(folder)?;
     missing.into_iter().try_for_each(sync_folder)
 }
 
@@ -81,14 +85,13 @@ mod tests {
         create_folder(&folder.join("folder")).unwrap();
         let file = folder.join("file");
         let new = folder.join("file.new");
-        let options = OpenOptions::new().write(true).create(true).truncate(true).clone();
         // a crash has left the second one
         fs::write(&new, "half of a long text").unwrap();
         for content in ["old", "new"] {
-            replace_file(&file, &new, &options, content.as_bytes()).unwrap();
+            replace_file(&file, &new, content.as_bytes()).unwrap();
             assert_eq!(fs::read_to_string(&file).unwrap(), content);
         }
-        assert!(replace_file(&folder.join("folder"), &new, &options, b"text").is_err());
+        assert!(replace_file(&folder.join("folder"), &new, b"text").is_err());
         assert_eq!(fs::read_dir(&folder).unwrap().count(), 2);
         remove_file(&file).unwrap();
         assert_eq!(remove_file(&file).unwrap_err().kind(), io::ErrorKind::NotFound);

@@ -196,6 +196,9 @@ pub(crate) async fn start(mut setup: Setup) -> Result<Node, StartError> {
     let me = config.advertise.clone().unwrap_or_else(|| {
         NodeAddr::new(config.ip.clone().unwrap_or_else(|| Config::DEFAULT_IP.to_owned()), address.port())
     });
+    if let Some(folder) = &config.store {
+        store::tighten(folder, &me);
+    }
     // a proxy may serve the node under a prefix, which is then part of the advertised address
     let prefix = me.prefix().to_owned();
     let me = me.with_extra(extra(&config)).with_prefix(&prefix);

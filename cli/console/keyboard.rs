@@ -112,7 +112,11 @@ fn history() -> Option<PathBuf> {
     let state = std::env::var_os("XDG_STATE_HOME").map(PathBuf::from);
     let state = state.or_else(|| Some(PathBuf::from(std::env::var_os("HOME")?).join(".local/state")))?;
     let folder = state.join("chinwag");
-    std::fs::create_dir_all(&folder).ok()?;
+    let mut builder = std::fs::DirBuilder::new();
+    // the editor gives the file the mode 0600
+    #[cfg(unix)]
+    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+    builder.recursive(true).create(&folder).ok()?;
     Some(folder.join("history"))
 }
 

@@ -1,7 +1,7 @@
 //! The files of a node's state: reading, adding, and replacing.
 
 use std::{
-    fs::{File, Metadata, OpenOptions},
+    fs::{File, Metadata},
     io::{self, Read as _, Seek as _, SeekFrom, Write as _},
     path::{Path, PathBuf},
 };
@@ -11,7 +11,14 @@ use chinwag_protocol::{
     identity::NodeAddr,
 };
 
-use crate::replace::{create_folder, replace_file};
+use crate::{
+    private,
+    replace::{create_folder, replace_file},
+};
+
+/// The file with the state, and the one that replaces it.
+const STATE: &str = "state";
+const NEW_STATE: &str = "state.new";
 
 /// The file is compacted when it reaches this multiple of its length after the last compaction.
 const MAX_GROWTH: u64 = 3;
@@ -98,9 +105,16 @@ impl DataFolder {
         Ok((folder, entries))
     }
 
+    /// Closes the files of the state to other users. A start also replaces them, but not on a full disk.
+    pub(super) fn tighten(path: &Path) {
+        for name in [STATE, NEW_STATE] {
+            private::tighten(&path.join(name));
+        }
+    }
+
     /// Returns the path of the state file.
     pub(super) fn state(&self) -> PathBuf {
-        self.path.join("state")
+        self.path.join(STATE)
     }
 
     /// Reads the file. The outer error is a failure of I/O, and the inner one means that the contents are invalid.
@@ -114,10 +128,8 @@ impl DataFolder {
 
     /// Replaces the file by one with these entries.
     pub(super) fn replace(&mut self, entries: &Entries) -> io::Result<()> {
-        let new = self.path.join("state.new");
         let bytes = durable::create(entries);
-        let options = OpenOptions::new().read(true).write(true).create(true).truncate(true).clone();
-        let file = replace_file(&self.state(), &new, &options, &bytes)?;
+        let file = replace_file(&self.state(), &self.path.join(NEW_STATE), &bytes)?;
         self.file = Some(file);
         self.length = bytes.len() as u64;
         self.compacted_length = bytes.len() as u64;

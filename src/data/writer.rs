@@ -20,7 +20,10 @@ use chinwag_protocol::{
 use tokio::sync::oneshot;
 
 use super::folder::{DataError, DataFolder};
-use crate::replace::{check_folder, create_folder};
+use crate::{
+    private,
+    replace::{check_folder, create_folder},
+};
 
 /// The stack of the thread, in bytes. Reading a state nests as deeply as a message may.
 const STACK: usize = 2 << 20;
@@ -132,7 +135,9 @@ impl Drop for FolderLock {
 fn lock_file(folder: &Path) -> Result<FolderLock, DataError> {
     let opened = create_folder(folder).and_then(|()| {
         let path = folder.join(LOCK);
-        let created = OpenOptions::new().write(true).create(true).truncate(false).open(&path);
+        // a user who can read it can take the lock
+        private::tighten(&path);
+        let created = private::file_options().write(true).create(true).truncate(false).open(&path);
         // on a disk that takes no changes, the lock of an earlier start will do
         created.or_else(|why| OpenOptions::new().read(true).open(&path).map_err(|_| why))
     });
@@ -191,6 +196,7 @@ pub(crate) fn check(path: &Path, me: &NodeAddr) -> Result<(), DataError> {
 
 /// Reads the state, and reserves the life of the process that begins.
 fn begin(path: &Path, me: &NodeAddr, now: u64) -> Result<(DataFolder, FormerState), DataError> {
+    DataFolder::tighten(path);
     let (mut folder, mut entries) = DataFolder::open(path)?;
     let StoredState { mut memory, values, rosters, rumors } = read_state(&folder, &entries, me)?;
     let written_at = modification_time(&folder.state());

@@ -115,9 +115,8 @@ impl Folder {
         }
         let file = self.file(place);
         let new = self.file(place).with_extension("new");
-        let options = fs::OpenOptions::new().write(true).create(true).truncate(true).clone();
         let content = [name.as_bytes(), b"\n", text.as_bytes()].concat();
-        replace_file(&file, &new, &options, &content).map_err(|why| self.failed(&why))?;
+        replace_file(&file, &new, &content).map_err(|why| self.failed(&why))?;
         self.contents()?.set(place, bytes);
         Ok(())
     }

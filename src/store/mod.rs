@@ -27,12 +27,13 @@ use chinwag_actors::{
 };
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
-    identity,
+    identity::{self, NodeAddr},
     value::Value,
 };
 use tokio::sync::{Mutex, watch};
 
 use self::folder::{Folder, Location};
+use crate::private;
 
 /// The state of the service. One operation after the other uses the folder, on a thread that may wait for the disk.
 #[derive(Clone)]
@@ -49,7 +50,7 @@ pub(crate) fn service(path: &Path) -> (AnyService, StoreLoad) {
     let (load, reported) = watch::channel(Vec::new());
     let path: PathBuf = path.to_owned();
     let open = move |scope: &chinwag_actors::service::Scope| -> StoreState {
-        let folder = Folder::new(path.join(scope.node().nid().to_string()));
+        let folder = Folder::new(own_folder(&path, scope.node().addr()));
         StoreState { folder: Arc::new(Mutex::new(folder)), load: load.clone() }
     };
     let service = Service::new("store", open)
@@ -75,6 +76,20 @@ pub(crate) fn service(path: &Path) -> (AnyService, StoreLoad) {
             })
         });
     (service.into(), reported)
+}
+
+fn own_folder(path: &Path, node: &NodeAddr) -> PathBuf {
+    path.join(node.nid().to_string())
+}
+
+/// Closes the folder of a node in `path`, and the files in it, to other users.
+pub(crate) fn tighten(path: &Path, node: &NodeAddr) {
+    let folder = own_folder(path, node);
+    private::tighten(&folder);
+    // the first call reports a folder that cannot be read
+    for file in std::fs::read_dir(folder).into_iter().flatten().flatten() {
+        private::tighten(&file.path());
+    }
 }
 
 /// Uses the folder on another thread. `position` is that of the argument that names the place; a value may come before it.

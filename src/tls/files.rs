@@ -13,12 +13,12 @@ use tokio_rustls::rustls::pki_types::{
     pem::{self, PemObject},
 };
 
-use crate::text::read_lossy;
+use crate::{private::check_secret_file, text::read_lossy};
 
 /// The size limit of a file, in bytes. A bundle of all public authorities has 200 kB.
 const MAX_FILE: u64 = 1 << 20;
 
-/// The files for mutual TLS, in PEM form. They are read again when they change.
+/// The files for mutual TLS, in PEM form. They are read again when they change. A private key that every user can read is refused.
 ///
 /// A certificate gives the rights of a node, unless it has a URI with the segment `chinwag-tool` or `chinwag-reader` in its path, such
 /// as `spiffe://kitchen/chinwag-reader/grafana`. It then gives those of a tool or a reader.
@@ -84,6 +84,7 @@ impl TlsFiles {
             (None, pem::Error::NoItemsFound) => TlsError::NoKey(self.key.clone()),
             (None, why) => malformed(&self.key, &why),
         })?;
+        check_secret_file(&self.key).map_err(|why| TlsError::Unusable(self.key.clone(), why.to_string()))?;
         Ok(Read3 { chain: certificates(&self.certificate)?, key, authorities: certificates(&self.authorities)? })
     }
 

@@ -110,7 +110,7 @@ async fn figures_are_served_in_the_formats_of_prometheus() {
 #[tokio::test]
 async fn clients_that_may_read_a_node_may_read_its_figures() {
     let readers = std::env::temp_dir().join(format!("chinwag-readers-{}", std::process::id()));
-    fs::write(&readers, READERS).unwrap();
+    folder::write_secret(&readers, READERS);
     let node = Node::builder().port(0).secret(CLUSTER).reader_secret_file(&readers).start().await.unwrap();
     let to = node.server().address();
     let asks = |header: &str| scrape(to, header).0;

@@ -69,7 +69,7 @@ impl Authority {
     fn signs_with(&self, file: &str, names: &[&str], change: impl FnOnce(&mut CertificateParams)) -> TlsFiles {
         let (certificate, key) = signed(&self.issuer, names, change);
         fs::write(self.file(&format!("{file}.pem")), certificate).unwrap();
-        fs::write(self.file(&format!("{file}.key")), key).unwrap();
+        folder::write_secret(self.file(&format!("{file}.key")), key);
         self.files(file)
     }
 

@@ -1,7 +1,6 @@
 //! Entities from outside: `chinwag entities`, the doctor, the dashboard, watches over HTTP, and who may do what.
 
 use std::{
-    fs,
     io::{BufReader, Write as _},
     net::TcpStream,
     time::Duration,
@@ -223,7 +222,8 @@ impl Guarded {
         let folder = Folder::new("entity-rights");
         let file = |name: &str| {
             let path = folder.0.join(name);
-            fs::write(&path, name.repeat(8)).map(|()| path).unwrap()
+            crate::support::folder::write_secret(&path, name.repeat(8));
+            path
         };
         let builder = Node::builder().secret("node".repeat(8)).tool_secret_file(file("tool"));
         let (node, store) = host_with(builder.reader_secret_file(file("reader")), more).await;

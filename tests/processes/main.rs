@@ -25,6 +25,8 @@ mod lifecycle;
 mod logs;
 mod offered;
 mod outputs;
+#[cfg(unix)]
+mod private;
 mod program;
 mod prompt;
 mod reducing;

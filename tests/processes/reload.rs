@@ -141,7 +141,7 @@ fn a_node_without_a_terminal_outlives_the_signal_of_a_renewed_certificate() {
     let certificate = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
     let certificate = certificate.signed_by(&key, &Issuer::new(authority, authority_key)).unwrap();
     fs::write(folder.0.join("cert"), certificate.pem()).unwrap();
-    fs::write(folder.0.join("key"), key.serialize_pem()).unwrap();
+    crate::support::folder::write_secret(folder.0.join("key"), key.serialize_pem());
     let mut command = Command::new("setsid");
     command.args([PROGRAM, "--json", "--port", "0", "--tls-cert", "cert", "--tls-key", "key", "--tls-ca", "ca"]);
     let mut node = Process::up(command.current_dir(&folder.0).env_remove("NOTIFY_SOCKET").stderr(Stdio::piped()));

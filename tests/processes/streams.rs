@@ -113,7 +113,7 @@ fn a_stream_ends_with_its_secret() {
     let (folder, [old, new]) = (Folder::new("streams"), ["the-former-secret-of-nodes", "the-present-secret-of-nodes"]);
     let [of_node, of_sub] = ["node", "sub"].map(|name| format!("{}/{name}.key", folder.path()));
     for file in &[&of_node, &of_sub] {
-        fs::write(file, old).unwrap();
+        crate::support::folder::write_secret(file, old);
     }
     let mut command =
         crate::support::process::node_command(&["--port", "0", "--group", "chat", "--secret-file", &of_node]);

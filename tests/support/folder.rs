@@ -2,9 +2,16 @@
 
 use std::{
     env, fs,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::atomic::{AtomicU64, Ordering},
 };
+
+/// Writes a secret or a private key to a file that only this user can read.
+pub fn write_secret(file: impl AsRef<Path>, secret: impl AsRef<[u8]>) {
+    fs::write(&file, secret).expect("the file can be written");
+    #[cfg(unix)]
+    fs::set_permissions(file, std::os::unix::fs::PermissionsExt::from_mode(0o600)).expect("the file is this user's");
+}
 
 /// An empty folder, which is removed when this is dropped.
 pub struct Folder(pub PathBuf);

@@ -216,6 +216,8 @@ fn certificates() -> PathBuf {
     for (name, text) in [("ca.pem", authority_text), ("node.pem", node.pem()), ("node.key", key.serialize_pem())] {
         std::fs::write(folder.join(name), text).unwrap();
     }
+    #[cfg(unix)]
+    std::fs::set_permissions(folder.join("node.key"), std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
     folder
 }
 

@@ -186,6 +186,7 @@ impl Tls {
         of_file("sslcert", file, builder.set_certificate_chain_file(file))?;
         let file = self.key.as_ref().ok_or("sslcert needs sslkey")?;
         let bytes = of_file("sslkey", file, fs::read(file))?;
+        of_file("sslkey", file, chinwag::tools::check_secret_file(file))?;
         // without a callback, OpenSSL would ask for a password at the terminal
         let key = PKey::private_key_from_pem_callback(&bytes, |room| {
             let length = self.password.len().min(room.len());

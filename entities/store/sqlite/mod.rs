@@ -1,5 +1,6 @@
 //! The store in an SQLite file, which the processes of one machine share.
 
+mod private;
 mod sharing;
 
 use std::{
@@ -134,6 +135,7 @@ impl Sqlite {
     }
 
     fn open_file(file: &Path) -> Result<Sqlite, StoreError> {
+        private::create(file).map_err(StoreError::new)?;
         let mut writer = connect(file).map_err(StoreError::new)?;
         let (version, id) = create_tables(&mut writer).map_err(StoreError::new)?;
         let version = check_version(version)?.into();

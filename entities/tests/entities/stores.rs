@@ -272,6 +272,24 @@ async fn stores_of_sqlite_have_one_place_only_while_they_share_the_locks_and_the
 }
 
 #[tokio::test]
+async fn only_the_owner_can_read_a_new_sqlite_store_and_an_existing_one_keeps_its_mode() {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    for (existing, expected) in [(None, 0o600), (Some(0o664), 0o664)] {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("shop.db");
+        if let Some(mode) = existing {
+            fs::write(&file, stored("entities/sqlite.db")).unwrap();
+            fs::set_permissions(&file, fs::Permissions::from_mode(mode)).unwrap();
+        }
+        let _store = Store::open(&sqlite(&file)).await.unwrap();
+        for name in ["shop.db", "shop.db-wal", "shop.db-shm", "shop.db-hosts"] {
+            assert_eq!(folder.path().join(name).metadata().unwrap().permissions().mode() & 0o777, expected, "{name}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn the_first_tables_of_sqlite_open() {
     for upgrades_first in [false, true] {
         let folder = tempfile::tempdir().unwrap();
@@ -392,7 +410,7 @@ async fn a_store_that_cannot_be_opened_says_why_and_shows_no_password() {
         ("shop.db", "begins with sqlite:"),
         ("sqlite::memory:", "needs a file"),
         ("sqlite:shop.db?mode=rwc", "no options"),
-        (&sqlite(&folder.path().join("missing/shop.db")), "unable to open"),
+        (&sqlite(&folder.path().join("missing/shop.db")), "os error"),
         (&sqlite(&text), "not a database"),
         #[cfg(feature = "postgres")]
         (&format!("postgres://ada:secret@127.0.0.1:{closed}/shop"), "refused"),
