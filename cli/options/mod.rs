@@ -7,6 +7,7 @@ pub(crate) mod derived;
 pub(crate) mod files;
 pub(crate) mod interfaces;
 pub(crate) mod limits;
+mod misspelt;
 pub(crate) mod mistakes;
 pub(crate) mod secret;
 pub(crate) mod settings;

@@ -25,10 +25,7 @@ use chinwag::{
 use clap::{Arg, ArgAction, Command};
 use toml_span::{Span, value::ValueInner};
 
-use crate::{
-    options::{files, typed::read_json, values},
-    system::ending::note,
-};
+use crate::options::{files, misspelt, typed::read_json, values};
 
 /// The beginning of the names of the variables.
 const PREFIX: &str = "CHINWAG_";
@@ -50,8 +47,7 @@ const IN_CONFIG: [(&str, &str); 9] = [
 ];
 
 /// The options that are neither in the environment nor in a file.
-const COMMAND_LINE_ONLY: [&str; 7] =
-    ["check", "help", "version", "config-file", "beneath-config", "kept-links", "end-with-stdin"];
+const COMMAND_LINE_ONLY: [&str; 6] = ["check", "help", "version", "beneath-config", "kept-links", "end-with-stdin"];
 
 /// An option, its value in effect, and where that comes from.
 #[derive(Clone, Debug, PartialEq)]
@@ -91,23 +87,20 @@ impl Given {
         variables: impl Iterator<Item = (OsString, OsString)>,
         declaration: impl FnOnce() -> Command,
     ) -> Result<Given, String> {
-        let variables: BTreeMap<String, OsString> = variables
-            .filter_map(|(name, value)| Some((name.to_str()?.strip_prefix(PREFIX)?.to_owned(), unwrapped(value))))
-            .filter(|(_, value)| !value.is_empty())
+        let found: BTreeMap<String, OsString> = variables
+            .filter_map(|(name, value)| Some((name.into_string().ok()?, value)))
+            .filter(|(name, _)| misspelt::without_prefix(name, PREFIX).is_some())
+            .map(|(name, value)| (name, unwrapped(value)))
+            .filter(|(name, value)| !value.is_empty() && !is_of_kubernetes(name, value))
             .collect();
         let asks = |argument: &OsString| {
             let argument = argument.to_string_lossy();
             argument == "config" || argument.starts_with("--config-file")
         };
-        if variables.is_empty() && !arguments.iter().any(asks) {
+        if found.is_empty() && !arguments.iter().any(asks) {
             return Ok(Given { arguments, settings: Vec::new() });
         }
         let declaration = declaration();
-        for (variable, known) in
-            variables.keys().filter_map(|variable| Some((variable, meant(variable, &declaration)?)))
-        {
-            note(&format_args!("{PREFIX}{variable} is not a setting, and is ignored; did you mean {PREFIX}{known}?"));
-        }
         let (command, place) = called(&declaration, &arguments);
         // the options of the whole program are also those of each command
         let is_program = place == 1;
@@ -115,13 +108,19 @@ impl Given {
         let command = &command.clone().args(shared);
         let typed = TypedArguments(arguments.get(place..).unwrap_or_default());
         let is_node = command.get_arguments().any(|option| option.get_long() == Some("config-file"));
+        let options = settings_of(command, is_node);
+        for name in found.keys() {
+            check_spelling(name, &options, &declaration)?;
+        }
+        let variables: BTreeMap<&str, OsString> =
+            found.iter().filter_map(|(name, value)| Some((name.strip_prefix(PREFIX)?, value.clone()))).collect();
         let file = match typed
             .values(&["config-file"])
             .or_else(|| variables.get("CONFIG_FILE").map(|file| vec![file.clone()]))
         {
             Some(files) if is_node => {
                 let file = values::expanded(files.first().cloned().unwrap_or_default().into());
-                Some((read(&file, command)?, file))
+                Some((read(&file, &options)?, file))
             }
             _ => None,
         };
@@ -136,14 +135,8 @@ impl Given {
         {
             added.push([OsStr::new("--config-file"), file].join(OsStr::new("=")));
         }
-        for option in command.get_arguments() {
-            let Some(name) = option.get_long().filter(|name| !COMMAND_LINE_ONLY.contains(name)) else { continue };
-            // the prompt's --connect replaces its own node
-            let is_setting =
-                if is_node { name != "connect" } else { CONNECTION.contains(&name) || option.is_global_set() };
-            if !is_setting {
-                continue;
-            }
+        for option in options {
+            let Some(name) = option.get_long().filter(|name| *name != "config-file") else { continue };
             let names = [vec![name], option.get_all_aliases().unwrap_or_default()].concat();
             let key = IN_CONFIG.iter().find(|(option, _)| *option == name).map(|(_, key)| *key);
             let configured = key.and_then(|key| config.as_ref()?.get(key));
@@ -157,7 +150,7 @@ impl Given {
                 (Some(values), "command line".to_owned())
             } else if let Some(value) = configured {
                 (Some(vec![value.into()]), "--config".to_owned())
-            } else if let Some(value) = variables.get(&variable).filter(|value| !is_of_kubernetes(&variable, value)) {
+            } else if let Some(value) = variables.get(variable.as_str()) {
                 let values = in_variable(option, value).map_err(|why| format!("{PREFIX}{variable}: {why}"))?;
                 added.extend(written(option, name, &values));
                 place = Some(format!("it is set in {PREFIX}{variable}"));
@@ -198,6 +191,18 @@ fn called<'a>(declaration: &'a Command, arguments: &[OsString]) -> (&'a Command,
     (command, place.min(arguments.len()))
 }
 
+/// Returns the options of a command that the environment can set. A file can set those of a node, except `--config-file`.
+fn settings_of(command: &Command, is_node: bool) -> Vec<&Arg> {
+    let is_setting = |option: &&Arg| match option.get_long() {
+        None => false,
+        Some(name) if COMMAND_LINE_ONLY.contains(&name) => false,
+        // the prompt's --connect replaces its own node
+        Some(name) if is_node => name != "connect",
+        Some(name) => CONNECTION.contains(&name) || option.is_global_set(),
+    };
+    command.get_arguments().filter(is_setting).collect()
+}
+
 /// What was typed on the command line.
 struct TypedArguments<'a>(&'a [OsString]);
 
@@ -221,9 +226,11 @@ impl TypedArguments<'_> {
     }
 }
 
-/// Kubernetes sets `CHINWAG_PORT=tcp://10.0.0.1:8080` in pods beside a service with the name `chinwag`.
+/// Kubernetes sets `CHINWAG_PORT=tcp://10.0.0.1:8080` in pods beside a Service with the name `chinwag`, and `CHINWAG_HEALTH_PORT` beside
+/// `chinwag-health`. The other variables of a Service are close to no setting.
 fn is_of_kubernetes(variable: &str, value: &OsStr) -> bool {
-    variable == "PORT" && value.to_str().is_some_and(|value| value.contains("://"))
+    let scheme = value.to_str().and_then(|value| value.split_once("://")).map(|(scheme, _)| scheme);
+    variable.ends_with("_PORT") && matches!(scheme, Some("tcp" | "udp" | "sctp"))
 }
 
 /// The name of the variable for an option, without its prefix.
@@ -231,12 +238,19 @@ fn variable(option: &str) -> String {
     if option == "connect" { "ADDR".to_owned() } else { option.to_uppercase().replace('-', "_") }
 }
 
-/// Returns the variable that was probably meant, if this one is not known. Programs other than this one use the prefix, too.
-fn meant(name: &str, declaration: &Command) -> Option<String> {
-    let options = declaration.get_arguments().filter_map(Arg::get_long).chain(CONNECTION);
-    let distance = |option: &str| strsim::osa_distance(&name.to_lowercase().replace('_', "-"), option);
-    let nearest = options.min_by_key(|option| distance(option)).filter(|option| distance(option) <= 1)?;
-    Some(variable(nearest)).filter(|known| known != name)
+/// Refuses a variable that is close to one of these settings, unless it is a setting of this or another command.
+fn check_spelling(name: &str, settings: &[&Arg], declaration: &Command) -> Result<(), String> {
+    let mut options = declaration.get_arguments().filter_map(Arg::get_long).chain(CONNECTION);
+    if name.strip_prefix(PREFIX).is_some_and(|name| options.any(|option| variable(option) == name)) {
+        return Ok(());
+    }
+    let meant = misspelt::without_prefix(name, PREFIX).and_then(|name| misspelt::of_variable(name, settings, variable));
+    match meant.map(|option| format!("{PREFIX}{}", variable(option))) {
+        Some(meant) if meant != name => {
+            Err(format!("the variable {name} is not a setting; did you mean {meant}? Otherwise unset or rename it"))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The value of a variable without white space and quotes around it, which files of variables leave there.
@@ -273,7 +287,7 @@ fn written(option: &Arg, name: &str, values: &[OsString]) -> Vec<OsString> {
 }
 
 /// Reads a file of settings.
-fn read(file: &Path, command: &Command) -> Result<File, String> {
+fn read(file: &Path, settings: &[&Arg]) -> Result<File, String> {
     let shown = file.display();
     let text = files::text(file)?;
     let place = |byte: usize| text.get(..byte).map_or(1, |before| before.matches('\n').count() + 1);
@@ -282,16 +296,13 @@ fn read(file: &Path, command: &Command) -> Result<File, String> {
         let key = key_at(&text, line).map(|key| format!(" (in the setting {key})"));
         format!("{shown}, line {line}: {why}{}", key.unwrap_or_default())
     })?;
-    let known: Vec<&str> = command
-        .get_arguments()
-        .filter_map(Arg::get_long)
-        .filter(|name| !COMMAND_LINE_ONLY.contains(name) && *name != "connect")
-        .collect();
+    let known =
+        Vec::from_iter(settings.iter().filter_map(|option| option.get_long()).filter(|name| *name != "config-file"));
     let mut said = File::new();
     for (key, value) in parsed.as_table().into_iter().flatten() {
         let name = key.name.replace('_', "-");
         let line = place(key.span.start);
-        let option = match command.get_arguments().find(|option| option.get_long() == Some(&name)) {
+        let option = match settings.iter().find(|option| option.get_long() == Some(&name)) {
             Some(option) if known.contains(&name.as_str()) => option,
             _ => {
                 let nearest = known.iter().min_by_key(|known| strsim::osa_distance(known, &name)).unwrap_or(&"port");
@@ -301,23 +312,24 @@ fn read(file: &Path, command: &Command) -> Result<File, String> {
                 ));
             }
         };
+        for inner in value.as_table().into_iter().flat_map(|table| table.keys()) {
+            if is_below_head(inner, value, &text)
+                && let Some(meant) = misspelt::of_tag(&inner.name, settings)
+            {
+                return Err(format!(
+                    "{shown}, line {}: {inner} stands below [{key}], so it does not set {meant}; write {meant} above that line, or \
+                     write the table as {key} = {{ {inner} = … }} if it belongs there",
+                    place(inner.span.start),
+                    inner = inner.name,
+                    key = key.name,
+                ));
+            }
+        }
         let values = texts(option, value, &text).map_err(|refused| {
             let mut inner = value.as_table().into_iter().flatten().filter(|(_, inner)| inner.span == refused);
             let inner = inner.next().map(|(inner, _)| format!(".{}", inner.name)).unwrap_or_default();
             format!("{shown}, line {}: {}{inner} cannot have this value", place(refused.start).max(line), key.name)
         })?;
-        for inner in value.as_table().into_iter().flat_map(|table| table.keys()) {
-            if is_misplaced(inner, value, &text, &known) {
-                note(&format_args!(
-                    "{shown}, line {}: {} stands below [{}], so it is a tag and no setting; move it above that line, or write the \
-                     tags as {} = {{ … }}",
-                    place(inner.span.start),
-                    inner.name,
-                    key.name,
-                    key.name
-                ));
-            }
-        }
         if let Some(other) = said.insert(name, Entry { key: key.name.to_string(), line, values }) {
             return Err(format!(
                 "{shown}, line {line}: {} is the same setting as {} in line {}",
@@ -328,13 +340,13 @@ fn read(file: &Path, command: &Command) -> Result<File, String> {
     Ok(said)
 }
 
-/// Returns whether a key has the name of a setting, and belongs to a table only because it follows the head of that table.
-fn is_misplaced(key: &toml_span::value::Key<'_>, table: &toml_span::Value<'_>, text: &str, settings: &[&str]) -> bool {
+/// Returns whether a key belongs to a table only because it follows the head of that table.
+fn is_below_head(key: &toml_span::value::Key<'_>, table: &toml_span::Value<'_>, text: &str) -> bool {
     let is_inline = text.get(table.span.start..).is_some_and(|table| table.starts_with('{'));
     let before = text.get(..key.span.start).unwrap_or_default();
     let begins_line =
         before.rsplit('\n').next().is_some_and(|indent| indent.trim_matches([' ', '\t', '"', '\'']).is_empty());
-    !is_inline && begins_line && settings.contains(&key.name.replace('_', "-").as_str())
+    !is_inline && begins_line
 }
 
 /// Returns the key that a line of TOML belongs to. A list can begin in an earlier line.
@@ -479,7 +491,7 @@ mod tests {
     fn the_command_line_precedes_the_environment_and_that_a_file() {
         let file = file(
             "order",
-            "port = 1\nip = '10.0.0.1'\njoin = ['a:1', 'b:2']\nremote_stop = true\n[tag]\nzone = 'b'\nrack = '7'\n",
+            "port = 1\nip = '10.0.0.1'\njoin = ['a:1', 'b:2']\nremote_stop = true\n[tag]\nrow = 'b'\nrack = '7'\n",
         );
         let variables =
             [("CHINWAG_IP", "10.0.0.2"), ("CHINWAG_CLUSTER", "town"), ("CHINWAG_INSECURE", "no"), ("OTHER", "x")];
@@ -500,7 +512,7 @@ mod tests {
             "--join=b:2",
             "--remote-stop",
             "--tag=rack=\"7\"",
-            "--tag=zone=b",
+            "--tag=row=b",
         ];
         assert_eq!(added, expected);
     }
@@ -686,8 +698,59 @@ mod tests {
 
     #[test]
     fn a_mistyped_variable_is_told_from_those_of_other_programs() {
-        let meant = |name| meant(name, &Program::command());
-        assert_eq!(["GROUPS", "CONNECT", "port"].map(|name| meant(name).unwrap()), ["GROUP", "ADDR", "PORT"]);
-        assert_eq!(["GROUP", "ADDR", "CONFIG_FILE", "SERVICE_HOST"].map(meant), [None, None, None, None]);
+        for (meant, names) in [
+            (
+                "SECRET_FILE",
+                "SECRETS_FILE SECRETFILE secret_file SECRET-FILE _SECRET_FILE SECERTS_FILE SECRET SECRET_PATH",
+            ),
+            ("DATA_DIR", "DATADIR DATA_DRI DATA DATA_DIRECTORY DATA_PATH"),
+            ("TOOL_SECRET_FILE", "TOOLS_SECRET_FILE TOOL_SECRET"),
+            ("CONFIG_FILE", "CONFIGFILE CONFIG_PATH"),
+            ("TLS_KEY", "TLS_KEY_FILE TLSKEY"),
+            ("STORE", "STORE_DIR"),
+            ("GROUP", "GROUPS"),
+            ("TAG", "TAGS"),
+            ("PORT", "port PROT"),
+            ("LOG_LEVEL", "LOGLEVEL"),
+        ] {
+            for name in names.split(' ') {
+                let variables = [(format!("{PREFIX}{name}").into(), "1".into())];
+                let why =
+                    Given::gather(vec!["chinwag".into()], variables.into_iter(), crate::Cli::command).unwrap_err();
+                assert!(why.contains(&format!("did you mean {PREFIX}{meant}?")), "{name}: {why}");
+            }
+        }
+        for name in ["chinwag_secret_file", "CHINWAGSECRET_FILE", "CHINWAG-SECRET-FILE", "CHINWG_SECRET_FILE"] {
+            assert!(gather("", &[(name, "key")]).unwrap_err().contains("CHINWAG_SECRET_FILE?"), "{name}");
+        }
+        for name in "ID HOME BIN VERSION LOG DATE HOST NODE URL PID PORT2 PORT_2 ADDR TIMEOUT SERVICE_HOST".split(' ') {
+            assert_eq!(gather("", &[(&format!("{PREFIX}{name}"), "1")]).unwrap().arguments, ["chinwag"], "{name}");
+        }
+        assert_eq!(gather("", &[("CHINWAG2_PORT", "1"), ("CHINWAG", "1")]).unwrap().arguments, ["chinwag"]);
+    }
+
+    #[test]
+    fn a_command_refuses_only_the_mistyped_variables_that_it_would_read() {
+        for name in ["CHINWAG_CONNECT", "CHINWAG_ADRR"] {
+            assert!(gather("ask", &[(name, "a:1")]).unwrap_err().contains("CHINWAG_ADDR?"), "{name}");
+        }
+        assert!(gather("ask", &[("CHINWAG_DATADIR", "data"), ("CHINWAG_TOOL_SECRET_FILE", "key")]).is_ok());
+    }
+
+    #[test]
+    fn a_setting_below_the_head_of_a_table_is_told_from_a_tag() {
+        let read = |text: String| gather(&format!("--config-file {}", file("below", &text)), &[]);
+        for line in ["zone = 'b'", "datadir = 'd'", "Secrets_File = 's'", "'secret-path' = 's'", "join = ['a:1']"] {
+            let why = read(format!("[tag]\nrack = 1\n  {line}\n")).unwrap_err();
+            assert!(why.contains("line 3") && why.contains("stands below [tag]"), "{line}: {why}");
+        }
+        for name in
+            ["id", "role", "sort", "zones", "data", "storage", "region", "version", "max-players", "instance-type"]
+        {
+            assert!(read(format!("[tag]\n{name} = 'a'\n")).is_ok(), "{name}");
+        }
+        for text in ["tag = { zone = 'b' }", "tag.zone = 'b'"] {
+            assert_eq!(setting(&read(text.to_owned()).unwrap(), "tag").0.as_deref(), Some("zone=b"), "{text}");
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! A node and its commands say "done" only when that is so, and name the right cause when it is not.
 #![cfg(unix)]
 
-use std::{fs, net::TcpListener, process::Stdio, thread};
+use std::{net::TcpListener, process::Stdio, thread};
 
 use chinwag::NodeAddr;
 use serde_json::json;
@@ -11,7 +11,7 @@ use crate::{
     support::{
         folder::Folder,
         free,
-        process::{Process, StreamReader, node_command},
+        process::{Process, node_command},
         wait_for,
     },
     verbs::{succeeds, typed},
@@ -223,20 +223,6 @@ fn a_newcomer_gets_a_group_whose_options_are_longer_than_a_message_once_they_are
     let second = Process::start(&["--port", "0", "--group", "large", "--join", &first.node.to_string()]);
     until_ready(&second);
     assert_eq!(call(&second, "local/groups/get", json!(["large"]))[1].as_object().unwrap().len(), 2);
-}
-
-#[test]
-fn a_setting_below_the_tags_stays_a_tag_and_gets_a_warning() {
-    let folder = Folder::new("below");
-    let file = format!("{}/node.toml", folder.path());
-    fs::write(&file, "[tag]\nrack = 'b'\ndata_dir = 'data'\n").unwrap();
-    let checked = typed(&format!("config --check --port 0 --config-file {file}"), 200);
-    assert!(checked.code == Some(0) && checked.err.contains("line 3: data_dir stands below [tag]"), "{}", checked.err);
-    assert!(checked.out.contains("data_dir=data") && !checked.err.contains("rack"), "{}", checked.out);
-    let mut node = Process::up(node_command(&["--port", "0", "--config-file", &file]).stderr(Stdio::piped()));
-    StreamReader::start(node.child.stderr.take().unwrap()).shows("data_dir stands below [tag]");
-    fs::write(&file, "tag = { cluster = 'b' }\n").unwrap();
-    assert_eq!(typed(&format!("config --config-file {file}"), 200).err, "");
 }
 
 #[test]

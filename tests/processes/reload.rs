@@ -37,7 +37,7 @@ async fn a_service_reads_its_settings_again_and_says_what_needs_a_restart() {
         text(&message[..length])
     };
     let secrets = format!("secret-file = '{key}'\nreader-secret-file = '{reader}'\n");
-    fs::write(&settings, format!("port = 0\n{secrets}[tag]\nzone = 'a'\nold = 1\n")).unwrap();
+    fs::write(&settings, format!("port = 0\n{secrets}[tag]\nrow = 'a'\nold = 1\n")).unwrap();
     let mut command = node_command(&["--config-file", &settings]);
     let mut node = Process::up(command.env("NOTIFY_SOCKET", file("socket")).stderr(Stdio::piped()));
     let log = StreamReader::start(node.child.stderr.take().unwrap());
@@ -53,7 +53,7 @@ async fn a_service_reads_its_settings_again_and_says_what_needs_a_restart() {
     assert_eq!(with(&other, "groups ls").code, Some(1), "an unknown secret");
 
     let changed = "port = 0\nlog-level = 'debug'\nlog-format = 'json'\nprobe-interval = 500\n";
-    fs::write(&settings, format!("{changed}{secrets}[tag]\nzone = 'b'\n")).unwrap();
+    fs::write(&settings, format!("{changed}{secrets}[tag]\nrow = 'b'\n")).unwrap();
     fs::copy(&other, &reader).unwrap();
     hang_up();
     let says = async |what: &str| until(what, async || log.text().contains(what)).await;
@@ -64,7 +64,7 @@ async fn a_service_reads_its_settings_again_and_says_what_needs_a_restart() {
     // the call is logged as JSON, and at the new level
     says("\"level\":\"DEBUG\",\"subsystem\":\"http\"").await;
     let members = with(&key, "members").out;
-    assert!(members.contains("zone=b") && !members.contains("old"), "{members}");
+    assert!(members.contains("row=b") && !members.contains("old"), "{members}");
 
     fs::write(&settings, "prot = 1\n").unwrap();
     hang_up();
@@ -78,7 +78,7 @@ async fn a_service_reads_its_settings_again_and_says_what_needs_a_restart() {
     hang_up();
     says("missing.key cannot be read").await;
     assert_eq!(log.text().matches("the settings were read again").count(), 1, "only one file was right");
-    assert_eq!(with(&key, "members --tag zone=b").out.lines().count(), 2, "the node runs on");
+    assert_eq!(with(&key, "members --tag row=b").out.lines().count(), 2, "the node runs on");
     node.signal("-TERM");
     assert!(told().contains("STOPPING=1"));
     node.ended();
@@ -92,15 +92,15 @@ fn a_node_without_a_terminal_reads_its_file_again() {
     }
     let folder = Folder::new("daemon");
     let settings = folder.0.join("node.toml");
-    fs::write(&settings, "port = 0\n[tag]\nzone = 'a'\n").unwrap();
+    fs::write(&settings, "port = 0\n[tag]\nrow = 'a'\n").unwrap();
     let mut command = Command::new("setsid");
     let node = Process::up(
         command.args([PROGRAM, "--json"]).env("CHINWAG_CONFIG_FILE", &settings).env_remove("NOTIFY_SOCKET"),
     );
-    fs::write(&settings, "port = 0\n[tag]\nzone = 'b'\n").unwrap();
+    fs::write(&settings, "port = 0\n[tag]\nrow = 'b'\n").unwrap();
     node.signal("-HUP");
     wait_for(|| match typed(&format!("members --connect http://{}/", node.node), 120) {
-        printed if printed.out.contains("zone=b") => Ok(()),
+        printed if printed.out.contains("row=b") => Ok(()),
         printed => Err(printed.out + &printed.err),
     });
 }

@@ -3,13 +3,14 @@
 use std::{
     fs,
     io::{BufRead as _, BufReader},
-    process::Stdio,
+    path::Path,
+    process::{Command, Output, Stdio},
 };
 
 use crate::support::{
     folder::Folder,
     free,
-    process::{OwnedChild, Process, StreamReader, node_command, run, text},
+    process::{OwnedChild, PROGRAM, Process, StreamReader, node_command, run, text},
     wait_for,
 };
 
@@ -38,6 +39,72 @@ fn the_check_refuses_what_a_start_refuses_and_names_the_cause() {
                 "{command:?} {arguments:?}: {output:?}"
             );
         }
+    }
+}
+
+/// Runs the check and a node in a folder. A node that starts ends at once, because it has no input.
+fn check_and_start(folder: &Folder, variables: &[(&str, &str)]) -> [Output; 2] {
+    [["config", "--check"], ["node", "--end-with-stdin"]].map(|words| {
+        let mut command = Command::new(PROGRAM);
+        command.args(words).args(["--port", "0"]).envs(variables.iter().copied()).current_dir(&folder.0);
+        command.stdin(Stdio::null()).output().unwrap()
+    })
+}
+
+#[test]
+fn a_misplaced_or_mistyped_setting_fails_the_check_and_the_start() {
+    let folder = Folder::new("mistaken");
+    fs::write(folder.0.join("node.toml"), "[tag]\nrack = 'b'\ndata_dir = 'data'\n").unwrap();
+    for (variable, says) in [
+        (("CHINWAG_CONFIG_FILE", "node.toml"), "node.toml, line 3: data_dir stands below [tag]"),
+        (("CHINWAG_DATADIR", "data"), "CHINWAG_DATADIR is not a setting; did you mean CHINWAG_DATA_DIR?"),
+        (("CHINWAG_SECRET", "secret"), "did you mean CHINWAG_SECRET_FILE?"),
+    ] {
+        for output in check_and_start(&folder, &[variable]) {
+            assert!(!output.status.success() && text(&output.stderr).contains(says), "{variable:?}: {output:?}");
+            assert!(output.stdout.is_empty(), "{output:?}");
+        }
+    }
+}
+
+#[test]
+fn the_variables_of_kubernetes_and_of_the_documents_are_no_mistakes() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let mut documents = String::new();
+    for folder in [root.join("docs"), root] {
+        for file in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
+            // these quote mistakes
+            let quotes_mistakes =
+                ["settings.md", "upgrading.md", "CHANGELOG.md", "SECURITY.md"].iter().any(|name| file.ends_with(name));
+            if file.extension().is_some_and(|extension| extension == "md") && !quotes_mistakes {
+                documents += &fs::read_to_string(file).unwrap();
+            }
+        }
+    }
+    let listed = text(&run(&["config"]).stdout);
+    let settings = Vec::from_iter(listed.lines().filter_map(|line| line.split(' ').next()).chain(["config-file"]));
+    let words = documents.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
+    let is_no_setting = |word: &&str| {
+        word.strip_prefix("CHINWAG_").is_some_and(|name| !settings.contains(&&*name.to_lowercase().replace('_', "-")))
+    };
+    let mut variables = Vec::from_iter(words.filter(is_no_setting).map(|name| (name.to_owned(), "1")));
+    assert!(variables.len() > 10, "{variables:?}");
+    for service in ["CHINWAG", "CHINWAG_READY", "CHINWAG_HEALTH", "CHINWAG_DATA", "CHINWAG_2"] {
+        let links = [
+            ("SERVICE_HOST", "127.0.0.1"),
+            ("SERVICE_PORT", "8080"),
+            ("SERVICE_PORT_HTTP", "8080"),
+            ("PORT", "tcp://127.0.0.1:8080"),
+            ("PORT_8080_TCP", "tcp://127.0.0.1:8080"),
+            ("PORT_8080_TCP_PROTO", "tcp"),
+            ("PORT_8080_TCP_PORT", "8080"),
+            ("PORT_8080_TCP_ADDR", "127.0.0.1"),
+        ];
+        variables.extend(links.map(|(name, value)| (format!("{service}_{name}"), value)));
+    }
+    let variables = Vec::from_iter(variables.iter().map(|(name, value)| (name.as_str(), *value)));
+    for output in check_and_start(&Folder::new("linked"), &variables) {
+        assert!(output.status.success(), "{output:?}");
     }
 }
 

@@ -21,7 +21,7 @@ use crate::{
 
 /// The number of tags of each node. A debug build has few, because it needs minutes for a hundred.
 fn tags_of_each() -> usize {
-    number("CHINWAG_TAGS", if cfg!(debug_assertions) { 10 } else { 100 }) as usize
+    number("CHINWAG_TAG_COUNT", if cfg!(debug_assertions) { 10 } else { 100 }) as usize
 }
 
 /// Whether a node knows this value of every tag of every node.
