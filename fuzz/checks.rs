@@ -143,7 +143,7 @@ pub fn peers(bytes: &[u8]) {
     let mut node = Listener::new();
     for line in bytes.split(|byte| *byte == b'\n') {
         if let Some((method, text)) = line.split_first() {
-            message(&mut node, METHODS[usize::from(method.wrapping_sub(b'0') % 10)], text);
+            message(&mut node, METHODS[usize::from(method.wrapping_sub(b'0')) % METHODS.len()], text);
         }
     }
 }

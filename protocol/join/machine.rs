@@ -440,9 +440,7 @@ impl Joining {
             && self.settling.stage() == Stage::Returning
             && round.unsettled_member.is_none()
         {
-            *waits_for = Some(format!(
-                "a former member to accept its secret and the name of its cluster; it has asked {refusal}"
-            ));
+            *waits_for = Some(format!("a former member to accept it; it has asked {refusal}"));
             return self.settling.end_round(now, round.began, Finding::Refused);
         }
         let gravest = self.table.gravest(self.rounds);

@@ -161,7 +161,8 @@ mod tests {
 
     #[test]
     fn malformed_members_are_ignored() {
-        let roster = r#"[1, [], ["nowhere", 1, 0, null, null], ["127.0.0.1:1", -1, 0, null, null], ["127.0.0.1:2", 1, 0, null, null, 1, 2]]"#;
+        let roster =
+            r#"[1, [], ["nowhere", 1, 0, null], ["127.0.0.1:1", -1, 0, null], ["127.0.0.1:2", 1, 0, null, 1, 2]]"#;
         let (entries, facts) = read_roster(&roster.into());
         assert_eq!((entries.len(), entries[0].node.port(), facts.len()), (1, 2, 0));
         assert_eq!(read_roster(&"[[".into()), (Vec::new(), Vec::new()));

@@ -15,7 +15,7 @@ use crate::support::{
 fn accepting_node() -> (NodeAddr, ServerHandle) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = NodeAddr::new("127.0.0.1", listener.local_addr().unwrap().port());
-    let answer = async |_: web::Bytes| HttpResponse::Ok().insert_header(("chinwag-version", "2")).body("[null, true]");
+    let answer = async || HttpResponse::Ok().insert_header(("chinwag-version", "2")).body("[null, true]");
     let server = HttpServer::new(move || App::new().default_service(web::to(answer)));
     let server = server.workers(1).disable_signals().listen(listener).unwrap().run();
     let handle = server.handle();
@@ -59,7 +59,7 @@ async fn a_newcomer_says_that_its_seed_has_another_version_and_is_not_ready() {
         let log = StreamReader::start(child.stderr.take().unwrap());
         let node = Process::listening(child);
         log.shows("of the protocol");
-        assert_blames_version(&log.text());
+        assert_blames_version(log.text().lines().find(|line| line.contains("of the protocol")).unwrap());
         let request = b"GET /readyz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
         let readiness = raw(node.node.to_string().parse().unwrap(), request);
         assert!(readiness.starts_with("HTTP/1.1 503"), "{readiness}");

@@ -377,7 +377,7 @@ fn a_restarted_node_reports_its_groups_to_the_member_that_readmits_it() {
         let ping = serde_json::json!({"from": {"ip": "10.0.0.1", "port": 2}, "life": 1, "turn": 0, "welcome": []});
         let ping = chinwag::Value::from_json(ping);
         let answer = asker.comm().send((ping,), &Remote::new("gossip", "ping").on(at(1))).await.unwrap();
-        let groups = answer.get("about").and_then(|about| about.get("groups")).cloned();
+        let groups = answer.get("about").and_then(|about| about.get("declared")?.get("groups")).cloned();
         assert_eq!(groups, Some(chinwag::Value::from_json(serde_json::json!(["web"]))), "{answer:?}");
         drop(node);
     });

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::stay::{Stay, StayClaim};
+use super::stay::StayClaim;
 use crate::{
     peer_id::PeerId,
     rumor::{
@@ -74,7 +74,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     #[cfg(test)]
     pub(crate) fn comes_at(&mut self, now: Duration) {
         if !self.has_entered() {
-            self.stay = Stay::of_newcomer(micros(now));
+            self.stay = super::stay::Stay::of_newcomer(micros(now));
         }
     }
 
