@@ -57,7 +57,7 @@ struct ExpectedSeries {
 pub(super) struct Aftermath {
     expected: Vec<Expected>,
     /// Divides `expected`, in its order. A lone request has one series, and allocates nothing for it.
-    series: SmallVec<ExpectedSeries, 1>,
+    series: SmallVec<[ExpectedSeries; 1]>,
     /// The tasks whose messages have ended.
     pub woken: Vec<Waker>,
 }
