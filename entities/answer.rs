@@ -1,7 +1,7 @@
 //! The answer of a handler, as it travels and is stored.
 //!
 //! It is JSON. That of a `Result` begins with `{"Ok":` or `{"Err":`. Any other answer that would begin so gets a space in front, so the text
-//! says what the type was, also to a host of an earlier release.
+//! says what the type was.
 
 use std::{cell::Cell, fmt::Display};
 

@@ -26,7 +26,7 @@ use crate::{
     resources::Resources,
     sender::Sender,
     store::{Identity, Store},
-    wire::{DELETE, Envelope, PLACE, Ping, QUERIES, STORE, VERSION, WAKE, bad_argument, check_name_of_type, host_name},
+    wire::{DELETE, Envelope, PLACE, Ping, STORE, VERSION, WAKE, bad_argument, check_name_of_type, host_name},
 };
 
 /// The pause before a host that cannot begin looks again.
@@ -323,8 +323,7 @@ impl HostPart {
         if let Some(plain) = plain {
             node.offer(plain).await?;
         }
-        let abilities = [QUERIES.to_owned(), format!("{VERSION}{}", self.setup.version)];
-        let facts = abilities.into_iter().chain(facts_of(store));
+        let facts = std::iter::once(format!("{VERSION}{}", self.setup.version)).chain(facts_of(store));
         node.offer(facts.fold(actor.takes::<Ping>(), Offer::handles::<Ping>)).await?;
         let version = self.setup.store.backend().tables_version();
         log::info!("this node hosts {kind} in {gid}, on tables of version {version}");

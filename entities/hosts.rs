@@ -19,7 +19,7 @@ use chinwag_actors::watch;
 use chinwag_protocol::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
-use crate::wire::{Envelope, PLACE, Ping, QUERIES, STORE, VERSION, host_name};
+use crate::wire::{Envelope, PLACE, Ping, STORE, VERSION, host_name};
 
 /// For how long a host may say nothing until it is pinged, and how long it has for its answer. Both are guesses.
 pub(crate) const QUIET: Duration = Duration::from_millis(500);
@@ -85,20 +85,7 @@ impl Hosts {
 
     /// Returns the host of a key, among those that are neither avoided nor draining if there are any. It is the one that `by_key` chooses.
     pub(crate) fn choose(&self, key: &str) -> Option<&Arc<Peer>> {
-        self.choose_among(key, |_| true)
-    }
-
-    /// Returns the host for a query on `key`. It prefers hosts that support queries, which those of an earlier release do not.
-    pub(crate) fn choose_for_query(&self, key: &str) -> Option<&Arc<Peer>> {
-        self.choose_among(key, |host| stated(&host.methods, QUERIES).is_some()).or_else(|| self.choose(key))
-    }
-
-    /// Returns the host of a call, among those that can read a state of this version.
-    pub(crate) fn choose_for(&self, call: &Envelope, version: u32) -> Option<&Arc<Peer>> {
-        match version {
-            0 if call.is_query() => self.choose_for_query(&call.key),
-            _ => self.choose_among(&call.key, |host| can_read(host, version)),
-        }
+        self.choose_for(key, 0)
     }
 
     /// Whether any host can read a state of this version.
@@ -106,9 +93,10 @@ impl Hosts {
         self.peers.iter().any(|(host, _)| can_read(host, version))
     }
 
-    fn choose_among(&self, key: &str, is_able: impl Fn(&Provider) -> bool) -> Option<&Arc<Peer>> {
+    /// Returns the host of a key, among those that can read a state of this version.
+    pub(crate) fn choose_for(&self, key: &str, version: u32) -> Option<&Arc<Peer>> {
         let rank = |(provider, peer): &(Provider, Arc<Peer>)| (peer.is_avoided(), provider.draining);
-        let able = || self.peers.iter().filter(|(provider, _)| is_able(provider));
+        let able = || self.peers.iter().filter(|(provider, _)| can_read(provider, version));
         let best = able().map(rank).min()?;
         let fit: Vec<_> = able().filter(|host| rank(host) == best).map(|(_, peer)| peer).collect();
         of_key(hash_key(key).ok()?, fit.iter().map(|peer| &peer.key)).map(|index| fit[index])

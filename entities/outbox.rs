@@ -21,7 +21,7 @@
 //! that. The longer a message waits for its receiver, the more rarely it is due.
 //!
 //! A *delayed* message is in no channel and has no number. When it is due, a host numbers it and commits that, as if it were told then. If
-//! it has a *name*, that is the end of its id, which hosts of 4677255b keep.
+//! it has a *name*, that is the end of its id.
 //!
 //! In tables of version 1, a message has an id in place of a number. Its receiver then keeps that id as it keeps those of callers.
 

@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use chinwag::{CallError, NodeAddr};
+use chinwag::NodeAddr;
 use serde::{Deserialize, Serialize};
 
 /// The most rows that a host reads for one page.
@@ -58,8 +58,8 @@ pub(crate) struct Observed {
     pub token: Option<i64>,
     /// A hash of the state. The token also changes with writes that leave the state alone.
     pub state: u64,
-    /// Only a host of 4677255b puts an error here.
-    pub answer: Result<String, CallError>,
+    /// The answer of the message, as JSON.
+    pub answer: String,
 }
 
 /// Asks for the tokens of keys, and for further notifications.

@@ -21,7 +21,7 @@ use tokio::{
 
 use crate::{
     hosts::{Hosts, Mismatch, Peer, QUIET},
-    wire::{Envelope, Reply, WAKE, host_name, is_unreadable},
+    wire::{Envelope, Reply, WAKE, host_name},
 };
 
 /// The first and the longest pause before a call goes to a host that has just failed it. Both are guesses.
@@ -145,7 +145,7 @@ impl Sender {
         let why = loop {
             let mut changes = self.hosts.subscribe();
             let hosts = changes.borrow_and_update().clone();
-            let why = match (&hosts.mismatch, hosts.choose_for(&call, version)) {
+            let why = match (&hosts.mismatch, hosts.choose_for(&call.key, version)) {
                 (Some(Mismatch { why, is_of_places: true, .. }), _) => CallError::new(ErrorKind::Unsupported, why),
                 (Some(Mismatch { why, .. }), _) => break CallError::new(ErrorKind::Unsupported, why),
                 (None, None) if version > 0 => {
@@ -168,15 +168,6 @@ impl Sender {
                         Ok(Reply::Failed(why)) if why.kind == ErrorKind::Busy => {
                             stated = Some(why.message.clone());
                             why
-                        }
-                        // a host of 4677255b cannot read the row of a state that has a version
-                        Ok(Reply::Failed(why))
-                            if version == 0
-                                && is_unreadable(&why)
-                                && hosts.choose_for(&call, 1).is_some_and(|able| able.key != host.key) =>
-                        {
-                            version = 1;
-                            continue;
                         }
                         Ok(Reply::Failed(why)) => break why,
                         Ok(Reply::Forgotten(_)) if may_have_run => {
@@ -229,7 +220,7 @@ impl Sender {
                 break why;
             }
             if matches!(why.kind, ErrorKind::Busy | ErrorKind::Unsupported)
-                || self.hosts().choose_for(&call, version).is_none_or(|next| next.is_avoided())
+                || self.hosts().choose_for(&call.key, version).is_none_or(|next| next.is_avoided())
             {
                 let _ = timeout_at(end.min(Instant::now() + pauses.pause()), changes.changed()).await;
             }

@@ -1,6 +1,6 @@
 //! The JSON of a message, in which hash maps and hash sets are sorted. The id of an awaited call follows from it.
 //!
-//! All else is as `serde_json` writes it, so a host of an earlier release finds the same id for a message without those.
+//! All else is as `serde_json` writes it, and has to stay so, because stored rows remember these ids.
 
 use serde::{Serialize, Serializer, ser};
 use serde_json::{Error, Result, to_string};

@@ -105,14 +105,9 @@ impl Watermarks {
     /// Remembers a message that was [new](Arrival::New).
     pub(crate) fn add(&mut self, from: &str, [epoch, count]: Number) {
         let groups = self.senders.entry(without_group(from).to_owned()).or_default();
-        if groups.iter().all(|(name, _)| name != from) {
-            groups.push((from.to_owned(), CountsByEpoch::new()));
-        }
-        // a host of 4677255b looks only under the name of its own group
-        for (name, counts) in groups {
-            if name == from || counts.contains_key(&epoch) {
-                counts.insert(epoch, count);
-            }
+        match groups.iter_mut().find(|(name, _)| name == from) {
+            Some((_, counts)) => drop(counts.insert(epoch, count)),
+            None => groups.push((from.to_owned(), CountsByEpoch::from([(epoch, count)]))),
         }
     }
 

@@ -31,9 +31,6 @@ pub(crate) const INSPECT: &str = "@inspect";
 pub(crate) const OBSERVE: &str = "@observe";
 pub(crate) const RENEW: &str = "@renew";
 
-/// A host that knows queries offers a method of this name.
-pub(crate) const QUERIES: &str = "queries";
-
 /// The time that the handler of a one-way message has.
 pub(crate) const LETTER_TIME: Duration = Duration::from_secs(20);
 
@@ -51,7 +48,7 @@ pub(crate) const STORE: &str = "store-";
 /// A host offers a method of this name and the [place](crate::store::Backend::place) of its store, if that has one.
 pub(crate) const PLACE: &str = "place-";
 
-/// A host offers a method of this name and the version of its kind's state. A host of 4677255b has none.
+/// A host offers a method of this name and the version of its kind's state.
 pub(crate) const VERSION: &str = "version-";
 
 /// A call on an entity.
@@ -82,7 +79,7 @@ pub(crate) struct Envelope {
     pub chain: Vec<String>,
     /// How long the caller still waits, in milliseconds.
     pub left: u64,
-    /// What makes this a one-way message. A host of an earlier release ignores it, and takes the message by its id.
+    /// What makes this a one-way message.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub post: Option<Box<Post>>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -249,11 +249,7 @@ pub fn links(bytes: &[u8]) {
 /// What is read from a packed message is read again after it has been packed.
 fn packed(message: &Packed) {
     if let Some(Ok(post)) = message.as_blob().as_ref().map(Post::read) {
-        assert_eq!(post.pack().as_blob().as_ref().map(Post::read), Some(Ok(post)));
-    }
-    if let Some(Ok((post, Some(causes)))) = message.as_blob().as_ref().map(Post::read_with_causes) {
-        let again = post.pack_with(&causes).as_blob().as_ref().map(Post::read_with_causes);
-        assert_eq!(again, Some(Ok((post, Some(causes)))));
+        assert_eq!(post.pack(&[]).as_blob().as_ref().map(Post::read), Some(Ok(post)));
     }
     if let Some(Ok(post)) = message.as_blob().as_ref().map(SharedPost::read) {
         assert_eq!(post.parts().map(|(_, _, letters)| letters.len()).sum::<usize>(), post.letters.len());

@@ -1,16 +1,24 @@
 //! How the requests of topics, shared values and monitors travel: as postcard bytes, with their group and their sender.
 //!
-//! A request is a [blob](Packed::blob) and an answer is Base64, so both also pass a transport that takes only values. A later release
-//! *extends* a request or an answer by appending to it, because readers ignore what follows.
+//! A request is a [blob](Packed::blob) and an answer is Base64, so both also pass a transport that takes only values.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use serde::{Serialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::{
     call::{CallError, ErrorKind},
     identity::{Gid, Nid},
     packed::{Packed, append_postcard},
 };
+
+/// A request that only a member of the same cluster may answer.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct InCluster<'a, T> {
+    /// The name of the sender's cluster.
+    pub cluster: &'a str,
+    /// The request.
+    pub request: T,
+}
 
 /// Packs a request of a member of a group.
 pub fn seal<T: Serialize>(gid: &Gid, from: &Nid, request: &T) -> Packed {
@@ -21,22 +29,10 @@ pub fn seal<T: Serialize>(gid: &Gid, from: &Nid, request: &T) -> Packed {
 ///
 /// # Errors
 /// [`ErrorKind::BadArgument`] if they are malformed.
-pub fn open<T: DeserializeOwned>(blob: &[u8]) -> Result<(Gid, Nid, T), CallError> {
-    open_extended(blob).map(|(gid, from, request, _): (_, _, _, Option<()>)| (gid, from, request))
-}
-
-/// Reads the bytes of a request, and its extension if it has one.
-///
-/// # Errors
-/// As [`open`].
-pub fn open_extended<T: DeserializeOwned, E: DeserializeOwned>(
-    blob: &[u8],
-) -> Result<(Gid, Nid, T, Option<E>), CallError> {
-    let read = postcard::take_from_bytes::<(&str, [u8; 32], T)>(blob).ok();
-    read.and_then(|((gid, from, request), rest)| {
-        Some((Gid::new(gid).ok()?, Nid::from_bytes(from), request, postcard::from_bytes(rest).ok()))
-    })
-    .ok_or_else(|| CallError::new(ErrorKind::BadArgument, "the request of a member is malformed"))
+pub fn open<'a, T: Deserialize<'a>>(blob: &'a [u8]) -> Result<(Gid, Nid, T), CallError> {
+    let malformed = || CallError::new(ErrorKind::BadArgument, "the request of a member is malformed");
+    let (gid, from, request): (&str, _, _) = postcard::from_bytes(blob).map_err(|_| malformed())?;
+    Ok((Gid::new(gid).map_err(|_| malformed())?, Nid::from_bytes(from), request))
 }
 
 /// Writes an answer.
@@ -49,18 +45,9 @@ pub fn write_answer<T: Serialize>(answer: &T) -> String {
 /// # Errors
 /// [`ErrorKind::BadAnswer`] if it is malformed.
 pub fn read_answer<T: DeserializeOwned>(text: &str) -> Result<T, CallError> {
-    read_extended_answer(text).map(|(answer, _): (_, Option<()>)| answer)
-}
-
-/// Reads an answer, and its extension if it has one.
-///
-/// # Errors
-/// As [`read_answer`].
-pub fn read_extended_answer<T: DeserializeOwned, E: DeserializeOwned>(text: &str) -> Result<(T, Option<E>), CallError> {
-    let bytes = BASE64_STANDARD.decode(text).ok();
-    let answer = bytes.as_deref().and_then(|bytes| postcard::take_from_bytes(bytes).ok());
-    let answer = answer.map(|(answer, rest)| (answer, postcard::from_bytes(rest).ok()));
-    answer.ok_or_else(|| CallError::new(ErrorKind::BadAnswer, "the answer of a member is malformed"))
+    let malformed = || CallError::new(ErrorKind::BadAnswer, "the answer of a member is malformed");
+    let bytes = BASE64_STANDARD.decode(text).map_err(|_| malformed())?;
+    postcard::from_bytes(&bytes).map_err(|_| malformed())
 }
 
 /// Checks the length of a name, a key or a value.

@@ -28,8 +28,7 @@ const FAILURES: u32 = 3;
 const EJECTION_TIME: Duration = Duration::from_secs(30);
 const MAX_EJECTIONS: u32 = 10;
 
-/// What stands before the status of HTTP in the error of an offered program. An error has no other place for the status, and every
-/// release writes it so.
+/// What stands before the status of HTTP in the error of an offered program. An error has no other place for the status.
 pub const BEFORE_STATUS: &str = "has answered ";
 
 /// For how many calls a member is ejected at least, and how often that doubles. Both are guesses.

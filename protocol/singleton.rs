@@ -12,8 +12,6 @@
 //! inherit       a candidate that takes the state of a stopped instance becomes the incumbent, so the next instance starts there
 //! ```
 //!
-//! Earlier releases know no incumbents. While one of them is a candidate, all choose by id, and every higher claim stops an instance.
-//!
 //! Members hear of each other's terms by their facts ([`facts`](crate::facts)). Each repeats the highest term, so that a term
 //! outlives the node that ran in it. A term begins at the life of the node, which is the time of its start, so terms also rise
 //! when all candidates restart.
@@ -72,17 +70,17 @@ pub struct Incumbency<P> {
     pub seat: Option<u64>,
     /// The highest term in which any instance has started, as far as it knows.
     pub started: Option<Term<P>>,
-    /// The number of the term of the other candidate that it takes for the incumbent. 0.1.5 does not state it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// The number of the term of the other candidate that it takes for the incumbent.
     pub follows: Option<u64>,
 }
 
-/// What another candidate states.
-#[derive(Clone, Copy, Debug)]
+/// What a candidate states to all members.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Rival<P> {
+    /// The highest term that it has heard of or claimed.
     pub highest: Option<Term<P>>,
-    /// `None` if it runs an earlier release.
-    pub incumbency: Option<Incumbency<P>>,
+    /// What it knows of the instances that have started.
+    pub incumbency: Incumbency<P>,
 }
 
 /// The last time that a resource has refused an instance of this node, and the pause after it.
@@ -131,20 +129,15 @@ impl<P: PeerId> Singleton<P> {
         if self.is_running { self.claim.map(|(term, _)| term) } else { None }
     }
 
-    /// Returns the highest term that this node has heard of or claimed, which it has to state to all members.
-    pub fn highest(&self) -> Option<Term<P>> {
-        self.highest
+    /// Returns what this node has to state to all members.
+    pub fn statement(&self) -> Rival<P> {
+        Rival { highest: self.highest, incumbency: self.incumbency }
     }
 
     /// Notes that the instance has ended, or did not start.
     pub fn stopped(&mut self) {
         self.claim = None;
         self.is_running = false;
-    }
-
-    /// Returns what the node has to state beside the highest term.
-    pub fn incumbency(&self) -> Incumbency<P> {
-        self.incumbency
     }
 
     /// Notes that the node cannot run the actor for now, and so is no incumbent when it returns.
@@ -196,8 +189,7 @@ impl<P: PeerId> Singleton<P> {
 
     /// Returns whether another instance may run or start, although this node is chosen.
     fn is_contested(&self, rivals: &BTreeMap<P, Rival<P>>) -> bool {
-        let mut incumbencies = rivals.values().filter_map(|rival| rival.incumbency);
-        incumbencies.any(|stated| stated.follows > self.highest_seat)
+        rivals.values().any(|rival| rival.incumbency.follows > self.highest_seat)
             || self.being_told.iter().any(|rival| rivals.contains_key(rival))
     }
 
@@ -216,24 +208,18 @@ impl<P: PeerId> Singleton<P> {
 
     /// Returns whether this node is to run the actor.
     pub fn is_chosen(&self, rivals: &BTreeMap<P, Rival<P>>) -> bool {
-        let seats = rivals.iter().filter_map(|(id, rival)| Some((rival.incumbency?.seat?, *id)));
+        let seats = rivals.iter().filter_map(|(id, rival)| Some((rival.incumbency.seat?, *id)));
         match seats.chain(self.incumbency.seat.map(|seat| (seat, self.me))).max() {
-            Some((_, incumbent)) if rivals.values().all(|rival| rival.incumbency.is_some()) => incumbent == self.me,
-            _ => rivals.keys().all(|rival| *rival > self.me),
+            Some((_, incumbent)) => incumbent == self.me,
+            None => rivals.keys().all(|rival| *rival > self.me),
         }
     }
 
-    /// Decides at `now` what to do. `others` are the other candidates that are alive, with the terms that they state, and
-    /// `life` is the present life of this node. State [`highest`](Self::highest) afterwards. It chooses by id.
-    pub fn step(&mut self, now: Duration, life: u64, others: &BTreeMap<P, Option<Term<P>>>) -> Step<P> {
-        let rivals = others.iter().map(|(id, highest)| (*id, Rival { highest: *highest, incumbency: None }));
-        self.step_among(now, life, &rivals.collect())
-    }
-
-    /// Decides as [`step`](Self::step) does, and keeps an incumbent.
-    pub fn step_among(&mut self, now: Duration, life: u64, rivals: &BTreeMap<P, Rival<P>>) -> Step<P> {
+    /// Decides at `now` what to do. `rivals` are the other candidates that are alive, and `life` is the present life of this node. Publish
+    /// the [`statement`](Self::statement) afterwards.
+    pub fn step(&mut self, now: Duration, life: u64, rivals: &BTreeMap<P, Rival<P>>) -> Step<P> {
         for rival in rivals.values() {
-            let started = rival.incumbency.map_or(rival.highest, |incumbency| incumbency.started);
+            let started = rival.incumbency.started;
             self.incumbency.started = self.incumbency.started.max(started);
             self.highest = self.highest.max(rival.highest).max(started);
         }
@@ -241,7 +227,7 @@ impl<P: PeerId> Singleton<P> {
         if !is_chosen {
             self.incumbency.seat = None;
         }
-        let seat_of_rival = rivals.values().filter_map(|rival| rival.incumbency?.seat).max();
+        let seat_of_rival = rivals.values().filter_map(|rival| rival.incumbency.seat).max();
         self.incumbency.follows = if is_chosen { None } else { seat_of_rival };
         self.highest_seat = self.highest_seat.max(seat_of_rival);
         // a newcomer can claim a term before it hears of the incumbent
@@ -372,26 +358,29 @@ mod tests {
             Candidates { now: Duration::ZERO, life: 1, nodes, sides: vec![0; NODES as usize], started: Vec::new() }
         }
 
-        fn others(&self, node: u32) -> BTreeMap<u32, Option<Term<u32>>> {
+        fn others(&self, node: u32) -> BTreeMap<u32, Rival<u32>> {
             let side = self.sides[node as usize];
             let seen = (0..NODES).filter(|other| *other != node && self.sides[*other as usize] == side);
-            seen.map(|other| (other, self.nodes[other as usize].0.highest())).collect()
+            seen.map(|other| (other, self.nodes[other as usize].0.statement())).collect()
         }
 
         /// Lets a node decide, and checks the term that it starts an instance in.
         fn step(&mut self, node: u32) {
             let others = self.others(node);
             let life = self.nodes[node as usize].1;
-            let heard = others.values().copied().flatten().chain(self.nodes[node as usize].0.highest()).max();
+            let heard =
+                others.values().filter_map(|other| other.highest).chain(self.nodes[node as usize].0.highest).max();
             let candidate = &mut self.nodes[node as usize].0;
+            let seat = candidate.incumbency.seat;
             let step = candidate.step(self.now, life, &others);
-            if let Some(claimed) = candidate.highest().filter(|highest| Some(*highest) != heard) {
+            if let Some(claimed) = candidate.highest.filter(|highest| Some(*highest) != heard) {
                 let is_above = heard.is_none_or(|heard| claimed.number > heard.number);
                 assert!(is_above && claimed.number >= life && claimed.by == node, "{claimed:?} {heard:?}");
             }
             if let Step::Start(term) = step {
-                assert!(candidate.highest() == Some(term) && !self.started.contains(&term), "{term:?}");
-                assert!(others.keys().all(|other| *other > node));
+                assert!(candidate.highest == Some(term) && !self.started.contains(&term), "{term:?}");
+                let has_incumbent = others.values().any(|other| other.incumbency.seat.is_some());
+                assert!(seat.is_some() || !has_incumbent && others.keys().all(|other| *other > node));
                 self.started.push(term);
             }
         }
@@ -415,7 +404,7 @@ mod tests {
         #![proptest_config(crate::properties::seeded(256))]
 
         #[test]
-        fn each_side_runs_one_instance_in_the_highest_term_that_is_known_there(events in events()) {
+        fn each_side_runs_one_instance_in_the_highest_term_that_has_started_there(events in events()) {
             let mut candidates = Candidates::new();
             for event in events {
                 match event {
@@ -438,10 +427,9 @@ mod tests {
                     let is_there = |node: &u32| candidates.sides[*node as usize] == side;
                     let members: Vec<u32> = (0..NODES).filter(is_there).collect();
                     let running = candidates.running(side);
-                    prop_assert_eq!(running.iter().map(|term| term.by).collect::<Vec<_>>(),
-                        members.first().copied().into_iter().collect::<Vec<_>>());
+                    prop_assert_eq!(running.len(), members.len().min(1));
                     for node in members {
-                        prop_assert!(candidates.nodes[node as usize].0.highest() <= running.first().copied());
+                        prop_assert!(candidates.nodes[node as usize].0.incumbency.started <= running.first().copied());
                     }
                 }
             }
@@ -450,49 +438,48 @@ mod tests {
 
     fn incumbent() -> Singleton<u32> {
         let mut node = Singleton::new(5);
-        node.step_among(Duration::ZERO, 1, &BTreeMap::new());
-        assert_eq!(node.step_among(STEADY, 1, &BTreeMap::new()), Step::Start(Term { number: 1, by: 5 }));
+        node.step(Duration::ZERO, 1, &BTreeMap::new());
+        assert_eq!(node.step(STEADY, 1, &BTreeMap::new()), Step::Start(Term { number: 1, by: 5 }));
         node
     }
 
     #[test]
-    fn an_incumbent_yields_to_an_earlier_release_or_a_higher_instance_and_not_to_a_claim() {
+    fn an_incumbent_yields_to_a_higher_instance_and_not_to_a_claim() {
         let highest = Some(Term { number: 9, by: 3 });
         for (incumbency, step) in [
-            (Some(Incumbency { seat: None, started: None, follows: None }), Step::Stay),
-            (Some(Incumbency { seat: Some(9), started: highest, follows: None }), Step::Stop),
-            (None, Step::Stop),
+            (Incumbency { seat: None, started: None, follows: None }, Step::Stay),
+            (Incumbency { seat: Some(9), started: highest, follows: None }, Step::Stop),
         ] {
-            assert_eq!(incumbent().step_among(STEADY, 1, &[(3, Rival { highest, incumbency })].into()), step);
+            assert_eq!(incumbent().step(STEADY, 1, &[(3, Rival { highest, incumbency })].into()), step);
         }
     }
 
     #[test]
     fn an_instance_starts_only_once_the_runner_up_has_been_told() {
-        let incumbency = Some(Incumbency { seat: None, started: None, follows: None });
+        let incumbency = Incumbency { seat: None, started: None, follows: None };
         let rivals = BTreeMap::from([7, 8].map(|id| (id, Rival { highest: None, incumbency })));
         let mut node = Singleton::new(5);
-        node.step_among(Duration::ZERO, 1, &rivals);
+        node.step(Duration::ZERO, 1, &rivals);
         let (rival, claim) = node.next_to_tell().unwrap();
         assert_eq!((rival, node.next_to_tell()), (7, None));
-        std::assert_matches!(node.step_among(2 * STEADY, 1, &rivals), Step::Wait(_));
+        std::assert_matches!(node.step(2 * STEADY, 1, &rivals), Step::Wait(_));
         node.note_told(rival, claim);
-        assert_eq!(node.step_among(2 * STEADY, 1, &rivals), Step::Start(claim));
+        assert_eq!(node.step(2 * STEADY, 1, &rivals), Step::Start(claim));
     }
 
     #[test]
     fn no_instance_starts_while_a_rival_follows_an_unknown_incumbent() {
         let started = Some(Term { number: 9, by: 3 });
-        let rival = |seat, follows| Rival { highest: started, incumbency: Some(Incumbency { seat, started, follows }) };
+        let rival = |seat, follows| Rival { highest: started, incumbency: Incumbency { seat, started, follows } };
         let follower = BTreeMap::from([(7, rival(None, Some(9)))]);
         for has_known_incumbent in [false, true] {
             let mut node = Singleton::new(5);
             if has_known_incumbent {
-                node.step_among(Duration::ZERO, 1, &[(3, rival(Some(9), None))].into());
-                assert_eq!(node.incumbency().follows, Some(9));
+                node.step(Duration::ZERO, 1, &[(3, rival(Some(9), None))].into());
+                assert_eq!(node.incumbency.follows, Some(9));
             }
-            node.step_among(Duration::ZERO, 1, &follower);
-            assert_eq!(matches!(node.step_among(STEADY, 1, &follower), Step::Start(_)), has_known_incumbent);
+            node.step(Duration::ZERO, 1, &follower);
+            assert_eq!(matches!(node.step(STEADY, 1, &follower), Step::Start(_)), has_known_incumbent);
         }
     }
 
@@ -504,8 +491,8 @@ mod tests {
         for number in (10..80).step_by(10) {
             let refused = now;
             node.note_higher(now, Term { number, by: 7 });
-            assert_eq!(node.step_among(now, 1, &BTreeMap::new()), Step::Stop);
-            while let Step::Wait(until) = node.step_among(now, 1, &BTreeMap::new()) {
+            assert_eq!(node.step(now, 1, &BTreeMap::new()), Step::Stop);
+            while let Step::Wait(until) = node.step(now, 1, &BTreeMap::new()) {
                 now = until;
             }
             assert_eq!(node.running(), Some(Term { number: number + 1, by: 5 }));
@@ -518,23 +505,25 @@ mod tests {
     fn a_node_starts_only_after_its_claim_has_stood_for_a_while() {
         let second = Duration::from_secs(1);
         let mut node = Singleton::new(5_u32);
-        let lower: BTreeMap<u32, Option<Term<u32>>> = [(3, Some(Term { number: 9, by: 3 })), (8, None)].into();
+        let rival = |started| Rival { highest: started, incumbency: Incumbency { seat: None, started, follows: None } };
+        let lower = BTreeMap::from([(3, rival(Some(Term { number: 9, by: 3 }))), (8, rival(None))]);
         let term = |number| Term { number, by: 5 };
         assert_eq!(node.step(second, 1, &lower), Step::Stay);
-        assert_eq!(node.highest(), Some(Term { number: 9, by: 3 }));
+        assert_eq!(node.highest, Some(Term { number: 9, by: 3 }));
         // the lowest candidate fails, comes back, and fails again
-        let higher: BTreeMap<u32, Option<Term<u32>>> = [(8, None)].into();
+        let higher = BTreeMap::from([(8, rival(None))]);
         assert_eq!(node.step(2 * second, 1, &higher), Step::Wait(3 * second));
-        assert_eq!((node.highest(), node.running()), (Some(term(10)), None));
+        assert_eq!((node.highest, node.running()), (Some(term(10)), None));
         assert_eq!(node.step(2 * second, 1, &lower), Step::Stay);
         assert_eq!(node.step(3 * second, 1, &higher), Step::Wait(4 * second));
         assert_eq!(node.step(4 * second, 1, &higher), Step::Start(term(11)));
         assert_eq!(node.step(5 * second, 1, &higher), Step::Stay);
         // the other side of a partition had a higher term
-        let healed: BTreeMap<u32, Option<Term<u32>>> = [(8, Some(Term { number: 11, by: 8 }))].into();
+        let healed = BTreeMap::from([(8, rival(Some(Term { number: 11, by: 8 })))]);
         assert_eq!(node.step(6 * second, 1, &healed), Step::Stop);
         assert_eq!(node.step(6 * second, 1, &healed), Step::Wait(7 * second));
         assert_eq!(node.step(7 * second, 1, &healed), Step::Start(term(12)));
-        assert_eq!(node.step(8 * second, 1, &lower), Step::Stop);
+        // an incumbent stays when a lower candidate returns
+        assert_eq!(node.step(8 * second, 1, &lower), Step::Stay);
     }
 }

@@ -15,7 +15,7 @@
 //!
 //! The credit is what the receiver has passed on in the last seconds, as far as it has room. It thus grows while the receiver keeps up,
 //! and lapses if it is not used. It reserves nothing: a receiver that has become full refuses a batch, and the sender goes back.
-//! A sender without credit has one batch under way, which is all that nodes of earlier releases take.
+//! A sender without credit has one batch under way.
 
 #[cfg(test)]
 mod tests;
@@ -172,11 +172,6 @@ impl<B> SendWindow<B> {
         self.batches.is_empty()
     }
 
-    /// Returns whether the receiver has not taken any batch yet.
-    pub const fn is_new(&self) -> bool {
-        self.taken == 0
-    }
-
     /// Returns whether a batch waits to be sent again.
     pub fn has_unsent(&self) -> bool {
         self.sent < self.batches.len()
@@ -210,12 +205,7 @@ impl<B> SendWindow<B> {
 
     /// Returns the next batch to send, if one may leave. `fill` makes a new one, and returns it with its count of numbers and its bytes.
     /// Report the outcome to [`answered`](Self::answered) or [`failed`](Self::failed), once.
-    pub fn send(&mut self, now: Duration, fill: impl FnOnce() -> Option<(B, u64, usize)>) -> Option<(Ticket, &B)> {
-        self.send_sized(now, BatchSize::Any, fill)
-    }
-
-    /// Does what [`send`](Self::send) does, for a sender that knows the size of its next batch.
-    pub fn send_sized(
+    pub fn send(
         &mut self,
         now: Duration,
         size: BatchSize,
@@ -246,10 +236,8 @@ impl<B> SendWindow<B> {
         })
     }
 
-    /// Notes that the receiver has taken the batch of a request, and returns the batches that are acknowledged now. A receiver of an earlier
-    /// release sends no update, and answers once it has passed the batch on.
-    pub fn answered(&mut self, now: Duration, ticket: Ticket, update: Option<WindowUpdate>) -> Vec<B> {
-        let WindowUpdate { next, credit } = update.unwrap_or(WindowUpdate { next: ticket.end, credit: 0 });
+    /// Notes that the receiver has taken the batch of a request, and returns the batches that are acknowledged now.
+    pub fn answered(&mut self, now: Duration, ticket: Ticket, WindowUpdate { next, credit }: WindowUpdate) -> Vec<B> {
         self.taken = self.taken.max(ticket.end);
         self.credit = credit.min(MAX_CREDIT);
         self.granted_at = now;

@@ -13,8 +13,7 @@
 //! | `zone` | where the node [is](chinwag_protocol::zone) |
 //! | `draining` | the node is about to stop |
 //! | `keys/GID/NAME` | the node hosts an actor for each [key](chinwag_protocol::keys) |
-//! | `singleton/GID/NAME` | the fencing term of an actor that runs once in a group |
-//! | `incumbency/GID/NAME` | whether the node keeps that actor; earlier releases do not state this |
+//! | `singleton/GID/NAME` | the node can run an actor that runs once in a group, and the [terms](chinwag_protocol::singleton) that it knows |
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -30,7 +29,7 @@ use chinwag_protocol::{
     call::{CallError, ErrorKind},
     facts::{FactStore, MAX_NODE_BYTES, MAX_TOTAL_BYTES},
     identity::{Nid, NodeAddr},
-    monitor::{ENDINGS, Endings},
+    monitor::{Down, ENDINGS, Endings},
     sync::{Mutex, MutexGuard, RwLock},
     value::{Text, Value},
     zone::{ZONE, Zone, Zones},
@@ -222,11 +221,11 @@ impl Facts {
         })
     }
 
-    /// Changes the endings that this node states. If they do not fit, it states none, and monitors ask it instead.
-    pub(crate) fn change_endings(&self, me: Nid, change: impl FnOnce(&mut Endings)) {
+    /// Adds to the endings that this node states. If they do not fit, it states none, and monitors ask it instead.
+    pub(crate) fn add_ending(&self, me: Nid, actor: &str, why: Down) {
         self.change(|store| {
             let mut stated = store.facts_of(&me).and_then(|own| endings(own)).unwrap_or_default();
-            change(&mut stated);
+            stated.add(actor, why);
             let set = store.set(ENDINGS, Value::from_serialize(&stated).ok()).or_else(|_| store.set(ENDINGS, None));
             ((), if set == Ok(true) { vec![me] } else { Vec::new() })
         });

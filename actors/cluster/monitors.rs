@@ -32,7 +32,7 @@ pub(crate) enum Inquiry {
     NodeEnded,
     /// The node has not answered.
     Silent,
-    /// The node takes no registrations from this one, as one of an earlier release.
+    /// The node takes no registrations from this one: it is a reference node, or this one has only the key of a tool.
     Unsupported,
 }
 

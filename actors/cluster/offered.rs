@@ -45,8 +45,6 @@ pub(crate) struct Offered {
     is_withdrawn: AtomicBool,
     /// Whether the actor has stopped before it was withdrawn.
     pub has_stopped: AtomicBool,
-    /// Whether a node of an earlier release has asked for the actor, and so waits to read of its end in the fact `endings`.
-    pub is_monitored: AtomicBool,
     restarts: AtomicUsize,
     /// Notified when the actor is restarted or withdrawn, and when it has been removed.
     changes: Notify,
@@ -151,7 +149,6 @@ impl Offered {
             is_program: false,
             is_withdrawn: AtomicBool::new(false),
             has_stopped: AtomicBool::new(false),
-            is_monitored: AtomicBool::new(false),
             restarts: AtomicUsize::new(0),
             changes: Notify::new(),
             under_way: AtomicUsize::new(0),

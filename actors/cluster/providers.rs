@@ -6,7 +6,6 @@
 //! | `offer/NAME@GID` | the same, of an actor that is offered in one group, where it comes before the other |
 //! | `keyed/NAME`, `keyed/NAME@GID` | that offer is [keyed](crate::offer::AnyOffer::keyed) |
 //! | `program/NAME`, `program/NAME@GID` | a program runs that offer, so that an error is its failure and no result |
-//! | `bundles` | the node runs bundles of rumors, which earlier releases only pass on; stated with the first offer |
 //! | `draining` | the node is about to stop, and takes only messages that no other member can take |
 
 use std::{
@@ -27,9 +26,6 @@ use chinwag_protocol::{
 
 use crate::cluster::facts::{KEYED, KnownFacts, MemberFacts, zone};
 
-/// The key of the fact by which a node says that it runs [bundles](chinwag_protocol::peer::Bundle).
-pub(crate) const BUNDLES: &str = "bundles";
-
 /// The key of the fact by which a node says that it offers an actor under this name.
 pub(crate) fn offer_key(service: &str) -> Text {
     Text::from("offer/") + service
@@ -45,23 +41,17 @@ pub(crate) fn program_key(service: &str) -> Text {
     Text::from("program/") + service
 }
 
-/// The key of the fact by which a node says that it can run a singleton.
+/// The key of the fact by which a node says that it can run a singleton. A node that is still starting states `null`, so that senders
+/// know of it as early as of its offers.
 pub(crate) fn candidate_key(gid: &Gid, name: &str) -> String {
     format!("singleton/{gid}/{name}")
 }
 
-/// The key of its second fact. A node that is still starting states only this one, so that senders know of it as early as of its offers.
-pub(crate) fn incumbency_key(gid: &Gid, name: &str) -> String {
-    format!("incumbency/{gid}/{name}")
-}
-
 /// Returns whether a member that is not about to stop can run a singleton.
 pub(crate) fn has_candidate(known: &KnownFacts, members: &Group, gid: &Gid, name: &str) -> bool {
-    let keys = [candidate_key(gid, name), incumbency_key(gid, name)];
+    let key = candidate_key(gid, name);
     known.members.iter().any(|(nid, member)| {
-        keys.iter().any(|key| member.entries.contains_key(key.as_str()))
-            && !member.entries.contains_key(DRAINING)
-            && members.contains(nid)
+        member.entries.contains_key(key.as_str()) && !member.entries.contains_key(DRAINING) && members.contains(nid)
     })
 }
 
@@ -213,13 +203,7 @@ pub(crate) fn offered_in(known: &KnownFacts, members: &Group, gid: &Gid) -> BTre
 /// Whether any node says that it offers an actor of this name, everywhere or in this group, or that it can run it as a singleton or
 /// for each key.
 pub(crate) fn is_offered(known: &KnownFacts, gid: &Gid, name: &str) -> bool {
-    let keys = [
-        offer_key(name),
-        offer_key(&name_in(gid, name)),
-        candidate_key(gid, name).into(),
-        incumbency_key(gid, name).into(),
-        fact_key(gid, name),
-    ];
+    let keys = [offer_key(name), offer_key(&name_in(gid, name)), candidate_key(gid, name).into(), fact_key(gid, name)];
     known.members.values().any(|member| keys.iter().any(|key| member.entries.contains_key(key)))
 }
 

@@ -59,7 +59,7 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
     let (load, not_limits) = sources.read();
     Metrics {
         started: state.started_at.as_millis() as u64,
-        phase: Some(sources.wiring.stage.phase()),
+        phase: sources.wiring.stage.phase(),
         calls: state.meters.read(),
         gossip: sources.gossip.heard().traffic(),
         requests: state.meters.requests(),

@@ -12,14 +12,14 @@ use std::{
 use bytes::Bytes;
 use chinwag_protocol::{
     call::{Call, CallContext, CallError, Client, DEFAULT_DEADLINE, ErrorKind},
+    envelope::write_answer,
     identity::Gid,
     link::{
-        posts::{Causes, Letter, Post, Streams, WINDOWED, write_post_answer},
-        shared::{PostAnswer, Refusals, SHARED, SharedPost, Verdict},
+        posts::{Letter, Post, Streams},
+        shared::{PostAnswer, Refusals, SharedPost, Verdict},
     },
     packed::Packed,
     release_if_empty,
-    value::Value,
     window::{ReceiveWindow, WindowUpdate},
 };
 use rand::RngExt as _;
@@ -127,30 +127,26 @@ impl Posts {
     }
 
     /// Takes the letters of a post, and answers with how far their stream has got.
-    pub(super) async fn receive(self: Rc<Posts>, request: Request, blob: Option<Bytes>) -> Result<Value, CallError> {
+    pub(super) async fn receive(self: Rc<Posts>, request: Request, blob: Option<Bytes>) -> Result<String, CallError> {
         let malformed = |_| CallError::argument("comm.post", 1, "letters", "they are malformed");
         let blob = blob.unwrap_or_default();
         let context = request.call.context;
         if SharedPost::is_in(&blob) {
             return self.receive_shared(SharedPost::read(&blob).map_err(malformed)?, context, blob.len()).await;
         }
-        let (post, causes) = Post::read_with_causes(&blob).map_err(malformed)?;
+        let post = Post::read(&blob).map_err(malformed)?;
         drop(blob);
         let origin = client_of(context.client(), &post.actor);
         let Some(stream) = post.stream else {
             // the incarnation is mixed in, so that a restarted process with the same random seed draws other ids
             let draw = || self.state.chance(|chance| chance.random::<u32>()) ^ self.state.incarnation as u32;
             let stream = self.streams.borrow_mut().open(draw);
-            if post.first == SHARED {
-                self.refusals.borrow_mut().confirm(stream, u64::MAX);
-                return Ok(PostAnswer::write_shared(stream, self.update(stream, origin)?, &Verdict::default()));
-            }
-            return self.answer(stream, origin, post.first >= WINDOWED);
+            self.refusals.borrow_mut().confirm(stream, u64::MAX);
+            return self.answer(stream, origin);
         };
-        let is_windowed = causes.is_some();
         // a post without letters only asks how far the stream has got
         let is_poll = post.letters.is_empty();
-        let needs_prompt_answer = is_windowed && !is_poll && is_unnamed(&post.actor);
+        let needs_prompt_answer = !is_poll && is_unnamed(&post.actor);
         let mut patience = context.time_left / 2;
         if needs_prompt_answer {
             patience = patience.min(PROMPT_ANSWER);
@@ -159,24 +155,19 @@ impl Posts {
         let end = post.first.saturating_add(post.letters.len() as u64);
         match self.window(stream)?.taken() {
             taken if post.first > taken => return Err(busy("earlier messages of this sender have not arrived")),
-            taken if end > taken => self.take(&arrived, post, causes.unwrap_or_default(), context).await?,
+            taken if end > taken => self.take(&arrived, post, context).await?,
             _ => {}
         }
         let window = self.window(stream)?;
-        // With a window, the answer waits until one further letter is with the actor. Without one, it waits for all of this post.
-        let awaited = if is_windowed { window.taken().min(window.passed() + 1) } else { end };
         if is_poll && self.held_posts.borrow().len() >= MAX_HELD && window.passed() < window.taken() {
             return Err(busy("the messages of too many streams wait for their actors"));
         }
-        let has_progressed = self.until_passed(&arrived, awaited).await?;
-        if !has_progressed && !is_windowed {
-            return Err(busy("earlier messages wait for the actor"));
-        }
-        if has_progressed && is_windowed {
+        // the answer waits until one further letter is with the actor
+        if self.until_passed(&arrived, window.taken().min(window.passed() + 1)).await? {
             let due = arrived.due.min(self.state.clock.after(BURST_TIME));
             self.until_passed(&Arrived { due, ..arrived }, window.taken()).await?;
         }
-        self.answer(stream, origin, is_windowed)
+        self.answer(stream, origin)
     }
 
     /// Takes a post of a shared stream whole, once the inbox has room, and answers without waiting for any actor.
@@ -185,7 +176,7 @@ impl Posts {
         post: SharedPost,
         mut context: CallContext,
         bytes: usize,
-    ) -> Result<Value, CallError> {
+    ) -> Result<String, CallError> {
         let position = post.position;
         let stream = position.stream;
         let origin = client_of(context.client(), "");
@@ -213,7 +204,8 @@ impl Posts {
         };
         // the letters are taken even if their stream has just been closed
         let credit = self.update(stream, origin).map_or(0, |update| update.credit);
-        Ok(PostAnswer::write_shared(stream, WindowUpdate { next: position.number + 1, credit }, &verdict))
+        let update = WindowUpdate { next: position.number + 1, credit };
+        Ok(write_answer(&PostAnswer { stream, update, verdict }))
     }
 
     /// Begins a call once the letters that it follows are with their actor.
@@ -273,9 +265,9 @@ impl Posts {
         self.streams.borrow_mut().window(stream).copied().ok_or_else(unknown_stream)
     }
 
-    fn answer(&self, stream: u32, origin: Client, is_windowed: bool) -> Result<Value, CallError> {
+    fn answer(&self, stream: u32, origin: Client) -> Result<String, CallError> {
         let update = self.update(stream, origin)?;
-        Ok(write_post_answer(stream, is_windowed.then_some(update)))
+        Ok(write_answer(&PostAnswer { stream, update, verdict: Verdict::default() }))
     }
 
     fn update(&self, stream: u32, origin: Client) -> Result<WindowUpdate, CallError> {
@@ -297,13 +289,12 @@ impl Posts {
         self: &Rc<Posts>,
         &Arrived { stream, origin, due }: &Arrived,
         mut post: Post,
-        mut causes: Causes,
         mut context: CallContext,
     ) -> Result<(), CallError> {
         // The messages have the depth that a call would have. Only those for `comm` itself are deeper, so that a chain of them ends.
         if post.actor == "comm" {
             context = context.nested(DEFAULT_DEADLINE)?;
-            causes.deepen();
+            post.causes.deepen();
         }
         context.time_left = DEFAULT_DEADLINE;
         let offered = self.inbox.pipeline.caller.wiring().offers.find(&post.actor).filter(|_| is_unnamed(&post.actor));
@@ -316,8 +307,7 @@ impl Posts {
         if !self.streams.borrow_mut().take(&mut post) {
             return Err(unknown_stream());
         }
-        causes.skip(count - post.letters.len());
-        let accepted = Accepted::of_post(call, post.letters, causes, origin, stream);
+        let accepted = Accepted::of_post(call, post.letters, post.causes, origin, stream);
         let bytes = accepted.bytes;
         let posts = Rc::downgrade(self);
         let end = post.first.saturating_add(count as u64);

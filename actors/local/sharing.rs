@@ -4,10 +4,10 @@ use std::{rc::Rc, sync::Arc};
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
-    envelope::{open, open_extended, write_answer},
+    envelope::{InCluster, open, write_answer},
     identity::{Gid, Nid},
     lifecycle::Phase,
-    values::{ComparisonReply, Dot, Entry, Key, Purpose, Question, Replica, Saved, Seen},
+    values::{ComparisonReply, ComparisonRequest, Purpose, Replica, Saved, Seen},
 };
 
 use super::monitors;
@@ -32,55 +32,36 @@ impl Sharing {
             "monitor" => monitors::register(&self.wiring, blob),
             "down" => monitors::take_notices(&self.wiring, blob),
             "feed" => {
-                let (gid, from, request, cluster) = open_extended::<_, String>(blob)?;
-                self.wiring.check_cluster_name(cluster.as_deref())?;
+                let (gid, from, InCluster { cluster, request }) = open(blob)?;
+                self.wiring.check_cluster_name(Some(cluster))?;
                 self.check_member(&gid, &self.state.nid)?;
                 let hub = topics::hub(&self.wiring, &gid);
-                let answer = hub.with(|topics| {
-                    let now = hub.now();
-                    let mut answer = topics.receive(now, from, request);
-                    let update = answer.update;
-                    let taking_gaps = std::mem::take(&mut answer.taking_gaps);
-                    (answer, topics.undelivered(now, &from), update, taking_gaps)
-                });
+                let answer = hub.with(|topics| topics.receive(hub.now(), from, request));
                 hub.work.notify_one();
                 hub.note_progress();
                 Ok(write_answer(&answer))
             }
             "merge" => {
-                let (gid, _, (key, entry), era) = open_extended::<(Key, Entry), u64>(blob)?;
+                let (gid, _, write) = open(blob)?;
                 // an origin relays to all nodes that it lists, and one that has left the group has no use for the write
                 if self.check_member(&gid, &self.state.nid).is_ok() {
                     let hub = values::hub(&self.wiring, &gid, Saved::default());
-                    hub.with(|values| values.replica.merge_from_era(hub.now(), key, entry, era.unwrap_or(0)))?;
+                    hub.with(|values| values.replica.merge(hub.now(), write))?;
                     self.wiring.hubs.touch();
                 }
                 Ok(String::new())
             }
             _ => {
-                if let Ok((gid, from, (question, purpose, write), cluster)) = open_extended::<_, String>(blob) {
-                    self.wiring.check_cluster_name(cluster.as_deref())?;
-                    return Ok(write_answer(&self.compare(&gid, from, question, purpose, write)));
-                }
-                if let Ok((gid, from, (question, purpose))) = open(blob) {
-                    return Ok(write_answer(&self.compare(&gid, from, question, purpose, None)));
-                }
-                // a node of an earlier release waits for any member to catch up
-                let (gid, from, question) = open(blob)?;
-                Ok(write_answer(&self.compare(&gid, from, question, Purpose::Follow, None)))
+                let (gid, from, InCluster { cluster, request }) = open(blob)?;
+                self.wiring.check_cluster_name(Some(cluster))?;
+                Ok(write_answer(&self.compare(&gid, from, request)))
             }
         }
     }
 
-    /// Answers a question of a comparison, which may be about a single `write`.
-    fn compare(
-        &self,
-        gid: &Gid,
-        from: Nid,
-        question: Question,
-        purpose: Purpose,
-        write: Option<Dot>,
-    ) -> ComparisonReply {
+    /// Answers a question of a comparison.
+    fn compare(&self, gid: &Gid, from: Nid, request: ComparisonRequest) -> ComparisonReply {
+        let ComparisonRequest { question, purpose, write } = request;
         let hubs = &self.wiring.hubs;
         let phase = self.wiring.stage.phase();
         let is_ready = phase == Phase::Ready;

@@ -48,9 +48,6 @@ const MAX_CONCURRENT_CALLS: usize = 128;
 const ANSWER_TIME: Duration = Duration::from_secs(3);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How long a member of an earlier release gets, which acknowledges nothing. A guess: facts take less than half a second.
-const NOTICE_PERIOD: Duration = Duration::from_millis(500);
-
 /// How often the node looks at its inbox, and at the calls that any thread of its program can have made.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -223,11 +220,8 @@ async fn ask(state: &NodeState, member: &NodeAddr, asked: Acknowledgement) -> Re
     loop {
         let Err(why) = state.call(member, call.clone(), ANSWER_TIME).await else { return Ok(()) };
         match Outcome::of_error(&why) {
-            Outcome::Unsupported => {
-                state.clock.sleep(NOTICE_PERIOD).await;
-                return Err(why);
-            }
-            Outcome::Refused | Outcome::Ending => return Err(why),
+            // a reference node lacks the method, and chooses no members by their facts
+            Outcome::Unsupported | Outcome::Refused | Outcome::Ending => return Err(why),
             _ if !is_member() => return Err(why),
             _ => state.clock.sleep(RETRY_INTERVAL).await,
         }

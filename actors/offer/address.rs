@@ -193,7 +193,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// message back.
     ///
     /// The messages that one thread sends to an actor, by this method, `do_send` or an awaited `tell`, enter its mailbox in the order in
-    /// which they were sent. Without a link, as to a node of an earlier release, only the latter two keep their order.
+    /// which they were sent. Without a link, as behind a proxy without WebSockets, only the latter two keep their order.
     ///
     /// # Errors
     /// [`CallError::performed`] says whether the message may have been performed:

@@ -3,8 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use chinwag_protocol::{
-    call::{CallError, ErrorKind, GroupReply, Remote, Reply},
-    group::Member,
+    call::{CallError, GroupReply, Remote, Reply},
     identity::Sid,
     packed::{Packed, read_result},
     value::Value,
@@ -24,7 +23,7 @@ use crate::{
     outbound::{
         arguments::MAX_CONCURRENT_CALLS,
         choice::{Offerer, Offering, without_membership},
-        fan_out::{call_all_members, or_else_directly},
+        fan_out::call_all_members,
         leavers::Leavers,
     },
     wiring::reading::reading,
@@ -69,8 +68,8 @@ impl<M: RemoteMessage> AllMembers<M> {
     /// the message travels down a tree. Await it then before the next one, which could overtake it.
     ///
     /// # Errors
-    /// [`ErrorKind::NoOffer`] if nobody offers the actor, [`ErrorKind::Busy`] if this node is still joining at the deadline,
-    /// [`ErrorKind::UnknownGroup`], and [`ErrorKind::BadArgument`] if the message has no form on the wire.
+    /// `NoOffer` if nobody offers the actor, `Busy` if this node is still joining at the deadline,
+    /// `UnknownGroup`, and `BadArgument` if the message has no form on the wire.
     ///
     /// ```
     /// # use chinwag_actors::example::*;
@@ -131,11 +130,7 @@ impl<M: RemoteMessage> AllMembers<M> {
         let read = |reply: Reply| {
             reading(&caller, || read_result(reply.and_then(|answer| Packed::from_text(&answer.into_value()))))
         };
-        let directly = |member: Member| {
-            address.on(&member.node).0.with_deadline(wiring.time.clock.until(end)).call_packed::<M>(message.clone())
-        };
-        let lacks = |why: &CallError| why.is_refused_as(&ErrorKind::UnknownMethod);
-        let mut replies = stream::select(of_busy, or_else_directly(replies, &members, lacks, read, directly));
+        let mut replies = stream::select(of_busy, replies.map(|(sid, reply)| (sid, read(reply))));
         let mut results = GroupReply::default();
         while let Some((sid, result)) = replies.next().await {
             let to = addresses.get(&sid).map(|address| &address.to);

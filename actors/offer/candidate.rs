@@ -39,7 +39,7 @@ use crate::{
     cluster::{
         facts::MemberFacts,
         offered::Offered,
-        providers::{candidate_key, has_candidate, incumbency_key},
+        providers::{candidate_key, has_candidate},
     },
     runtime::{task::spawn, watch, work::WorkToken},
     wiring::{
@@ -91,9 +91,8 @@ impl ReportedTerms {
 pub(super) struct Candidate {
     wiring: Arc<NodeWiring>,
     gid: Gid,
-    /// The keys of its two facts.
+    /// The key of its fact.
     key: String,
-    incumbency_key: String,
     offer: AnyOffer,
     term: TermSlot,
     reported: watch::Receiver<Option<Term<Nid>>>,
@@ -124,7 +123,6 @@ impl Candidate {
     ) -> Candidate {
         Candidate {
             key: candidate_key(&gid, offer.name()),
-            incumbency_key: incumbency_key(&gid, offer.name()),
             reported: ReportedTerms::of(&wiring).subscribe(offer.service()),
             machine: singleton::Singleton::new(wiring.me.key()),
             roll_call: RollCall::new(min_members),
@@ -179,7 +177,7 @@ impl Candidate {
         self.bequeath().await;
         // errors mean that the node has ended
         let _ = self.stand_down().await;
-        let _ = self.wiring.set_fact(&self.incumbency_key, None).await;
+        let _ = self.wiring.set_fact(&self.key, None).await;
         let _ = self.wiring.actors.routes.deliver(RemoveOffer(candidacy.name.clone())).await;
     }
 
@@ -250,20 +248,15 @@ impl Candidate {
             Some(false) => {
                 self.stand_down().await?;
                 let is_coming = self.wiring.stage.phase() == Phase::Starting;
-                let incumbency = Value::from_serialize(&self.machine.incumbency())?;
-                self.wiring.set_fact(&self.incumbency_key, is_coming.then_some(incumbency)).await?;
+                self.wiring.set_fact(&self.key, is_coming.then_some(Value::Null)).await?;
                 return Ok(POLL_INTERVAL);
             }
         }
-        let step = self.machine.step_among(now, self.wiring.cluster.facts.life(), &rivals);
+        let step = self.machine.step(now, self.wiring.cluster.facts.life(), &rivals);
         if !matches!(step, Step::Start(_)) {
             self.drop_outdated_state();
         }
-        let incumbency = Value::from_serialize(&self.machine.incumbency())?;
-        let highest = Value::from_serialize(&self.machine.highest())?;
-        // first, because a candidate without this fact counts as one of an earlier release
-        self.wiring.set_fact(&self.incumbency_key, Some(incumbency)).await?;
-        self.wiring.set_fact(&self.key, Some(highest)).await?;
+        self.wiring.set_fact(&self.key, Some(Value::from_serialize(&self.machine.statement())?)).await?;
         match step {
             Step::Stay => {}
             Step::Wait(until) => return Ok(until.saturating_sub(now).min(POLL_INTERVAL)),
@@ -309,30 +302,28 @@ impl Candidate {
     }
 
     fn read_rival(&self, facts: &MemberFacts) -> Option<Rival<Nid>> {
-        let highest = facts.entries.get(self.key.as_str())?.clone().deserialize().ok();
-        let stated = facts.entries.get(self.incumbency_key.as_str());
-        let incumbency = stated.and_then(|stated| stated.clone().deserialize::<Incumbency<Nid>>().ok());
+        let Rival { highest, incumbency } = facts.entries.get(self.key.as_str())?.clone().deserialize().ok()?;
         // Terms begin at lives, so a later one is made up. Otherwise one number could leave no room for the next term.
         let latest = self.wiring.cluster.facts.latest_life();
         let is_plausible = |term: &Term<Nid>| term.number <= latest;
         Some(Rival {
             highest: highest.filter(is_plausible),
-            incumbency: incumbency.map(|stated| Incumbency {
-                started: stated.started.filter(is_plausible),
-                follows: stated.follows.filter(|seat| *seat <= latest),
-                ..stated
-            }),
+            incumbency: Incumbency {
+                seat: incumbency.seat,
+                started: incumbency.started.filter(is_plausible),
+                follows: incumbency.follows.filter(|seat| *seat <= latest),
+            },
         })
     }
 
-    /// Ends the instance if it runs here, and tells the members that this node is no candidate.
+    /// Ends the instance if it runs here, and gives up the incumbency.
     async fn stand_down(&mut self) -> Result<(), CallError> {
         let runs = self.machine.running().is_some();
         self.machine.stand_down();
         if runs {
             self.end_instance().await?;
         }
-        self.wiring.set_fact(&self.key, None).await
+        Ok(())
     }
 
     /// Ends the instance at once. One on its own thread runs `stopped` a moment later.
@@ -351,7 +342,9 @@ impl Candidate {
     /// Answers a rival that offers its state.
     fn answer(&mut self, Asked { request, answer, .. }: Asked) {
         // only a candidate that says so can be chosen
-        let may_run = self.is_candidate() && self.wiring.cluster.facts.is_stated(&self.wiring.me.key(), &self.key);
+        let known = self.wiring.cluster.facts.known();
+        let stated = known.members.get(&self.wiring.me.key()).and_then(|own| self.read_rival(own));
+        let may_run = self.is_candidate() && stated.is_some();
         let latest = self.wiring.cluster.facts.latest_life();
         let inherit = |term: Term<Nid>| may_run && term.number <= latest && self.machine.inherit(term);
         // an error means that the rival no longer waits
@@ -361,7 +354,7 @@ impl Candidate {
 
     /// Drops a state that waits although a later instance has started elsewhere.
     fn drop_outdated_state(&mut self) {
-        if self.custodian.waiting_term().is_some_and(|term| Some(term) < self.machine.incumbency().started) {
+        if self.custodian.waiting_term().is_some_and(|term| Some(term) < self.machine.statement().incumbency.started) {
             self.custodian.take_waiting();
             self.custody = None;
             self.report_loss("another member has started an instance without it");

@@ -17,7 +17,7 @@ use super::{
 use crate::{
     cluster::{
         offered::{Method, Offered},
-        providers::{BUNDLES, keyed_key, name_in, offer_key, program_key},
+        providers::{keyed_key, name_in, offer_key, program_key},
     },
     handle::NodeHandle,
     runtime::instance::LastLook,
@@ -569,7 +569,7 @@ impl AnyOffer {
         wiring.watch_offers();
         // these facts leave together
         let state = |key: &str| wiring.cluster.facts.set(wiring.me.key(), key, Some(true.into()));
-        let stated = match state(BUNDLES).and_then(|is_new| trait_key.map_or(Ok(is_new), |key| state(&key))) {
+        let stated = match trait_key.map(|key| state(&key)).transpose() {
             Ok(_) => wiring.set_fact(&offer_key(&service), Some(methods)).await,
             Err(why) => Err(why),
         };

@@ -5,7 +5,6 @@ use std::{
     fmt,
     marker::PhantomData,
     sync::{Arc, OnceLock},
-    time::Duration,
 };
 
 use chinwag_protocol::{
@@ -50,7 +49,7 @@ use crate::{
 enum RumorForm {
     /// In a bundle, as these bytes.
     Letter(Vec<u8>),
-    /// As a rumor of its own, which is all that the earliest releases take.
+    /// As a rumor of its own, which reference nodes take, too. A node without membership cannot know who offers the actor.
     Value(Value),
 }
 
@@ -200,19 +199,6 @@ impl ActorInGroup {
         Ok(turn)
     }
 
-    /// Waits until a node that has just started knows what its members offer, or no longer expects to.
-    async fn offering_with_facts(&self) -> Result<Arc<Offering<Endpoint>>, CallError> {
-        const POLL_INTERVAL: Duration = Duration::from_millis(10);
-        let wiring = self.caller.wiring();
-        loop {
-            let offering = self.offering()?;
-            if !offering.awaits_facts(&wiring.time) {
-                return Ok(offering);
-            }
-            wiring.wait_until(wiring.time.clock.after(POLL_INTERVAL), std::future::pending()).await?;
-        }
-    }
-
     fn find_offering(&self) -> Result<Arc<Offering<Endpoint>>, CallError> {
         let gid = self.gid()?;
         // a change after this is a reason to ask again
@@ -300,7 +286,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// busy, or reports a [gap](crate::local::membership::Event::Gap). The messages of one node reach each actor in the order of these calls.
     ///
     /// Returns once a first member has the message. It waits, without a deadline, while a member that makes progress is too far behind.
-    /// (While a provider is of an earlier release, or not yet known, it waits for half of the deadline at the most.)
+    /// (On a node without membership, it waits for half of the deadline at the most.)
     /// A loop of these calls therefore sends one message for each round trip. For throughput, use [`spread`](Self::spread).
     ///
     /// # Errors
@@ -319,10 +305,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     pub async fn gossip(&self, message: M) -> Result<(), CallError> {
         let turn = self.0.take_turn().await?;
         let wiring = self.0.caller.wiring();
-        let mut offering = self.0.offering()?;
-        if self.needs_facts(&offering, &message) {
-            offering = Box::pin(self.0.offering_with_facts()).await?;
-        }
+        let offering = self.0.offering()?;
         let to = (self.0.gid()?, &self.0.name);
         let message = match self.form_of(&offering, message)? {
             RumorForm::Letter(message) => {
@@ -375,10 +358,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     pub async fn spread(&self, message: M) -> Result<(), CallError> {
         let turn = self.0.take_turn().await?;
         let caller = &self.0.caller;
-        let mut offering = self.0.offering()?;
-        if self.needs_facts(&offering, &message) {
-            offering = Box::pin(self.0.offering_with_facts()).await?;
-        }
+        let offering = self.0.offering()?;
         let to = (self.0.gid()?, &self.0.name);
         let message = match self.form_of(&offering, message)? {
             RumorForm::Letter(message) => message,
@@ -401,12 +381,6 @@ impl<M: RemoteMessage> GroupActor<M> {
         Ok(())
     }
 
-    /// Returns whether a rumor would leave as a value only because this node has just started, and a value would change its message.
-    fn needs_facts(&self, offering: &Offering<Endpoint>, message: &M) -> bool {
-        offering.awaits_facts(&self.0.caller.wiring().time)
-            && pack(message).is_ok_and(|message| message.to_equal_value().is_none())
-    }
-
     /// Checks that a message may go to all members, and returns it in the form that they take.
     fn form_of(&self, offering: &Offering<Endpoint>, message: M) -> Result<RumorForm, CallError> {
         let wiring = self.0.caller.wiring();
@@ -414,7 +388,7 @@ impl<M: RemoteMessage> GroupActor<M> {
         offering.check_for_all(&wiring.cluster, &message)?;
         self.0.caller.refuse_new_work()?;
         wiring.check_inside(self.0.gid()?)?;
-        if !offering.takes_bundles(&wiring.time) {
+        if !offering.unknown.is_empty() {
             let message = Value::from_serialize(&message).map_err(unsendable)?;
             self.rumor_of(message.clone()).size_within(wiring.settings.transfer_bytes)?;
             return Ok(RumorForm::Value(message));

@@ -173,7 +173,6 @@ impl Custodian {
                     refusers.push(rival);
                 }
                 Ok(Answer::Refused) => refusers.push(rival),
-                Err(cause) if cause.lacks_method() => refusers.push(rival),
                 Ok(_) | Err(_) => self.wiring.time.clock.sleep(RETRY_PAUSE).await,
             }
         }

@@ -53,12 +53,7 @@ pub(super) async fn withdraw(wiring: &Arc<NodeWiring>, service: Text) -> Result<
     let why = offered.as_ref().map_or(Down::Withdrawn, |offered| offered.end());
     if is_unnamed(&service) {
         wiring.traffic.outboxes.close(&Key::of_node(&wiring.me, service.clone()));
-        wiring.actors.routes.deliver(RemoveOffer(service.clone())).await?;
-        // not before, because a monitor can ask for the actor until it is removed
-        if offered.is_some_and(|offered| offered.is_monitored.load(Ordering::Relaxed)) {
-            wiring.tell_monitors(|endings| endings.add(&service, why));
-        }
-        return Ok(());
+        return wiring.actors.routes.deliver(RemoveOffer(service)).await;
     }
     let stated = retract(wiring, &service, why).await;
     wiring.actors.routes.deliver(RemoveOffer(service)).await?;
@@ -69,7 +64,7 @@ pub(super) async fn withdraw(wiring: &Arc<NodeWiring>, service: Text) -> Result<
 pub(super) async fn retract(wiring: &NodeWiring, service: &str, why: Down) -> Result<(), CallError> {
     // these facts leave together
     if wiring.cluster.facts.is_stated(&wiring.me.key(), &offer_key(service)) {
-        wiring.cluster.facts.change_endings(wiring.me.key(), |endings| endings.add(service, why));
+        wiring.cluster.facts.add_ending(wiring.me.key(), service, why);
     }
     for key in [keyed_key(service), program_key(service)] {
         // an error means that the name is too long for such a fact
@@ -106,7 +101,8 @@ pub(super) fn observer(wiring: &Arc<NodeWiring>, service: Text, residence: Resid
 fn note_down(wiring: &Arc<NodeWiring>, service: Text, why: Down) {
     if why == Down::Restarted {
         wiring.offers.find(&service).inspect(|offered| offered.note_restart());
-        return wiring.tell_monitors(|endings| endings.add(&service, why));
+        wiring.cluster.facts.add_ending(wiring.me.key(), &service, why);
+        return wiring.spread_facts();
     }
     let node = wiring.clone();
     // an error means that the node has ended

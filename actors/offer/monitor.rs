@@ -37,7 +37,7 @@ use crate::{
     wiring::{caller::Caller, keys::Hosts, outboxes::Target},
 };
 
-/// How often a node is asked whether it still has an actor, if it would not tell: it is no member, or runs an earlier release. A guess.
+/// How often a node is asked whether it still has an actor, if it would not tell: it is no member, or a reference node. A guess.
 const INQUIRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// After how many such questions in a row without an answer a node that is no member counts as gone. A guess: each takes up to five
@@ -284,7 +284,7 @@ impl Watch {
                 return Down::NodeGone;
             }
             if self.was_listed && !is_listed {
-                // the facts of a member can vanish before it leaves the groups, and a node of an earlier release states no endings
+                // the facts of a member can vanish before it leaves the groups, and its endings may not reach back far enough
                 let has_facts = wiring.cluster.facts.known().members.contains_key(&self.to.node().key());
                 return if has_facts { Down::Absent } else { Down::NodeGone };
             }
@@ -353,7 +353,7 @@ impl Watch {
         }
     }
 
-    /// Asks by `routes.get`, which every node has. One of an earlier release then names the actor in its endings.
+    /// Asks by `routes.get`, which every node has.
     async fn look_up_route(&self) -> Finding {
         // how long calls of the application may take says nothing of the node
         let caller = self.caller.on_its_own().with_deadline(DEFAULT_DEADLINE);
@@ -374,6 +374,8 @@ impl Watch {
             },
             Ok(_) => true,
         };
-        if runs { Finding::Runs(Channel::Endings) } else { Finding::Absent }
+        // the endings leave out the end of an unnamed actor
+        let channel = if is_unnamed(self.to.service()) { Channel::None } else { Channel::Endings };
+        if runs { Finding::Runs(channel) } else { Finding::Absent }
     }
 }

@@ -11,7 +11,6 @@ use actix::{Actor, Arbiter, Context, Handler, Message};
 use chinwag_protocol::{
     call::{Answer, CallError, ErrorKind, Reply},
     identity::Gid,
-    monitor::{Down, News},
     value::Value,
 };
 use futures_util::FutureExt as _;
@@ -19,9 +18,8 @@ use serde::{Deserialize, Serialize, Serializer, ser::Error as _};
 use serde_json::json;
 use tokio::time::{Duration, timeout};
 
-use super::{Offer, keeper::withdraw};
+use super::Offer;
 use crate::{
-    cluster::facts::endings,
     dispatch::table::MAX_SERVICES,
     handle::NodeHandle,
     node::{self, environment::Environment},
@@ -495,22 +493,4 @@ async fn every_group_of_the_node_has_an_instance_until_it_is_deleted() {
     node.withdraw("named").await.unwrap();
     assert_eq!(node.group("shop").offers("named").await.unwrap(), []);
     node.offer(offer()).await.unwrap();
-}
-
-#[actix::test]
-async fn only_an_unnamed_actor_that_an_earlier_release_has_asked_for_is_named_in_the_endings() {
-    let node = start();
-    let mut names = Vec::new();
-    for _ in 0..2 {
-        let address = node.address_of::<Total>(Inventory { stock: 0 }.start()).await.unwrap();
-        names.push(address.0.to.service().clone());
-    }
-    node.call(Gid::local(), "routes", "get", vec![Value::from(names[0].as_str())]).await.unwrap();
-    let wiring = node.caller().wiring();
-    for name in &names {
-        withdraw(wiring, name.clone()).await.unwrap();
-    }
-    let stated = endings(&wiring.cluster.facts.known().members[&wiring.me.key()]).unwrap();
-    assert_eq!(stated.since(0, &names[0]), News::Down(Down::Withdrawn));
-    assert_eq!(stated.count(), 1);
 }

@@ -6,7 +6,7 @@
 //!   -> PUT /local/inventory/reserve [message] on one member that offers `inventory`
 //! ```
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind, Remote},
@@ -23,19 +23,15 @@ use super::{
 use crate::{
     cluster::{
         calls::{CallsOn, UnderWay},
-        providers::{BUNDLES, Provider, check_for_many, has_candidate, is_per_key, name_in, providers},
+        providers::{Provider, check_for_many, has_candidate, is_per_key, name_in, providers},
     },
     runtime::{errors::unknown_method, supervise::not_running},
     wiring::{
         caller::Caller,
-        node_time::NodeTime,
         outboxes::{Key, Outbox},
         peers::ClusterView,
     },
 };
-
-/// How long a node that starts may take to learn what the members offer. A guess: it takes less than half a second.
-const FACTS_TIME: Duration = Duration::from_secs(2);
 
 /// How one of several members is chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,9 +54,6 @@ pub(crate) struct Offering<A> {
     is_keyed: bool,
     /// Whether members host an actor of this name for each key, and none offers it.
     pub is_per_key: bool,
-    /// Whether all members that offer the actor run bundles, and whether this node knows no facts of some member.
-    takes_bundles: bool,
-    lacks_facts: bool,
     balancer: Balancer,
     /// Set if the actor is a singleton that a member can take over.
     pub succession: Option<Succession>,
@@ -115,11 +108,6 @@ impl<A> Offering<A> {
         };
         let known = wiring.cluster.facts.known();
         let members: Vec<_> = providers(&known, &group, &gid, &name, with).into_iter().map(offerer).collect();
-        let facts = |key| known.members.get(key).map(|member| &member.entries).filter(|entries| !entries.is_empty());
-        let takes_bundles =
-            members.iter().all(|member| facts(&member.provider.key).is_some_and(|facts| facts.contains_key(BUNDLES)));
-        let lacks_facts =
-            group.iter().any(|(_, member)| facts(&member.nid).is_none() && !member.node.is_same_node(&wiring.me));
         let unknown = match wiring.actors.membership {
             Some(_) => Vec::new(),
             None => group
@@ -143,19 +131,7 @@ impl<A> Offering<A> {
             name,
             method,
             is_filtered: !with.is_empty(),
-            takes_bundles,
-            lacks_facts,
         })
-    }
-
-    /// Whether every member that may offer the actor runs bundles. A node that has just started may lack the facts of some.
-    pub(crate) fn takes_bundles(&self, time: &NodeTime) -> bool {
-        self.takes_bundles && self.unknown.is_empty() && !self.awaits_facts(time)
-    }
-
-    /// Whether this node has just started, and does not know yet what some member offers.
-    pub(crate) fn awaits_facts(&self, time: &NodeTime) -> bool {
-        self.lacks_facts && time.now() < FACTS_TIME
     }
 
     pub(super) fn remote(&self) -> Remote {

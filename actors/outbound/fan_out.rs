@@ -93,7 +93,7 @@ pub(crate) async fn call_all_members(
     }))
 }
 
-/// Reads the replies to a method that only this release has. A member that `lacks` it is called `directly` in another way.
+/// Reads the replies to a method that reference nodes do not have. A member that `lacks` it is called `directly` in another way.
 pub(crate) fn or_else_directly<T, F: Future<Output = T> + Send>(
     replies: impl Stream<Item = (Sid, Reply)> + Send + Unpin,
     members: &Group,

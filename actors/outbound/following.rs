@@ -5,7 +5,7 @@ use std::{future::poll_fn, pin::pin, sync::Arc, task::Poll};
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Performed},
     identity::Gid,
-    link::posts::{Letter, Post},
+    link::posts::{Causes, Letter, Post},
     packed::Packed,
     sync::Mutex,
 };
@@ -29,12 +29,13 @@ impl Following {
     pub(super) fn new(call: QueuedCall, stream: u32, first: u64, clock: Clock) -> (Follower, Following, Call, Packed) {
         let Typed { call: inner, message, .. } = &call.typed;
         let letter = Letter { method: inner.method.clone(), message: message.clone() };
-        let post = Post { stream: Some(stream), first, actor: inner.service.clone(), letters: vec![letter] };
+        let actor = inner.service.clone();
+        let post = Post { stream: Some(stream), first, actor, letters: vec![letter], causes: Causes::default() };
         let mut outer = Call::new(Gid::local(), "comm", "follow", Vec::new()).within(inner.context.clone());
         outer.context.time_left = clock.until(call.deadline);
         let call = Arc::new(Mutex::new(Some(call)));
         let (_settled, settled) = oneshot::channel();
-        (Follower { call: call.clone(), _settled }, Following { call, settled }, outer, post.pack())
+        (Follower { call: call.clone(), _settled }, Following { call, settled }, outer, post.pack(&[]))
     }
 
     /// Passes the answer on, unless the caller gives up or the call goes back into its queue.

@@ -197,7 +197,7 @@ async fn send_notices(wiring: &Arc<NodeWiring>, node: NodeAddr, notices: Vec<Not
     let member = node.key();
     match request(wiring, &node, "down", envelope::seal(&Gid::all(), &wiring.me.key(), &notices)).await {
         Ok(_) => wiring.monitors.registry().acknowledge(&member, &notices),
-        // an earlier release has replaced the process that has registered
+        // a reference node has replaced the process that has registered
         Err(why) if why.lacks_method() => wiring.monitors.registry().forget(&member),
         Err(_) => wiring.time.clock.sleep(RETRY_PAUSE).await,
     }

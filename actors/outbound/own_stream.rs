@@ -9,7 +9,7 @@ use chinwag_protocol::{
     identity::Gid,
     keys::KeyName,
     link::{
-        posts::{Causes, Letter, MOST_LETTERS, Post, WINDOWED},
+        posts::{Causes, Letter, MOST_LETTERS, Post},
         shared::Verdict,
     },
     packed::Packed,
@@ -58,13 +58,10 @@ impl Mailbag for OwnStream<'_> {
     fn opening(&self) -> Option<(Post, CallContext)> {
         let context =
             self.with(|queue| Some(queue.first_letter().filter(|_| queue.stream.is_none())?.context.clone()))?;
-        Some((
-            Post { stream: None, first: WINDOWED, actor: self.target.key.actor.clone(), letters: Vec::new() },
-            context,
-        ))
+        Some((Post::opening(self.target.key.actor.clone()), context))
     }
 
-    fn note_opened(&self, stream: Stream<PostBatch>, _: Option<Verdict>) {
+    fn note_opened(&self, stream: Stream<PostBatch>) {
         self.with(|queue| queue.stream = Some(Box::new(stream)));
     }
 
@@ -77,7 +74,7 @@ impl Mailbag for OwnStream<'_> {
         })
     }
 
-    fn note_acknowledged(&self, batches: Vec<PostBatch>, _: Option<Verdict>) {
+    fn note_acknowledged(&self, batches: Vec<PostBatch>, _: Verdict) {
         if self.outbox.is_of_unnamed && !batches.is_empty() {
             self.with(|queue| queue.note_own_stream(self.wiring.time.now()));
         }
@@ -118,13 +115,9 @@ impl OwnStream<'_> {
         give_up(self.wiring, self.target, self.outbox, letters, why);
     }
 
-    fn next_of(
-        &self,
-        queue: &mut Queue,
-        &mut Stream { id, is_windowed, ref mut window }: &mut Stream<PostBatch>,
-    ) -> Next {
+    fn next_of(&self, queue: &mut Queue, &mut Stream { id, ref mut window }: &mut Stream<PostBatch>) -> Next {
         // Only within this node does a context also say who the client is. A post for `comm` is refused as a whole if it is too deep.
-        let has_causes = is_windowed && !self.target.is_of(&self.wiring.me) && self.target.key.actor != "comm";
+        let has_causes = !self.target.is_of(&self.wiring.me) && self.target.key.actor != "comm";
         let shares = |first: &Outgoing, next: &Outgoing| {
             if has_causes { first.context.rights == next.context.rights } else { first.is_like(next) }
         };
@@ -136,23 +129,24 @@ impl OwnStream<'_> {
             Some((PostBatch { letters, followers: Vec::new() }, count as u64, bytes + count * size_of::<Letter>()))
         };
         let write = |ticket: Ticket, batch: &[Outgoing], context: &CallContext| {
-            let letters = Vec::new();
-            let runs = runs_of(batch);
-            let post = Post { stream: Some(id), first: ticket.first(), actor: self.target.key.actor.clone(), letters };
             let mut call = call_for(context.clone());
-            if !is_windowed {
-                return Next::Send(ticket, call, post.pack_before(&runs, None));
-            }
             // what the post has, a letter without a cause would inherit
             call.context.request = None;
             call.context.trace = None;
             call.context.trace_state = None;
             let contexts =
                 batch.iter().flat_map(|outgoing| std::iter::repeat_n(&outgoing.context, outgoing.letters.count()));
-            Next::Send(ticket, call, post.pack_before(&runs, Some(&Causes::of(contexts))))
+            let post = Post {
+                stream: Some(id),
+                first: ticket.first(),
+                actor: self.target.key.actor.clone(),
+                letters: Vec::new(),
+                causes: Causes::of(contexts),
+            };
+            Next::Send(ticket, call, post.pack(&runs_of(batch)))
         };
         let now = self.wiring.time.now();
-        if let Some((ticket, batch)) = window.send_sized(now, size, fill) {
+        if let Some((ticket, batch)) = window.send(now, size, fill) {
             write(ticket, &batch.letters, &batch.letters[0].context)
         } else if let Some(follow) =
             (has_causes && window.has_room(now)).then(|| self.follow(queue, id, window)).flatten()

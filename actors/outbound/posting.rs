@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use chinwag_protocol::{
     call::{Call, CallContext, CallError, DEFAULT_DEADLINE, ErrorKind, Performed},
+    envelope::read_answer,
     identity::Gid,
     link::{
         posts::Post,
@@ -59,13 +60,12 @@ pub(super) trait Mailbag {
     /// Returns the post that opens a stream and its context, if letters wait and there is no stream.
     fn opening(&self) -> Option<(Post, CallContext)>;
 
-    /// Takes a new stream, and the verdict in the answer that has opened it.
-    fn note_opened(&self, stream: Stream<Self::Batch>, verdict: Option<Verdict>);
+    fn note_opened(&self, stream: Stream<Self::Batch>);
 
     fn next(&self) -> Next;
 
     /// Takes the batches that an answer has acknowledged.
-    fn note_acknowledged(&self, batches: Vec<Self::Batch>, verdict: Option<Verdict>);
+    fn note_acknowledged(&self, batches: Vec<Self::Batch>, verdict: Verdict);
 
     /// Reports the letters of a batch as lost, and takes them out of it.
     fn report(&self, batch: &mut Self::Batch, why: &CallError);
@@ -142,15 +142,9 @@ where
             let Err(Setback { why, follows_taken }) = self.flow(on_answer).await else { return FlowEnd::Done };
             start_permit = None;
             let is_refused = why.is_answer() || why.kind == ErrorKind::Unauthorized;
-            let is_new = self.bag.with_stream(|stream| stream.window.is_new());
-            let has_stream = is_new.is_some();
-            let has_used_stream = is_new == Some(false);
+            let has_stream = self.bag.with_stream(|_| ()).is_some();
             match why.kind {
                 ErrorKind::Stale if has_stream => return self.end_for_retry(&why, FlowEnd::Done),
-                // the node may have been restarted with an earlier release, which cannot read these posts
-                ErrorKind::BadArgument if !follows_taken && has_used_stream => {
-                    return self.end_for_retry(&why, FlowEnd::Done);
-                }
                 // The pauses keep growing, because thousands of streams to actors that hang would keep both nodes busy.
                 ErrorKind::Busy if self.bag.is_one_of_many() => heard = Instant::now(),
                 ErrorKind::Busy => {
@@ -221,22 +215,21 @@ where
     }
 
     fn post(&self, call: Call, post: Packed) -> impl Future<Output = Result<PostAnswer, CallError>> {
-        (self.exchange)(call, post).map(|answer| PostAnswer::read(read_result(Ok(answer?))?))
+        (self.exchange)(call, post).map(|answer| read_answer(&read_result::<String>(answer)?))
     }
 
     /// Opens a stream, unless there is one.
     async fn open(&self) -> Result<(), CallError> {
         let Some((post, context)) = self.bag.opening() else { return Ok(()) };
-        let PostAnswer { stream: id, update, verdict } = self.post(call_for(context), post.pack()).await?;
-        let window =
-            SendWindow::with_credit(self.time.now(), self.usable_update(update).map_or(0, |update| update.credit));
-        self.bag.note_opened(Stream { id, is_windowed: update.is_some(), window }, verdict);
+        let PostAnswer { stream: id, update, .. } = self.post(call_for(context), post.pack(&[])).await?;
+        let window = SendWindow::with_credit(self.time.now(), self.usable_update(update).credit);
+        self.bag.note_opened(Stream { id, window });
         Ok(())
     }
 
     /// Removes the credit from an update if posts can overtake each other, so that only one is under way.
-    fn usable_update(&self, update: Option<WindowUpdate>) -> Option<WindowUpdate> {
-        update.map(|update| if (self.keeps_order)() { update } else { update.without_credit() })
+    fn usable_update(&self, update: WindowUpdate) -> WindowUpdate {
+        if (self.keeps_order)() { update } else { update.without_credit() }
     }
 
     fn note_answer(&self, ticket: Ticket, PostAnswer { update, verdict, .. }: PostAnswer, follows_failure: bool) {
@@ -252,10 +245,8 @@ where
     }
 
     fn note_failure(&self, ticket: Ticket, why: CallError) -> Setback {
-        let follows_taken = self.bag.with_stream(|Stream { is_windowed, window, .. }| {
-            // a node of an earlier release that is busy may have taken the letters, and wait for their actor
-            let is_busy_earlier_release = !*is_windowed && why.kind == ErrorKind::Busy;
-            let may_have_arrived = why.performed() != Performed::No || is_busy_earlier_release;
+        let follows_taken = self.bag.with_stream(|Stream { window, .. }| {
+            let may_have_arrived = why.performed() != Performed::No;
             window.failed(ticket, may_have_arrived);
             window.has_taken() && !ticket.is_empty()
         });

@@ -13,7 +13,7 @@ use chinwag_protocol::{
     call::{CallContext, CallError},
     link::{
         posts::{Causes, Post},
-        shared::{MAX_PARTS, MAX_SHARED_BYTES, Position, SHARED, SharedPost, Verdict},
+        shared::{MAX_PARTS, MAX_SHARED_BYTES, Position, SharedPost, Verdict},
     },
     packed::Packed,
     sync::Mutex,
@@ -41,20 +41,8 @@ use crate::{
     },
 };
 
-/// For how long a peer that shares no streams is not asked again. A guess; each question delays one message by a round trip.
-const REFUSAL_TIME: Duration = Duration::from_secs(10);
-
 /// The bytes of a post from which on outboxes with a backlog wait for a later one.
 const BACKLOG_SHARE: usize = MAX_SHARED_BYTES / 2;
-
-/// The result of listing an outbox.
-enum ListOutcome {
-    /// The shared stream has no task yet.
-    NeedsTask,
-    HasTask,
-    /// The peer shares no streams, so the outbox is not listed.
-    Refused,
-}
 
 /// What an outbox has added to a post, and its next turn.
 enum Added {
@@ -65,28 +53,14 @@ enum Added {
 }
 
 /// Lets an outbox wait for its turn in the shared stream of its actor's node, from any thread.
-pub(super) fn list(to: TargetOutbox<'_>) {
-    let (wiring, target, outbox) = to;
-    let listed = wiring.traffic.outboxes.shared.with(&target.key.of_its_node(), |shared| {
-        shared.refused_until.take_if(|until| *until <= wiring.time.now());
-        if shared.refused_until.is_some() {
-            return ListOutcome::Refused;
-        }
-        if shared.list(outbox.clone()) { ListOutcome::NeedsTask } else { ListOutcome::HasTask }
-    });
-    match listed {
-        ListOutcome::NeedsTask => {
-            let peer = Arc::new(Target::new(target.node.clone(), Text::default()));
-            let stream = SharedStream { wiring: wiring.clone(), peer, in_flight: Mutex::default(), is_done: false };
-            // a node that has ended drops the task
-            let _ = wiring.post(Box::pin(stream.run()));
-        }
-        ListOutcome::HasTask => {}
-        ListOutcome::Refused => {
-            if outbox.with(NODE_QUEUE, Queue::end_sharing) == SharedTurn::OwnTask {
-                Pump::start(to, NODE_QUEUE, None);
-            }
-        }
+pub(super) fn list((wiring, target, outbox): TargetOutbox<'_>) {
+    let needs_task =
+        wiring.traffic.outboxes.shared.with(&target.key.of_its_node(), |shared| shared.list(outbox.clone()));
+    if needs_task {
+        let peer = Arc::new(Target::new(target.node.clone(), Text::default()));
+        let stream = SharedStream { wiring: wiring.clone(), peer, in_flight: Mutex::default(), is_done: false };
+        // a node that has ended drops the task
+        let _ = wiring.post(Box::pin(stream.run()));
     }
 }
 
@@ -143,7 +117,7 @@ impl SharedStream {
         loop {
             match timeout(RAREST_CHECK, &mut sending).await {
                 Ok(FlowEnd::Done) => return,
-                Ok(FlowEnd::Unsupported) => return self.note_refusal(),
+                Ok(FlowEnd::Unsupported) => return self.release_listed(),
                 Err(_) => drop(lag.look(0, self.with_stream(|stream| stream.window.lag(wiring.time.now())))),
             }
         }
@@ -175,9 +149,8 @@ impl SharedStream {
         }
     }
 
-    /// Gives each actor a stream of its own, because the peer shares none.
-    fn note_refusal(&self) {
-        self.with_list(|shared| shared.refused_until = Some(self.wiring.time.now() + REFUSAL_TIME));
+    /// Leaves each outbox to a task of its own, which sends its letters as calls to a node that takes no posts.
+    fn release_listed(&self) {
         for outbox in self.take_listed() {
             let turn = outbox.with(NODE_QUEUE, Queue::end_sharing);
             self.go_on(outbox, turn);
@@ -321,15 +294,11 @@ impl Mailbag for SharedStream {
         if self.in_flight.lock().stream.is_some() {
             return None;
         }
-        let post = Post { stream: None, first: SHARED, actor: Text::default(), letters: Vec::new() };
-        Some((post, CallContext::default()))
+        Some((Post::opening(Text::default()), CallContext::default()))
     }
 
-    fn note_opened(&self, stream: Stream<SharedBatch>, verdict: Option<Verdict>) {
-        match verdict {
-            Some(_) => self.in_flight.lock().stream = Some(stream),
-            None => self.note_refusal(),
-        }
+    fn note_opened(&self, stream: Stream<SharedBatch>) {
+        self.in_flight.lock().stream = Some(stream);
     }
 
     fn next(&self) -> Next {
@@ -352,14 +321,13 @@ impl Mailbag for SharedStream {
                 return Next::WaitForLink;
             }
             let confirmed = stream.window.first_unacknowledged();
-            if let Some((ticket, batch)) = stream.window.send_sized(now, size, || self.fill(calling, now)) {
+            if let Some((ticket, batch)) = stream.window.send(now, size, || self.fill(calling, now)) {
                 return Next::Send(ticket, call_for(CallContext::default()), pack(stream.id, ticket, confirmed, batch));
             }
         }
     }
 
-    fn note_acknowledged(&self, batches: Vec<SharedBatch>, verdict: Option<Verdict>) {
-        let Verdict { ended, behind } = verdict.unwrap_or_default();
+    fn note_acknowledged(&self, batches: Vec<SharedBatch>, Verdict { ended, behind }: Verdict) {
         let now = self.wiring.time.now();
         for SharedBatch { parts, letters, .. } in batches {
             let mut letters = letters.into_iter();

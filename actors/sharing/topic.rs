@@ -142,7 +142,7 @@ impl Publication {
         consume_budget().await;
         let hub = place.joined_hub().await?;
         let latest = place.caller.time_to_answer().map_or(Duration::MAX, |left| hub.now() + left / 2);
-        let is_first = hub.until(|topics, now| topics.publish_checked(now, &place.name, &message, latest)).await?;
+        let is_first = hub.until(|topics, now| topics.publish(now, &place.name, &message, latest)).await?;
         hub.work.notify_one();
         place.recycle(message);
         if is_first {

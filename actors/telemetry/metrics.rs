@@ -32,54 +32,40 @@ use crate::{
 pub struct Metrics {
     /// When the node started, in milliseconds since 1970.
     pub started: u64,
-    /// Where the node is in its life. A node of an earlier release does not say.
-    #[serde(default)]
-    pub phase: Option<Phase>,
+    /// Where the node is in its life.
+    pub phase: Phase,
     /// The calls that the node's services answered.
     pub calls: Metered,
     /// The messages of gossip.
     pub gossip: Traffic,
     /// The requests that gossip and membership have made on other nodes, by method.
-    #[serde(default)]
     pub requests: BTreeMap<String, u64>,
     /// The rumors and one-way messages that this node could not run or deliver, or whose handlers have failed.
-    #[serde(default)]
     pub message_failures: Vec<MessageFailures>,
     /// The bytes on the links that this node has opened, by the zone of the peer. The empty name stands for peers without one. There are
     /// none in a cluster without zones.
-    #[serde(default)]
     pub zone_bytes: BTreeMap<String, ZoneBytes>,
     /// The topics of each group in which a member uses them.
-    #[serde(default)]
     pub topics: BTreeMap<String, TopicFigures>,
     /// The maps and counters of each group in which a member uses them.
-    #[serde(default)]
     pub values: BTreeMap<String, ValueFigures>,
     /// Up to 100 subscribers on this node whose queues have been full within the last minute.
-    #[serde(default)]
     pub slow_subscribers: Vec<SlowInTopic>,
     /// Up to 100 lines of messages on this node that have waited for more than 10 s.
-    #[serde(default)]
     pub waiting_lines: Vec<WaitingLine>,
     /// The offered functions and programs that have [refused](crate::offer::Incoming::refuse) their last message, each with its reason.
-    #[serde(default)]
     pub refusing: BTreeMap<String, String>,
     /// The members that this node's calls for any member pass over, because they fail or are slow, by actor and method.
-    #[serde(default)]
     pub ejected: BTreeMap<String, Vec<String>>,
     /// What the parts of the application have [counted](crate::lifecycle::PartReport::count), as `PART.NAME`.
-    #[serde(default)]
     pub part_counts: BTreeMap<String, u64>,
     /// How long the [calls of parts](crate::lifecycle::PartReport::calls) took, by part.
-    #[serde(default)]
     pub part_calls: BTreeMap<String, Times>,
     /// What keeps parts from working, by part.
-    #[serde(default)]
     pub troubles: BTreeMap<String, String>,
     /// How many nodes have each status, this node included. Statuses have the names that `membership.list` returns.
     pub members: BTreeMap<String, u64>,
     /// What the seeds have last answered, the most serious first. A node that has joined lists only those that have failed.
-    #[serde(default)]
     pub seeds: Vec<chinwag_protocol::join::SeedRow>,
     /// What happened to members.
     pub changes: Vec<Change>,
@@ -87,8 +73,7 @@ pub struct Metrics {
     pub scripts: ScriptCounts,
     /// How full the bounded parts of the node are.
     pub load: Load,
-    /// The entries of `load` that are caches, counts, times or flags. A node of an earlier release does not say.
-    #[serde(default)]
+    /// The entries of `load` that are caches, counts, times or flags.
     pub not_limits: BTreeSet<String>,
     /// The memory that the allocator of the process holds, in bytes, if the platform says so.
     pub heap_total: Option<u64>,

@@ -12,7 +12,6 @@ use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Reply, Rights},
     identity::{Gid, Nid, NodeAddr},
     join::other_name,
-    monitor::Endings,
     packed::Packed,
     peer,
     sync::Mutex,
@@ -174,12 +173,6 @@ impl NodeWiring {
             self.actors.spread_facts().await;
         }
         Ok(())
-    }
-
-    /// Changes what this node tells the monitors of its actors, from any thread.
-    pub(crate) fn tell_monitors(self: &Arc<NodeWiring>, change: impl FnOnce(&mut Endings)) {
-        self.cluster.facts.change_endings(self.me.key(), change);
-        self.spread_facts();
     }
 
     /// Begins to tell the members of facts that have changed, from any thread.

@@ -197,7 +197,7 @@ async fn observe(host: &Host, call: Envelope) -> Result<Observed, FailedQuery> {
     let token = snapshot.row.as_ref().map(|row| row.token);
     let state = snapshot.hash_of_state();
     // an error can pass without a change of the state, so the watcher gets no token with it, and asks again
-    Ok(Observed { token, state, answer: Ok(host.answers.find_or_run(&call, state, run).await?) })
+    Ok(Observed { token, state, answer: host.answers.find_or_run(&call, state, run).await? })
 }
 
 async fn renew(host: &Host, call: &Envelope) -> Result<Vec<Option<i64>>, FailedQuery> {

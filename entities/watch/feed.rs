@@ -49,7 +49,6 @@ pub(super) struct Latest {
 impl Latest {
     fn new(Observed { token, state, answer }: Observed, memory: &Arc<Semaphore>) -> Result<Latest, CallError> {
         let full = |_| CallError::new(ErrorKind::Busy, "the answers of the watches on this node take too much memory");
-        let answer = answer?;
         let room = memory.clone().try_acquire_many_owned(answer.len() as u32).map_err(full)?;
         Ok(Latest { item: item(Ok(answer)), seen: Some((token, state)), room: Some(room) })
     }
@@ -114,7 +113,7 @@ mod tests {
         let memory = Arc::new(Semaphore::new(6));
         let [first, second] = <[Feed; 2]>::default();
         let observe = async |feed: &Feed| {
-            feed.observe(&memory, async { Ok(Observed { token: None, state: 0, answer: Ok("1234".into()) }) }).await;
+            feed.observe(&memory, async { Ok(Observed { token: None, state: 0, answer: "1234".into() }) }).await;
             feed.latest.borrow().answer().unwrap().as_ref().err().map(|why| why.kind.clone())
         };
         assert_eq!(

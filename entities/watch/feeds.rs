@@ -162,7 +162,7 @@ impl Feeds {
         let hosts = self.sender.hosts();
         let mut by_host = BTreeMap::<_, Vec<_>>::new();
         for key in keys {
-            by_host.entry(hosts.choose_for_query(&key).map(|host| host.key)).or_default().push(key);
+            by_host.entry(hosts.choose(&key).map(|host| host.key)).or_default().push(key);
         }
         by_host
     }

@@ -10,7 +10,7 @@
 //! ```
 //!
 //! **A watch never goes back,** because it has one observation under way at a time, and each is a linearizable read. The versions are thus
-//! ordered by the count of the observations. A counter in the row would not do: an earlier release drops it, and a purge resets it.
+//! ordered by the count of the observations. A counter in the row would not do, because a purge resets it.
 //!
 //! **It reaches the last version** by the renewals alone, whoever has written the row. Notifications only make it fast, and may be lost.
 //!

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! sender                                          receiver
-//! Post { stream: None, first: WINDOWED }   ->     opens a stream, and answers with its id and an update
+//! Post { stream: None }                    ->     opens a stream, and answers with its id and an update
 //! Post { stream, first: 0, letters }       ->     takes the letters, and answers when the next post arrives
 //! Post { stream, first: 3, letters }       ->     takes them, and answers once further letters are in the actor's mailbox
 //! Post { stream, first: 5 }                ->     the same without letters, until all are there
@@ -16,8 +16,7 @@
 //!
 //! Unnamed actors have such a stream only while they need one. Otherwise they share one, as `shared.rs` describes.
 //!
-//! Each letter has a [`Cause`] of its own, and the letters of a post share its rights. A node of an earlier release answers with the id
-//! alone. It sends and gets one post at a time, without causes, and the answer says that the letters are in the mailbox.
+//! Each letter has a [`Cause`] of its own, and the letters of a post share its rights.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -26,11 +25,10 @@ use serde::{Deserialize, Serialize};
 
 use super::Malformed;
 use crate::{
-    call::{CallContext, CallError, TraceParent, TraceState},
-    envelope,
+    call::{CallContext, TraceParent, TraceState},
     packed::{Packed, append_postcard},
-    value::{Text, Value},
-    window::{ReceiveWindow, WindowUpdate},
+    value::Text,
+    window::ReceiveWindow,
 };
 
 /// The most letters in a batch, and the bytes from which on it takes no further one. Both are guesses.
@@ -38,11 +36,8 @@ pub const MOST_LETTERS: usize = 256;
 /// See [`MOST_LETTERS`].
 pub const MOST_BYTES: usize = 256 << 10;
 
-/// What [`Post::first`] is in a post that opens a stream, if its sender reads updates. Earlier releases write 0, and ignore it.
-pub const WINDOWED: u64 = 1;
-
-/// The first byte of a post with causes. That of any other is the tag of an `Option`.
-const WITH_CAUSES: u8 = 2;
+/// The first byte of a post, which tells it from a [shared one](super::shared::SharedPost).
+const FIRST_BYTE: u8 = 0;
 
 /// The most streams that a node remembers. A guess: two for each unnamed actor that a node can have. Each takes about 100 bytes.
 const MAX_STREAMS: usize = 262_144;
@@ -76,14 +71,17 @@ impl LetterRun {
     /// The longest message that is appended. A guess: a longer one costs more to copy than to keep apart.
     const MAX_APPENDED: usize = 2 << 10;
 
+    /// Returns the first letter.
     pub const fn first(&self) -> &Letter {
         &self.first
     }
 
+    /// Returns the number of letters.
     pub const fn count(&self) -> usize {
         self.count
     }
 
+    /// Returns the bytes of the messages.
     pub const fn bytes(&self) -> usize {
         self.bytes
     }
@@ -94,6 +92,7 @@ impl LetterRun {
         has_room && message.len() <= LetterRun::MAX_APPENDED && self.first.method == *method
     }
 
+    /// Appends a message that the run [takes](Self::takes).
     pub fn append(&mut self, message: &[u8]) {
         self.further = write_letter(&self.first.method, message, std::mem::take(&mut self.further));
         self.count += 1;
@@ -172,42 +171,26 @@ pub struct Post {
     pub actor: Text,
     /// The letters.
     pub letters: Vec<Letter>,
+    /// Their causes.
+    pub causes: Causes,
 }
 
 #[derive(Serialize, Deserialize)]
 struct PostHead<'a>(Option<u32>, u64, &'a str);
 
 impl Post {
-    /// Returns the post as the message of a call.
-    pub fn pack(&self) -> Packed {
-        self.pack_before(&[], None)
+    /// Returns the post that opens a stream.
+    pub fn opening(actor: Text) -> Post {
+        Post { stream: None, first: 0, actor, letters: Vec::new(), causes: Causes::default() }
     }
 
-    /// Returns the post and its `causes` as the message of a call, for a receiver that has answered with an update.
-    pub fn pack_with(&self, causes: &Causes) -> Packed {
-        self.pack_before(&[], Some(causes))
-    }
-
-    /// Does either, with further letters behind those of the post.
-    pub fn pack_before(&self, runs: &[&LetterRun], causes: Option<&Causes>) -> Packed {
+    /// Returns the post as the message of a call, with the letters of `runs` behind its own.
+    pub fn pack(&self, runs: &[&LetterRun]) -> Packed {
         Packed::blob(|mut bytes| {
-            if let Some(causes) = causes {
-                bytes.push(WITH_CAUSES);
-                bytes = causes.write(bytes);
-            }
-            let bytes = append_postcard(&PostHead(self.stream, self.first, &self.actor), bytes);
+            bytes.push(FIRST_BYTE);
+            let bytes = append_postcard(&PostHead(self.stream, self.first, &self.actor), self.causes.write(bytes));
             write_runs(runs.iter().copied(), write_letters(&self.letters, bytes))
         })
-    }
-
-    /// Reads a post of either form. One that has causes expects an update in its answer.
-    ///
-    /// # Errors
-    /// [`Malformed`] if the bytes are no post.
-    pub fn read_with_causes(blob: &Bytes) -> Result<(Post, Option<Causes>), Malformed> {
-        let Some(rest) = blob.strip_prefix(&[WITH_CAUSES]) else { return Ok((Post::read(blob)?, None)) };
-        let (causes, rest) = Causes::read(rest)?;
-        Ok((Post::read(&blob.slice_ref(rest))?, Some(causes)))
     }
 
     /// Reads the bytes of a [blob](Packed::blob).
@@ -215,9 +198,11 @@ impl Post {
     /// # Errors
     /// [`Malformed`] if they are no post.
     pub fn read(blob: &Bytes) -> Result<Post, Malformed> {
-        let (PostHead(stream, first, actor), rest) = postcard::take_from_bytes(blob).map_err(|_| Malformed)?;
+        let (causes, rest) = Causes::read(blob.strip_prefix(&[FIRST_BYTE]).ok_or(Malformed)?)?;
+        let (PostHead(stream, first, actor), rest) = postcard::take_from_bytes(rest).map_err(|_| Malformed)?;
         // letters can wait for long, and must not keep the larger buffer alive in which they arrived
-        Ok(Post { stream, first, actor: actor.into(), letters: read_letters(&Bytes::copy_from_slice(rest))? })
+        let letters = read_letters(&Bytes::copy_from_slice(rest))?;
+        Ok(Post { stream, first, actor: actor.into(), letters, causes })
     }
 }
 
@@ -314,7 +299,7 @@ impl Causes {
     }
 
     /// Notes that the first letters of the post were removed.
-    pub fn skip(&mut self, letters: usize) {
+    fn skip(&mut self, letters: usize) {
         for (index, _) in &mut self.0 {
             *index = index.saturating_sub(letters);
         }
@@ -331,25 +316,6 @@ impl Causes {
     pub fn memory_bytes(&self) -> usize {
         let texts = self.0.iter().map(|(_, cause)| cause.to_form()).flat_map(|(_, request, _, state)| [request, state]);
         size_of_val(&self.0[..]) + texts.flatten().map(str::len).sum::<usize>()
-    }
-}
-
-/// Returns the answer to a post of a stream, with an update if its sender reads one.
-pub fn write_post_answer(stream: u32, update: Option<WindowUpdate>) -> Value {
-    match update {
-        Some(update) => envelope::write_answer(&(stream, update)).into(),
-        None => stream.into(),
-    }
-}
-
-/// Reads that answer.
-///
-/// # Errors
-/// If it is malformed.
-pub fn read_post_answer(answer: Value) -> Result<(u32, Option<WindowUpdate>), CallError> {
-    match answer.as_str() {
-        Some(text) => envelope::read_answer(text).map(|(stream, update)| (stream, Some(update))),
-        None => Ok((answer.deserialize()?, None)),
     }
 }
 
@@ -397,7 +363,9 @@ impl Streams {
         let Some(window) = post.stream.and_then(|id| self.window(id)) else { return false };
         let known = usize::try_from(window.taken().saturating_sub(post.first)).unwrap_or(usize::MAX);
         window.take(post.first.saturating_add(post.letters.len() as u64));
-        post.letters.drain(..known.min(post.letters.len()));
+        let known = known.min(post.letters.len());
+        post.letters.drain(..known);
+        post.causes.skip(known);
         true
     }
 }

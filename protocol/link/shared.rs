@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! sender                                           receiver
-//! Post { stream: None, first: SHARED }       ->    opens a stream, and answers with its id, an update and an empty verdict
+//! Post { stream: None }                      ->    opens a stream, and answers with its id and an update
 //! SharedPost { stream, number: 0, parts }    ->    takes all parts or none, and answers at once with an update and a verdict
 //! SharedPost { stream, number: 1, parts }    -x    the answer is lost
 //! SharedPost { stream, number: 1, parts }    ->    takes nothing again, and repeats which actors had ended
@@ -17,8 +17,6 @@
 //! An actor gets a stream of its own if it is behind, or has more than [`MAX_SHARED_BYTES`] at its sender. It changes streams only when
 //! the former has acknowledged all its letters. A call behind its letters is a follower of the last post, and the actor's next part shows
 //! that the call has arrived, even if that part is empty.
-//!
-//! A node of an earlier release opens the stream, too, but answers without a verdict. Each of its actors then gets a stream of its own.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -33,15 +31,10 @@ use super::{
     posts::{Causes, Letter, LetterRun, MOST_LETTERS, read_letter, write_runs},
 };
 use crate::{
-    call::CallError,
-    envelope,
     packed::{Packed, append_postcard},
-    value::{Text, Value},
+    value::Text,
     window::WindowUpdate,
 };
-
-/// What [`Post::first`](super::posts::Post::first) is in a post that opens a shared stream.
-pub const SHARED: u64 = 2;
 
 /// The most bytes that one actor has in a shared stream, at its sender or without an answer at its receiver. It is also the size from which
 /// on a post takes no further part, so that most posts are one frame.
@@ -50,8 +43,8 @@ pub const MAX_SHARED_BYTES: usize = 64 << 10;
 /// The most parts of a post. A verdict names each by one byte.
 pub const MAX_PARTS: usize = 256;
 
-/// The first byte of a shared post. Other posts begin with a lower one.
-const FIRST_BYTE: u8 = 3;
+/// The first byte of a shared post, which tells it from [any other](super::posts::Post).
+const FIRST_BYTE: u8 = 1;
 
 /// The most posts whose verdicts a node remembers. A guess: the full windows of 64 senders. Each takes up to 300 bytes.
 const MAX_REMEMBERED: usize = 16_384;
@@ -155,33 +148,14 @@ pub struct Verdict {
 }
 
 /// The answer to a post of any stream.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PostAnswer {
     /// The stream.
     pub stream: u32,
-    /// The earliest releases send none.
-    pub update: Option<WindowUpdate>,
-    /// Only a shared stream has one.
-    pub verdict: Option<Verdict>,
-}
-
-impl PostAnswer {
-    /// Returns the answer to a post of a shared stream.
-    pub fn write_shared(stream: u32, update: WindowUpdate, verdict: &Verdict) -> Value {
-        envelope::write_answer(&(stream, update, verdict)).into()
-    }
-
-    /// Reads an answer.
-    ///
-    /// # Errors
-    /// If it is malformed.
-    pub fn read(answer: Value) -> Result<PostAnswer, CallError> {
-        let Some(text) = answer.as_str() else {
-            return Ok(PostAnswer { stream: answer.deserialize()?, update: None, verdict: None });
-        };
-        let ((stream, update), verdict) = envelope::read_extended_answer(text)?;
-        Ok(PostAnswer { stream, update: Some(update), verdict })
-    }
+    /// How far it has got.
+    pub update: WindowUpdate,
+    /// It is empty unless the post was a shared one.
+    pub verdict: Verdict,
 }
 
 /// The parts that a node has refused, until their senders have confirmed that they know.
@@ -241,10 +215,7 @@ impl Refusals {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        call::CallContext,
-        link::posts::{Post, read_post_answer, write_post_answer},
-    };
+    use crate::{call::CallContext, link::posts::Post};
 
     fn letter(method: &str, number: u8) -> Letter {
         Letter { method: method.into(), message: Packed::from_vec(vec![number]) }
@@ -272,7 +243,7 @@ mod tests {
         assert_eq!(Vec::from_iter(post.parts()), [(0, "@a", 0..3), (1, "@b", 3..3), (2, "@c", 3..4)]);
         assert_eq!(post.letters, [letter("say", 1), letter("say", 2), letter("leave", 3), letter("say", 4)]);
         assert_eq!((post.position, post.causes), (at(7, 3), causes));
-        assert!(SharedPost::is_in(&blob) && Post::read_with_causes(&blob).is_err());
+        assert!(SharedPost::is_in(&blob) && Post::read(&blob).is_err());
         assert!(SharedPost::read(&blob.slice(..blob.len() - 1)).is_err());
     }
 
@@ -283,21 +254,6 @@ mod tests {
         let is_read = |parts: &[_]| SharedPost::read(&packed(parts, &Causes::default())).is_ok();
         assert!(is_read(&empty(MAX_PARTS)) && !is_read(&empty(MAX_PARTS + 1)));
         assert!(is_read(&full(MOST_LETTERS)) && !is_read(&full(MOST_LETTERS + 1)));
-    }
-
-    #[test]
-    fn only_a_node_that_shares_streams_answers_with_a_verdict() {
-        let update = WindowUpdate { next: 4, credit: 9 };
-        let verdict = Verdict { ended: vec![1], behind: vec![0, 255] };
-        let shared = PostAnswer::write_shared(7, update, &verdict);
-        assert_eq!(PostAnswer::read(shared.clone()).unwrap().verdict, Some(verdict));
-        assert_eq!(read_post_answer(shared), Ok((7, Some(update))));
-        for update in [None, Some(update)] {
-            assert_eq!(
-                PostAnswer::read(write_post_answer(7, update)),
-                Ok(PostAnswer { stream: 7, update, verdict: None })
-            );
-        }
     }
 
     #[test]

@@ -157,8 +157,8 @@ fn a_post_that_arrives_again_is_taken_once_and_only_by_the_process_that_opened_i
     let mut streams = Streams::default();
     let letter = |number: u8| Letter { method: "take".into(), message: Packed::new(&number).unwrap() };
     let post =
-        Post { stream: Some(streams.open(|| 7)), first: 0, actor: "a".into(), letters: vec![letter(0), letter(1)] };
-    let arrived = || Post::read(&Packed::blob_of_value(&post.pack().to_value().unwrap()).unwrap()).unwrap();
+        Post { stream: Some(streams.open(|| 7)), letters: vec![letter(0), letter(1)], ..Post::opening("a".into()) };
+    let arrived = || Post::read(&Packed::blob_of_value(&post.pack(&[]).to_value().unwrap()).unwrap()).unwrap();
     let (mut first, mut again) = (arrived(), arrived());
     assert!(streams.take(&mut first) && streams.take(&mut again));
     assert_eq!((first, again.letters), (post.clone(), Vec::new()));
@@ -175,7 +175,7 @@ fn new_streams_displace_idle_ones_and_none_whose_letters_wait() {
 }
 
 #[test]
-fn each_letter_of_a_post_keeps_its_cause_and_an_earlier_release_cannot_mistake_such_a_post() {
+fn each_letter_of_a_post_keeps_its_cause() {
     use crate::call::{CallContext, MAX_DEPTH};
 
     let trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
@@ -184,17 +184,17 @@ fn each_letter_of_a_post_keeps_its_cause_and_an_earlier_release_cannot_mistake_s
     let traced = context(3, Some("a"), Some(trace));
     let mut contexts = [plain.clone(), traced.clone(), traced, context(1, Some("b"), None), plain.clone()];
     let letters = vec![Letter { method: "take".into(), message: Packed::NOTHING }; contexts.len()];
-    let post = Post { stream: Some(7), first: 0, actor: "a".into(), letters };
-    let blob = post.pack_with(&Causes::of(&contexts)).as_blob().unwrap();
-    let (read, Some(causes)) = Post::read_with_causes(&blob).unwrap() else { panic!("no causes") };
-    assert!(read == post && Post::read(&blob).is_err());
+    let mut post = Post { stream: Some(7), first: 0, actor: "a".into(), letters, causes: Causes::of(&contexts) };
+    let read = Post::read(&post.pack(&[]).as_blob().unwrap()).unwrap();
+    assert_eq!(read, post);
     for (index, sent) in contexts.iter().enumerate() {
         let mut arrived = plain.clone();
-        causes.of_letter(index).into_iter().for_each(|cause| cause.apply(&mut arrived));
+        read.causes.of_letter(index).into_iter().for_each(|cause| cause.apply(&mut arrived));
         assert_eq!(&arrived, sent);
     }
     contexts[0].depth = MAX_DEPTH + 1;
-    assert!(Post::read_with_causes(&post.pack_with(&Causes::of(&contexts)).as_blob().unwrap()).is_err());
+    post.causes = Causes::of(&contexts);
+    assert!(Post::read(&post.pack(&[]).as_blob().unwrap()).is_err());
 }
 
 #[test]
@@ -204,9 +204,9 @@ fn a_run_is_written_as_its_letters_are() {
     let letters = [3, 0, 200, 1].map(letter);
     let mut run = LetterRun::from(letters[0].clone());
     letters[1..].iter().for_each(|letter| run.append(letter.message.bytes()));
-    let post = |letters: &[Letter]| Post { stream: Some(1), first: 2, actor: "sink".into(), letters: letters.to_vec() };
+    let post = |letters: &[Letter]| Post { stream: Some(1), letters: letters.to_vec(), ..Post::opening("sink".into()) };
     for first in 0..letters.len() {
-        assert_eq!(post(&[]).pack_before(&[&run], None), post(&letters[first..]).pack());
+        assert_eq!(post(&[]).pack(&[&run]), post(&letters[first..]).pack(&[]));
         assert_eq!((run.count(), run.advance()), (letters.len() - first, first + 1 < letters.len()));
     }
 }

@@ -11,7 +11,7 @@
 //! ```
 //!
 //! The fact travels as every other, so a monitor makes no request while it waits. A monitor that is further behind than the fact reaches
-//! asks the node. Nodes of 0.1.5 and earlier do not register, so the fact also names the unnamed actors that they have asked for.
+//! asks the node.
 
 pub mod registry;
 
@@ -38,7 +38,6 @@ pub enum Down {
     /// Its node has failed, left or ended. Behind a partition, the actor may still run.
     NodeGone,
     /// Its node does not have it, and cannot say why.
-    #[serde(other)]
     Absent,
 }
 

@@ -13,7 +13,7 @@ use super::{
 use crate::{
     packed::Packed,
     value::Text,
-    window::{SendWindow, Ticket, WindowUpdate},
+    window::{BatchSize, SendWindow, Ticket, WindowUpdate},
 };
 
 /// How long `subscribe`, `track` and a first `publish` wait for a silent member. A guess: members hear of a newcomer much sooner.
@@ -40,7 +40,7 @@ pub enum Failure {
     Silent,
     /// Its process has ended, or is about to.
     Gone,
-    /// It has no topics, as a reference node or one of an earlier release.
+    /// It has no topics, as a reference node.
     Unable,
 }
 
@@ -287,7 +287,7 @@ impl Feed {
         let mut open = self.open.take();
         let sent = open.as_mut().and_then(|open| {
             let new = (!open.window.has_unsent()).then(|| open.next_batch(self.take_items(now), directory));
-            let (ticket, batch) = open.window.send(now, || new)?;
+            let (ticket, batch) = open.window.send(now, BatchSize::Any, || new)?;
             Some((ticket, Batch { feed: open.id, number: ticket.first(), items: batch.items.clone() }))
         });
         let (ticket, batch) = sent.unzip();
@@ -339,11 +339,11 @@ impl Feed {
         now: Duration,
         token: u64,
         full: Vec<Text>,
-        update: Option<WindowUpdate>,
+        update: WindowUpdate,
     ) -> Vec<UnansweredBatch> {
         let Some((ticket, open)) = self.end_request(token).zip(self.open.as_mut()) else { return Vec::new() };
         // a member passes a batch on as it takes it, whatever it says
-        let update = update.map(|update| WindowUpdate { next: update.next.max(ticket.first() + 1), ..update });
+        let update = WindowUpdate { next: update.next.max(ticket.first() + 1), ..update };
         let batches = open.window.answered(now, ticket, update);
         self.follows_timely_interest = false;
         open.confirmed = batches.last().map_or(open.confirmed, |last| last.confirms);

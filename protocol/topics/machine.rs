@@ -517,32 +517,14 @@ impl Topics {
         self.unknown.iter().filter_map(peer).all(|peer| peer.feed.is_left_behind(now, PATIENCE))
     }
 
-    /// Publishes a message, unless it has to wait. Returns whether the publisher then has to wait for its
-    /// [introduction](Topics::has_introduced).
+    /// Publishes a message whose [lengths](Topics::check_lengths) are right, unless it has to wait. Returns whether the publisher then has
+    /// to wait for its [introduction](Topics::has_introduced).
+    ///
+    /// It waits for slow subscribers and members only until `latest`. Those that have no room then get a gap.
     ///
     /// # Errors
-    /// [`ErrorKind::BadArgument`] if the name or the message is too long, and [`ErrorKind::Stopping`] after [`end`](Topics::end).
-    pub fn publish(&mut self, now: Duration, name: &Text, message: &Packed) -> Result<Option<bool>, CallError> {
-        self.publish_by(now, name, message, Duration::MAX)
-    }
-
-    /// Publishes a message, but waits for slow subscribers and members only until `latest`. Those that have no room then get a gap.
-    ///
-    /// # Errors
-    /// As [`publish`](Topics::publish).
-    pub fn publish_by(
-        &mut self,
-        now: Duration,
-        name: &Text,
-        message: &Packed,
-        latest: Duration,
-    ) -> Result<Option<bool>, CallError> {
-        Topics::check_message(name, message)?;
-        self.publish_checked(now, name, message.bytes(), latest)
-    }
-
-    /// Publishes the bytes of a message whose [lengths](Topics::check_lengths) are right.
-    pub fn publish_checked(
+    /// [`ErrorKind::Stopping`] after [`end`](Topics::end).
+    pub fn publish(
         &mut self,
         now: Duration,
         name: &Text,
@@ -591,11 +573,6 @@ impl Topics {
     ///
     /// # Errors
     /// `BadArgument` if one of them is too long.
-    pub fn check_message(name: &str, message: &Packed) -> Result<(), CallError> {
-        Topics::check_lengths(name, message.bytes())
-    }
-
-    /// Checks the lengths of the bytes of a message and of the name of its topic.
     pub fn check_lengths(name: &str, message: &[u8]) -> Result<(), CallError> {
         check_length("the name of a topic", name.len(), MOST_NAME_BYTES)?;
         check_length("the message", message.len(), MOST_MESSAGE_BYTES)
@@ -646,20 +623,6 @@ impl Topics {
             !peer.feed.is_left_behind(Duration::ZERO, Duration::MAX) && !peer.feed.topics().is_empty()
         };
         self.peers.iter().filter(move |(_, peer)| is_behind(peer)).map(|(member, _)| member)
-    }
-
-    /// Returns the topics whose messages do not get through to a member. The answers to its own requests name them, for
-    /// [`cut_off`](Topics::cut_off).
-    pub fn undelivered(&self, now: Duration, member: &Nid) -> Vec<Text> {
-        let feed = self.peers.get(member).map(|peer| &peer.feed).filter(|feed| feed.is_silent(now, PATIENCE));
-        feed.into_iter().flat_map(Feed::topics).take(MAX_NAMED).cloned().collect()
-    }
-
-    /// Gives the subscribers of these topics a gap, because a member says that its messages do not get through.
-    pub fn cut_off(&mut self, member: Nid, topics: &[Text]) {
-        for topic in topics.iter().filter_map(|name| self.directory.topics.get(name)) {
-            self.queues.push_gap(&topic.subscribers, Gap { publisher: Some(member), missed: None });
-        }
     }
 
     /// Returns whether every member that answers has taken all messages.

@@ -79,7 +79,7 @@ impl TopicWorld {
     }
 
     fn publish(&mut self, node: usize, topic: &str, message: &Packed) -> bool {
-        self.nodes[node].publish(self.now, &topic.into(), message).unwrap().is_some()
+        self.nodes[node].publish(self.now, &topic.into(), message.bytes(), Duration::MAX).unwrap().is_some()
     }
 }
 
@@ -196,7 +196,9 @@ fn oversized_names_messages_and_states_are_refused_with_their_limits() {
     let (node, now, room) = (&mut world.nodes[0], Duration::ZERO, Text::from("room"));
     let bytes = |count| Packed::from(bytes::Bytes::from(vec![0; count]));
     assert!(node.subscribe(now, &long).unwrap_err().message.contains("1024"));
-    assert!(node.publish(now, &room, &bytes(MOST_MESSAGE_BYTES + 1)).unwrap_err().message.contains("4194304"));
+    assert!(
+        Topics::check_lengths(&room, bytes(MOST_MESSAGE_BYTES + 1).bytes()).unwrap_err().message.contains("4194304")
+    );
     let mut track = |count| node.track(now, &room, None, Presence { key: "ada".into(), state: bytes(count) });
     assert!(track(MOST_STATE_BYTES + 1).unwrap_err().message.contains("65536"));
     assert!((0..600).find_map(|_| track(MOST_STATE_BYTES).err()).unwrap().message.contains("33554432"));

@@ -1,13 +1,9 @@
 //! The requests of a feed, and their answers.
 
-use std::{fmt, sync::Arc};
+use std::sync::Arc;
 
 use bytes::{Buf as _, Bytes};
-use serde::{
-    Deserialize, Deserializer, Serialize, Serializer,
-    de::{SeqAccess, Visitor},
-    ser::SerializeSeq as _,
-};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
 use crate::{envelope::bytes_of, packed::Packed, value::Text, window::WindowUpdate};
 
@@ -58,60 +54,12 @@ impl Request {
 pub(super) struct Batch {
     pub feed: u64,
     pub number: u64,
-    #[serde(serialize_with = "write_items", deserialize_with = "read_items")]
+    #[serde(serialize_with = "Vec::serialize", deserialize_with = "read_items")]
     pub items: Arc<Vec<Item>>,
 }
 
-/// Writes each message as an item of its own.
-fn write_items<S: Serializer>(items: &[Item], serializer: S) -> Result<S::Ok, S::Error> {
-    /// The first variant of [`Item`].
-    #[derive(Serialize)]
-    enum Single<'a> {
-        Messages(&'a str, #[serde(serialize_with = "write_bytes")] &'a [u8]),
-    }
-    let count = |item: &Item| if let Item::Messages(_, run) = item { run.count } else { 1 };
-    let mut written = serializer.serialize_seq(Some(items.iter().map(count).sum()))?;
-    for item in items {
-        match item {
-            Item::Messages(topic, run) => std::iter::once(run.first.bytes())
-                .chain(further(&run.further))
-                .try_for_each(|message| written.serialize_element(&Single::Messages(topic, message)))?,
-            item => written.serialize_element(item)?,
-        }
-    }
-    written.end()
-}
-
-fn write_bytes<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_bytes(bytes)
-}
-
-/// Joins the messages of a topic into runs again. Only the first of each needs memory for itself and for the name of its topic.
 fn read_items<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Arc<Vec<Item>>, D::Error> {
-    struct Joiner;
-    impl<'de> Visitor<'de> for Joiner {
-        type Value = Vec<Item>;
-
-        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-            f.write_str("the items of a batch")
-        }
-
-        fn visit_seq<A: SeqAccess<'de>>(self, mut written: A) -> Result<Vec<Item>, A::Error> {
-            let mut items = Vec::new();
-            while let Some(item) = written.next_element::<WrittenItem<'de>>()? {
-                if let Item::Messages(topic, message) = item
-                    && let Some(Item::<Text, Run>::Messages(last, run)) = items.last_mut()
-                    && last.as_str() == topic
-                    && run.append(message)
-                {
-                    continue;
-                }
-                items.push(item.into_owned());
-            }
-            Ok(items)
-        }
-    }
-    deserializer.deserialize_seq(Joiner).map(Arc::new)
+    Vec::deserialize(deserializer).map(Arc::new)
 }
 
 /// Messages of one topic that follow each other. Small ones share a buffer, so that none has memory of its own while it waits.
@@ -120,10 +68,28 @@ pub(super) struct Run {
     #[serde(serialize_with = "bytes_of::serialize")]
     first: Packed,
     /// Each has its length in two bytes before it.
-    #[serde(skip)]
+    #[serde(serialize_with = "write_bytes")]
     further: Vec<u8>,
     #[serde(skip)]
     pub count: usize,
+}
+
+fn write_bytes<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_bytes(bytes)
+}
+
+impl<'de> Deserialize<'de> for Run {
+    /// Appends the messages one by one, so that a run from outside keeps the bounds of any other.
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Run, D::Error> {
+        let (first, rest) = <(&[u8], &[u8])>::deserialize(deserializer)?;
+        let mut run = Run::of(Bytes::copy_from_slice(first).into());
+        run.further.reserve_exact(rest.len());
+        if further(rest).all(|message| run.append(message)) && run.further.len() == rest.len() {
+            Ok(run)
+        } else {
+            Err(D::Error::custom("a run of messages is too long, or ends within a message"))
+        }
+    }
 }
 
 /// Iterates over the messages in the buffer of a [`Run`].
@@ -171,12 +137,9 @@ impl Run {
     }
 }
 
-/// An item as it is on the wire, where it has one message.
-type WrittenItem<'a> = Item<&'a str, &'a [u8]>;
-
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) enum Item<Topic = Text, Messages = Run> {
-    Messages(Topic, Messages),
+pub(super) enum Item {
+    Messages(Text, Run),
     /// The receiver has missed the given number of messages of the sender, or an unknown number.
     Gap(Text, Option<u64>),
     /// The sender subscribes to the topic. The flag says that `subscribe` has not waited for the receiver.
@@ -191,23 +154,6 @@ pub(super) enum Item<Topic = Text, Messages = Run> {
     Complete,
     /// The sender stops, and has sent all its messages.
     End,
-}
-
-impl WrittenItem<'_> {
-    fn into_owned(self) -> Item {
-        match self {
-            Item::Messages(topic, message) => {
-                Item::Messages(topic.into(), Run::of(Bytes::copy_from_slice(message).into()))
-            }
-            Item::Gap(topic, missed) => Item::Gap(topic, missed),
-            Item::Interest(topic, is_late) => Item::Interest(topic, is_late),
-            Item::Late(topic) => Item::Late(topic),
-            Item::Present(topic, id, key, state) => Item::Present(topic, id, key, state),
-            Item::Withdrawn(topic, id) => Item::Withdrawn(topic, id),
-            Item::Complete => Item::Complete,
-            Item::End => Item::End,
-        }
-    }
 }
 
 impl Item {
@@ -231,21 +177,34 @@ impl Item {
 pub struct Answer {
     pub(super) sender: Sender,
     pub(super) outcome: FeedReply,
-    /// How far the feed has got. It is not serialized with the rest, but follows it on the wire, where earlier releases ignore it. Without
-    /// it, the feed has one batch under way.
-    #[serde(skip)]
-    pub update: Option<WindowUpdate>,
-    /// The topics of the batch whose subscribers all take gaps. They follow the update on the wire.
-    #[serde(skip)]
-    pub taking_gaps: Vec<Text>,
+    /// The topics whose messages do not get through from the answering node to the asking one.
+    pub(super) undelivered: Vec<Text>,
+}
+
+impl Answer {
+    /// Returns the answer for a sender whose requests can overtake each other. Its feed then has one batch under way.
+    #[must_use]
+    pub fn without_credit(mut self) -> Answer {
+        if let FeedReply::Taken { update, .. } = &mut self.outcome {
+            *update = update.without_credit();
+        }
+        self
+    }
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum FeedReply {
     /// The id of the feed. Its first batch replaces the earlier feed, so a late copy of the request does no harm.
     Opened(u64),
-    /// The batch has been taken. A subscriber of each of these topics is too far behind.
-    Taken(Vec<Text>),
+    /// The batch has been taken.
+    Taken {
+        /// How far the feed has got.
+        update: WindowUpdate,
+        /// The topics with a subscriber that is too far behind.
+        full: Vec<Text>,
+        /// The topics of the batch whose subscribers all take gaps.
+        taking_gaps: Vec<Text>,
+    },
     /// The receiver does not have this feed.
     Unknown,
     /// The receiver does not count the sender as a member, has no room for its statements, or lacks an earlier batch.
@@ -257,19 +216,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_run_has_the_bytes_and_the_charge_of_its_single_messages() {
+    fn a_run_arrives_with_its_messages_and_its_charge() {
         let messages = ["", "b", &"c".repeat(300)].map(|text| Packed::new(text).unwrap());
         let mut run = Run::of(messages[0].clone());
         assert!(messages[1..].iter().all(|message| run.append(message.bytes())) && !run.append(&[0; 2_000]));
         let sent = Batch { feed: 1, number: 2, items: Arc::new(vec![Item::Messages("t".into(), run), Item::End]) };
         let written = postcard::to_vec(&sent).unwrap();
-
-        let singles = messages.each_ref().map(|message| (0_u8, "t", message.bytes()));
-        assert_eq!(written, postcard::to_vec(&(1_u8, 2_u8, 4_u8, singles, 7_u8)).unwrap());
         let read: Batch = postcard::from_bytes(&written).unwrap();
         let [charged, credited] = [&sent, &read].map(|batch| batch.items.iter().map(Item::bytes).sum::<usize>());
         assert_eq!((read.items.len(), charged), (2, credited));
         let Item::Messages(_, run) = read.items[0].clone() else { panic!("{read:?}") };
         assert_eq!(Vec::from_iter(run.into_messages()), messages);
+    }
+
+    #[test]
+    fn a_run_that_is_too_long_or_ends_within_a_message_is_malformed() {
+        let is_read = |further: &[u8]| postcard::from_bytes::<Run>(&postcard::to_vec(&("a", further)).unwrap()).is_ok();
+        assert!(is_read(&[2, 0, 7, 7]) && !is_read(&[3, 0, 7, 7]));
+        assert!(is_read(&[0; 2 * (Run::MAX_COUNT - 1)]) && !is_read(&[0; 2 * Run::MAX_COUNT]));
     }
 }

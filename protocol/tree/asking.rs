@@ -24,7 +24,7 @@ pub enum Form {
 pub enum Verdict {
     /// It has answered for its part.
     Done(Gathered),
-    /// It cannot relay, as a reference node or one of an earlier release.
+    /// It cannot relay, as a reference node.
     Unable,
     /// It has said nothing for a sixth of the time, and others depend on it.
     Silent,
@@ -131,7 +131,7 @@ impl Asking {
             Ok(Answer::Differs) if form == Form::Hashed => self.send(Form::Listed),
             Ok(Answer::Differs) => Step::Wait,
             Err(why) if why.lacks_method() && !self.was_working => Step::End(Verdict::Unable),
-            // an earlier release asks for the right to call before it finds that it has no such method
+            // a member refuses to relay some calls of a reader that it answers directly
             Err(why) if why.kind == ErrorKind::Forbidden && !self.has_others && !self.was_working => {
                 Step::End(Verdict::Unable)
             }

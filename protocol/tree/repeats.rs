@@ -17,8 +17,7 @@ use crate::{
 /// The most calls that a member remembers. A guess: those of minutes, in a group that is large enough for a tree.
 const MAX_CALLS: usize = 16_384;
 
-/// Returns the id of a call, given the time of day in microseconds, and the latest life that the caller knows or else 0. Relays of every
-/// release pass the id on unchanged.
+/// Returns the id of a call, given the time of day in microseconds, and the latest life that the caller knows or else 0.
 pub fn call_id(caller: &Sid, name: &impl Display, clock: u64, latest_life: u64) -> String {
     format!("{caller}-{name}@{clock}@{latest_life}")
 }
@@ -96,7 +95,6 @@ fn a_call_is_refused_if_it_was_performed_or_is_older_than_the_process() {
     assert!(is_new(&repeats, ID, 8, 3, 102) && !is_new(&repeats, ID, 8, 1, 102));
     assert!(!is_new(&repeats, ID, 8, 600, 702), "a relay was paused");
     assert!(is_new(&repeats, ID, 7, 1, 3_700), "a known member's clock is ahead");
-    assert!(is_new(&repeats, "abcde-name/12345", 8, 1, 102), "the call of an earlier release");
     repeats.note(ID);
     assert!(!is_new(&repeats, ID, 7, 600, 700));
     for number in 0..MAX_CALLS {

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     replica::{Entry, Key, Replica, WIDTH},
     seen::{Dot, SEEN_PARTS, Seen},
+    wire::ValueWrite,
 };
 use crate::call::{CallError, ErrorKind};
 
@@ -34,18 +35,6 @@ impl Question {
     }
 }
 
-/// Why a member asks. It follows the question on the wire, where earlier releases ignore it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum Purpose {
-    /// It pulls what it lacks.
-    Compare,
-    /// It also waits for the peer to catch up, which the peer has to do even if it does not use values.
-    Follow,
-    /// It waits until the peer has its values.
-    HandOver,
-}
-
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum Asked {
     /// The hash of all entries, and those of the seen dots.
@@ -60,9 +49,6 @@ enum Asked {
 pub struct Answer {
     writer: u64,
     told: Told,
-    /// The [era](Replica::era_of) of each entry in it. They follow the reply on the wire, where earlier releases ignore them.
-    #[serde(skip)]
-    pub(super) eras: Vec<u64>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -73,7 +59,7 @@ enum Told {
     /// The hash of each bucket in the parts.
     Parts(Vec<u64>),
     /// The entries, and the dead dots of each bucket that has been answered in full.
-    Buckets(Vec<(Key, Entry)>, Vec<Vec<Dot>>),
+    Buckets(Vec<ValueWrite>, Vec<Vec<Dot>>),
 }
 
 impl Replica {
@@ -109,17 +95,13 @@ impl Replica {
             Asked::Parts(parts) => Told::Parts(self.hashes_of_buckets(&parts).map(|(_, hash)| hash).collect()),
             Asked::Buckets(buckets) => self.page(buckets),
         };
-        let eras = match &told {
-            Told::Buckets(entries, _) => entries.iter().map(|(key, _)| self.era_of(key)).collect(),
-            _ => Vec::new(),
-        };
-        Answer { writer: self.writer, told, eras }
+        Answer { writer: self.writer, told }
     }
 
     /// Answers [`Question::everything`] for a peer that waits for one write. The whole answer grows with each writer that there has been.
     pub fn confirm(&self, write: Dot) -> Answer {
         let seen = if self.seen.contains(write) { Seen::of(write) } else { Seen::default() };
-        Answer { writer: self.writer, told: Told::Summary(seen, Vec::new()), eras: Vec::new() }
+        Answer { writer: self.writer, told: Told::Summary(seen, Vec::new()) }
     }
 
     fn page(&self, buckets: Vec<(u16, Vec<Dot>)>) -> Told {
@@ -133,7 +115,7 @@ impl Replica {
                     return Told::Buckets(entries, dead);
                 }
                 bytes += entry.bytes(key);
-                entries.push((key.clone(), entry.clone()));
+                entries.push(ValueWrite { key: key.clone(), entry: entry.clone(), era: self.era_of(key) });
             }
             dead.push(theirs.into_iter().filter(|dot| self.seen.contains(*dot)).collect());
         }
@@ -142,10 +124,6 @@ impl Replica {
 }
 
 impl Answer {
-    pub(super) fn with_eras(self, eras: Vec<u64>) -> Answer {
-        Answer { eras, ..self }
-    }
-
     /// Returns whether the replicas have been found to differ.
     pub fn shows_difference(&self) -> bool {
         matches!(self.told, Told::Summary(..))
@@ -206,7 +184,7 @@ impl Comparison {
         &mut self,
         now: Duration,
         replica: &mut Replica,
-        Answer { writer, told, eras }: Answer,
+        Answer { writer, told }: Answer,
     ) -> Result<Step, CallError> {
         self.check_writers(replica, writer)?;
         match told {
@@ -224,7 +202,7 @@ impl Comparison {
                 self.buckets =
                     buckets.filter(|((_, own), theirs)| own != theirs).map(|((index, _), _)| index).collect();
             }
-            Told::Buckets(entries, dead) => self.take_page(now, replica, entries, eras, dead)?,
+            Told::Buckets(entries, dead) => self.take_page(now, replica, entries, dead)?,
         }
         if self.buckets.is_empty() {
             replica.see(&self.seen);
@@ -294,22 +272,21 @@ impl Comparison {
         &mut self,
         now: Duration,
         replica: &mut Replica,
-        entries: Vec<(Key, Entry)>,
-        eras: Vec<u64>,
+        entries: Vec<ValueWrite>,
         dead: Vec<Vec<Dot>>,
     ) -> Result<(), CallError> {
         if entries.is_empty() && dead.is_empty() {
             return Err(CallError::new(ErrorKind::BadAnswer, "a page of values is empty"));
         }
-        self.has_had_full_page = entries.iter().map(|(key, entry)| entry.bytes(key)).sum::<usize>() >= PAGE_BYTES;
+        self.has_had_full_page = entries.iter().map(|write| write.entry.bytes(&write.key)).sum::<usize>() >= PAGE_BYTES;
         if dead.is_empty() {
-            self.brought.extend(entries.iter().map(|(_, entry)| entry.dot));
+            self.brought.extend(entries.iter().map(|write| write.entry.dot));
         } else {
             self.brought.clear();
         }
         // the entries come first, so that a watcher sees no removal of a key that was only replaced
-        for ((key, entry), era) in entries.into_iter().zip(eras.into_iter().chain(std::iter::repeat(0))) {
-            let is_new = replica.merge_from_era(now, key, entry, era)?;
+        for write in entries {
+            let is_new = replica.merge(now, write)?;
             replica.figures.repaired += u64::from(is_new);
         }
         for dead in dead {

@@ -28,20 +28,20 @@
 
 mod comparing;
 mod replica;
-mod reply;
 mod schedule;
 mod search;
 mod seen;
 #[cfg(test)]
 mod tests;
+mod wire;
 
-pub use self::reply::ComparisonReply;
 pub use self::{
-    comparing::{Answer, Comparison, Purpose, Question, Step},
+    comparing::{Answer, Comparison, Question, Step},
     replica::{
         Entry, Key, Listed, MOST_BYTES, MOST_KEY_BYTES, MOST_VALUE_BYTES, Replica, Saved, Slot, Unsaved, ValueFigures,
     },
     schedule::Schedule,
     search::Outcome,
     seen::{Dot, Ranges, Seen},
+    wire::{ComparisonReply, ComparisonRequest, Purpose, ValueWrite},
 };

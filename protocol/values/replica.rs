@@ -9,7 +9,10 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::seen::{Dot, Seen};
+use super::{
+    seen::{Dot, Seen},
+    wire::ValueWrite,
+};
 use crate::{
     allowance::Allowance,
     call::{CallError, ErrorKind},
@@ -498,18 +501,11 @@ impl Replica {
         }
     }
 
-    /// Takes a write of another member. Returns whether it was new.
+    /// Takes a write of another member. Returns whether it was new. A write from before the last deletion is only marked as seen.
     ///
     /// # Errors
     /// [`CallError::over_limit`] past twice [`MOST_BYTES`]. The write does not count as seen then.
-    pub fn merge(&mut self, now: Duration, key: Key, entry: Entry) -> Result<bool, CallError> {
-        let era = 0;
-        self.merge_from_era(now, key, entry, era)
-    }
-
-    /// Like [`merge`](Self::merge), for a write from an era that began at a known time, in microseconds since 1970. A write from before
-    /// the last deletion is only marked as seen.
-    pub fn merge_from_era(&mut self, now: Duration, key: Key, entry: Entry, era: u64) -> Result<bool, CallError> {
+    pub fn merge(&mut self, now: Duration, ValueWrite { key, entry, era }: ValueWrite) -> Result<bool, CallError> {
         if self.seen.contains(entry.dot) {
             return Ok(false);
         }
@@ -597,13 +593,10 @@ impl Replica {
     }
 
     /// Drops the removals that came this long ago. Until then, a removal also wins over earlier writes that its replica had not seen.
-    pub fn forget_removals(&mut self, now: Duration, age: Duration) {
-        self.forget_past_removals(now, age, u64::MAX);
-    }
-
-    /// Drops the removals that came `age` ago, but keeps those whose stamps are ahead of the time of day, so that a
-    /// wrong stamp raises those of no other key. `time_of_day` is in microseconds since 1970.
-    pub fn forget_past_removals(&mut self, now: Duration, age: Duration, time_of_day: u64) {
+    ///
+    /// It keeps those whose stamps are ahead of the time of day, so that a wrong stamp raises those of no other key. `time_of_day` is in
+    /// microseconds since 1970.
+    pub fn forget_removals(&mut self, now: Duration, age: Duration, time_of_day: u64) {
         if self.figures.removals > 0 {
             self.drop_if(None, |entry, arrival| {
                 entry.live().is_none() && now.saturating_sub(arrival.came) >= age && entry.stamp <= time_of_day

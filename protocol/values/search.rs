@@ -28,16 +28,8 @@ pub enum Outcome {
     },
     /// The peer holds no values: no process runs at its address, or it has none of any group.
     Absent,
-    /// The peer is of an earlier release and does not share the group with this node. It may not have heard of this node yet.
-    Refused,
     /// Nothing is known.
     Silent,
-}
-
-impl Outcome {
-    fn is_failure(self) -> bool {
-        matches!(self, Outcome::Refused | Outcome::Silent)
-    }
 }
 
 /// Whether the list of members that a search has asked is confirmed.
@@ -115,15 +107,10 @@ impl CatchUpSearch {
 
     /// Returns whether the search is complete. `peers` is the number of other members.
     pub(super) fn is_over(&self, peers: usize) -> bool {
-        let is_unknown = |outcome: &Outcome| match outcome {
-            Outcome::Silent => true,
-            Outcome::Refused => !self.has_witness,
-            Outcome::Pulled { .. } | Outcome::Absent => false,
-        };
         if self.is_brief {
             self.outcomes.len() >= peers.min(MAX_ASKED)
         } else {
-            self.outcomes.len() >= peers && !self.doubts_removal() && !self.outcomes.values().any(is_unknown)
+            self.outcomes.len() >= peers && !self.doubts_removal() && self.silent().next().is_none()
         }
     }
 
@@ -134,7 +121,7 @@ impl CatchUpSearch {
 
     /// Iterates over the members whose last comparison has failed.
     pub(super) fn silent(&self) -> impl Iterator<Item = &Nid> {
-        self.outcomes.iter().filter(|(_, outcome)| outcome.is_failure()).map(|(member, _)| member)
+        self.outcomes.iter().filter(|(_, outcome)| **outcome == Outcome::Silent).map(|(member, _)| member)
     }
 
     /// Returns the next member to ask, other than those that are being asked. `is_due` says that a pause has passed, and

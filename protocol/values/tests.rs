@@ -47,7 +47,7 @@ fn a_member_that_returns_after_removals_were_forgotten_drops_the_keys_and_keeps_
     pull(&mut away, &one, 9);
     set(&mut away, 2, 1, Some(1));
     set(&mut one, 3, 0, None);
-    one.forget_removals(NOW, Duration::ZERO);
+    one.forget_removals(NOW, Duration::ZERO, u64::MAX);
     assert_eq!((one.figures().entries, one.figures().removals), (0, 0));
     // a member that has never had the key knows as well that it is gone
     pull(&mut newcomer, &one, 9);
@@ -79,7 +79,7 @@ fn a_deletion_drops_the_writes_of_earlier_eras_and_no_others() {
 fn a_write_that_cannot_replace_the_highest_stamp_fails() {
     let [mut faulty, mut member] = [2, 1].map(|writer| Replica::new(writer, None));
     let (key, entry) = set(&mut faulty, u64::MAX, 0, Some(1));
-    member.merge(NOW, key, entry).unwrap();
+    member.merge(NOW, ValueWrite { key, entry, era: 0 }).unwrap();
     assert!(member.set(NOW, 5, &map(), "0".into(), None).is_err());
     set(&mut member, 5, 1, Some(2));
 }
@@ -119,9 +119,9 @@ fn a_write_wins_over_a_removal_with_a_wrong_stamp_that_others_still_hold() {
     let [mut fast, mut one] = [1, 2].map(|writer| Replica::new(writer, None));
     set(&mut fast, 1_000, 0, None);
     pull(&mut one, &fast, 9);
-    one.forget_past_removals(NOW, Duration::ZERO, 999);
+    one.forget_removals(NOW, Duration::ZERO, 999);
     assert_eq!(one.figures().removals, 1);
-    one.forget_past_removals(NOW, Duration::ZERO, 1_000);
+    one.forget_removals(NOW, Duration::ZERO, 1_000);
     // the clock is set back
     set(&mut one, 5, 0, Some(1));
     pull(&mut fast, &one, 9);
@@ -279,7 +279,7 @@ proptest! {
                 }
                 ReplicaEvent::Rumor(which) => {
                     if let Some((key, entry)) = rumors.get(which % rumors.len().max(1)).cloned() {
-                        replicas[node].merge(NOW, key, entry).unwrap();
+                        replicas[node].merge(NOW, ValueWrite { key, entry, era: 0 }).unwrap();
                     }
                 }
                 ReplicaEvent::Pull(peer, questions) => {
@@ -287,7 +287,7 @@ proptest! {
                     pull(replica, peer, questions);
                 }
                 ReplicaEvent::Forget => {
-                    replicas[node].forget_removals(NOW, Duration::ZERO);
+                    replicas[node].forget_removals(NOW, Duration::ZERO, u64::MAX);
                     has_forgotten = true;
                 }
                 ReplicaEvent::Restart => {

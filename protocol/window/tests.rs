@@ -7,11 +7,12 @@ const TRIP: Duration = Duration::from_millis(600);
 
 /// Sends all batches that may leave, and lets the receiver pass them on. Returns their bytes.
 fn round_trip(sender: &mut SendWindow<()>, receiver: &mut ReceiveWindow, now: Duration, room: usize) -> usize {
-    let tickets = Vec::from_iter(std::iter::from_fn(|| Some(sender.send(now, || Some(((), 1, BATCH)))?.0)));
+    let tickets =
+        Vec::from_iter(std::iter::from_fn(|| Some(sender.send(now, BatchSize::Any, || Some(((), 1, BATCH)))?.0)));
     for ticket in &tickets {
         receiver.take(ticket.end);
         receiver.pass(now, ticket.end, BATCH);
-        sender.answered(now, *ticket, Some(receiver.update(now, room)));
+        sender.answered(now, *ticket, receiver.update(now, room));
     }
     tickets.len() * BATCH
 }
@@ -26,21 +27,16 @@ fn credit_grows_to_its_bound_within_few_round_trips_and_lapses_when_it_is_not_us
 }
 
 #[test]
-fn a_receiver_without_room_and_one_of_an_earlier_release_get_one_batch_at_a_time() {
+fn a_receiver_without_room_gets_one_batch_at_a_time() {
     let (mut sender, mut receiver) = Default::default();
     assert!((0..5).all(|trip| round_trip(&mut sender, &mut receiver, TRIP * trip, 0) == BATCH));
-    for _ in 0..5 {
-        let (ticket, ()) = sender.send(TRIP, || Some(((), 1, 1))).unwrap();
-        assert!(!sender.has_room(TRIP));
-        assert_eq!(sender.answered(TRIP, ticket, None), [()]);
-    }
 }
 
 #[test]
 fn full_batches_use_the_credit_that_small_ones_leave() {
     let mut sender = SendWindow::with_credit(TRIP, MAX_CREDIT);
     let mut count_sent =
-        |size, bytes| std::iter::from_fn(|| sender.send_sized(TRIP, size, || Some(((), 1, bytes))).map(drop)).count();
+        |size, bytes| std::iter::from_fn(|| sender.send(TRIP, size, || Some(((), 1, bytes))).map(drop)).count();
     assert_eq!(count_sent(BatchSize::Any, 0), MAX_BATCHES);
     assert_eq!(count_sent(BatchSize::Full, 2 * BATCH), MAX_CREDIT / (2 * BATCH));
 }
@@ -79,7 +75,7 @@ struct StreamEnds {
 impl StreamEnds {
     fn send(&mut self, count: Option<u64>) {
         let numbers = count.map(|count| Ticket { first: self.sender.end, end: self.sender.end + count });
-        let sent = self.sender.send(TRIP, || Some((numbers?, count?, BATCH))).map(|(ticket, _)| ticket);
+        let sent = self.sender.send(TRIP, BatchSize::Any, || Some((numbers?, count?, BATCH))).map(|(ticket, _)| ticket);
         self.under_way.extend(sent.or_else(|| self.sender.ask()));
     }
 
@@ -98,7 +94,7 @@ impl StreamEnds {
                 if is_behind_gap || !is_answered {
                     return self.sender.failed(ticket, !is_answered);
                 }
-                let batches = self.sender.answered(TRIP, ticket, Some(self.receiver.update(TRIP, usize::MAX)));
+                let batches = self.sender.answered(TRIP, ticket, self.receiver.update(TRIP, usize::MAX));
                 self.acknowledged.extend(batches.into_iter().flat_map(|batch| batch.first..batch.end));
             }
             WindowEvent::Pass => {

@@ -74,7 +74,7 @@ pub(crate) fn of_typed(Typed { call, message, .. }: &Typed) -> RequestContents {
                 RequestContents::one_way(post.parts().flat_map(of_part).collect())
             }
             "post" => {
-                let (post, _) = Post::read_with_causes(&blob).ok()?;
+                let post = Post::read(&blob).ok()?;
                 RequestContents::one_way(of_letters(&post.actor, &post.letters, " (one way)"))
             }
             "follow" => {
@@ -83,7 +83,7 @@ pub(crate) fn of_typed(Typed { call, message, .. }: &Typed) -> RequestContents {
                 Some(RequestContents::call(name, body, Gid::local()))
             }
             "feed" => {
-                let (_, _, request): (_, _, topics::Request) = envelope::open(&blob).ok()?;
+                let (_, _, envelope::InCluster::<topics::Request> { request, .. }) = envelope::open(&blob).ok()?;
                 RequestContents::one_way(
                     request.messages().map(|(topic, message)| (format!("topic {topic}"), shown(&message))).collect(),
                 )

@@ -6,12 +6,8 @@ use std::{
     time::Duration,
 };
 
-use chinwag::{AnyOffer, Call, CallError, ErrorKind, Gid, GroupActor, Phase, Remote, RemoteRecipient, Value};
-use chinwag_protocol::{
-    call::{CallContext, Performed, TraceParent},
-    link::posts::{Letter, Post},
-    packed::Packed,
-};
+use chinwag::{AnyOffer, CallError, ErrorKind, GroupActor, Phase, Remote, RemoteRecipient, Value};
+use chinwag_protocol::call::{CallContext, Performed, TraceParent};
 use chinwag_simulation::{GROUP, Latency, Net, Simulation};
 use futures_util::{FutureExt as _, StreamExt as _, future::join, stream::FuturesUnordered};
 
@@ -297,24 +293,6 @@ fn a_window_that_a_receiver_cannot_perform_before_it_stops_is_counted_by_its_sen
         let counted = metrics(&net.node(0)).await.message_failures;
         // the others were in the mailbox
         assert!(counted.iter().map(|of| of.count).sum::<u64>() as usize >= MANY, "{counted:?}");
-    });
-}
-
-#[test]
-fn a_post_of_an_earlier_release_is_answered_with_its_stream_once_it_is_in_the_mailbox() {
-    with_sinks(at_latency(1), 2, async |net, sinks| {
-        let post = async |stream, numbers: Range<usize>| {
-            let first = numbers.start as u64;
-            let letter = |number| Letter { method: "note".into(), message: Packed::new(&small(number)).unwrap() };
-            let post = Post { stream, first, actor: "sink".into(), letters: numbers.map(letter).collect() };
-            let call = Call::new(Gid::local(), "comm", "post", vec![post.pack().to_value().unwrap()]);
-            net.node(0).call_on(&net.addr(1), call).await.unwrap().read::<u32>().unwrap()
-        };
-        let stream = post(None, 0..0).await;
-        for numbers in [0..3, 0..3, 3..5] {
-            assert_eq!(post(Some(stream), numbers.clone()).await, stream);
-            assert!(sinks[1].has_all(numbers.end));
-        }
     });
 }
 

@@ -15,14 +15,14 @@ use chinwag::{Call, Gid, Limits, Node, NodeAddr, Value, membership};
 use chinwag_protocol::{
     Chance,
     call::reply_to_pair,
-    envelope,
+    envelope::{self, InCluster},
     identity::Nid,
     packed::Packed,
     peer::{self, Answer, Body, Method, Stated},
     roster::RosterPage,
     rumor,
     swim::{self, Incarnation, Statement, Swim, SwimConfig},
-    values::Replica,
+    values::{ComparisonReply, ComparisonRequest, Replica},
     wire::{self, Form},
 };
 use serde_json::json;
@@ -101,8 +101,10 @@ async fn serve(members: web::Data<Mutex<Members>>, method: web::Path<String>, bo
 async fn compare(body: web::Bytes) -> HttpResponse {
     let limits = Limits::default();
     let arguments = wire::decode_arguments(&body, &limits).unwrap().values;
-    let (_, _, question) = envelope::open(&Packed::blob_of_value(&arguments[0]).unwrap()).unwrap();
-    let answer = envelope::write_answer(&(Replica::new(0, None).answer(question), true));
+    let blob = Packed::blob_of_value(&arguments[0]).unwrap();
+    let (_, _, InCluster::<ComparisonRequest> { request, .. }) = envelope::open(&blob).unwrap();
+    let answer = Replica::new(0, None).answer(request.question);
+    let answer = envelope::write_answer(&ComparisonReply { answer, has_caught_up: true, stays: true, is_ready: true });
     HttpResponse::Ok().body(wire::encode_pair(&Value::Null, &answer.into(), Form::Typed, &limits).unwrap())
 }
 

@@ -1,6 +1,6 @@
 //! The methods of `local.routes`.
 
-use std::{cell::RefCell, collections::BTreeMap, rc::Rc, sync::atomic::Ordering};
+use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
 
 use chinwag_protocol::{
     call::{Answer, Call, CallError, ErrorKind, Reply, Rights},
@@ -182,15 +182,12 @@ impl RouteMethods {
                 if argument(0).get("schema") == Some(&Value::Boolean(true)) {
                     return self.schemas(&gid, &name);
                 }
-                // this is how a monitor of an earlier release asks for an actor that has only an address
+                // this is how a monitor that may not register asks for an actor that has only an address
                 let wiring = self.caller.wiring();
                 if let Some(offered) = wiring.offers.find(&name)
                     && is_unnamed(&name)
                     && gid.is_local()
                 {
-                    if !offered.is_monitored.swap(true, Ordering::Relaxed) {
-                        wiring.tell_monitors(|_| {});
-                    }
                     return self.stubs(&gid, &name, offered.methods().map(|method| &method.name));
                 }
                 match self.table.borrow().find(&gid, &name) {

@@ -111,7 +111,7 @@ impl Shared {
         }
     }
 
-    /// Returns whether a member cannot be a host: it runs an earlier release, or has never answered anybody.
+    /// Returns whether a member cannot be a host: it is a reference node, or has never answered anybody.
     async fn holds_nothing(&self, member: Nid, lacks_method: bool) -> bool {
         let is_plain = self.machine.borrow().view().0.get(&member) == Some(&Standing::Member);
         is_plain && (lacks_method || Caller::new(self.wiring.clone()).unreachable().await.contains(&member))

@@ -7,18 +7,18 @@
 //! again, until these cover the writes
 //! ```
 //!
-//! The question for a single write names it, and the answer then has no other dot. Earlier releases ignore that.
+//! The question for a single write names it, and the answer then has no other dot.
 
 use std::{sync::Arc, time::Duration};
 
 use chinwag_protocol::{
     call::{CallError, DEFAULT_DEADLINE, ErrorKind},
-    envelope,
+    envelope::{self, InCluster},
     group::Group,
     identity::{Gid, Nid},
     path::Outcome,
     routing::DRAINING,
-    values::{ComparisonReply, Dot, MOST_VALUE_BYTES, Purpose, Question, Seen},
+    values::{ComparisonReply, ComparisonRequest, MOST_VALUE_BYTES, Purpose, Question, Seen},
     zone::Distance,
 };
 use futures_util::future::join_all;
@@ -45,11 +45,11 @@ pub(super) async fn ask(
     gid: &Gid,
     member: Nid,
     target: &Arc<Target>,
-    question: (&Question, Purpose, Option<Dot>),
+    request: &ComparisonRequest,
     is_first: bool,
     has_substitute: bool,
 ) -> Result<ComparisonReply, CallError> {
-    let sealed = envelope::seal(gid, &wiring.me.key(), &(question, &wiring.settings.cluster_name));
+    let sealed = envelope::seal(gid, &wiring.me.key(), &InCluster { cluster: &wiring.settings.cluster_name, request });
     let target = target.clone();
     // the answer to the first question of a comparison is small
     let (answer_bytes, time_left) = if is_first {
@@ -59,7 +59,7 @@ pub(super) async fn ask(
     };
     let request = MemberRequest { member, target, method: "compare", sealed, answer_bytes, time_left, follows: false };
     let text = if has_substitute { request.send_directly(wiring).await? } else { send(wiring, request, || {}).await? };
-    ComparisonReply::read(&text)
+    envelope::read_answer(&text)
 }
 
 /// Which member has to hold writes.
@@ -157,22 +157,13 @@ async fn confirm(
     target: Arc<Target>,
     writes: &Seen,
 ) -> Result<(), Failure> {
-    let question = Question::everything();
+    let request =
+        ComparisonRequest { question: Question::everything(), purpose: Purpose::HandOver, write: writes.single() };
     let mut backoff = Backoff::new(PAUSE[0], PAUSE[1]);
     loop {
         let is_first = true;
         let has_substitute = false;
-        match ask(
-            wiring,
-            gid,
-            member,
-            &target,
-            (&question, Purpose::HandOver, writes.single()),
-            is_first,
-            has_substitute,
-        )
-        .await
-        {
+        match ask(wiring, gid, member, &target, &request, is_first, has_substitute).await {
             Ok(reply) if reply.stays && reply.answer.covers(writes) => return Ok(()),
             Ok(reply) if reply.stays => wiring.time.clock.sleep(backoff.pause()).await,
             Err(why) if Outcome::of_error(&why).may_pass() => return Err(Failure::Silent),

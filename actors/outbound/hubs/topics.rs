@@ -4,13 +4,11 @@ use std::sync::Arc;
 
 use chinwag_protocol::{
     call::{CallError, DEFAULT_DEADLINE},
-    envelope,
+    envelope::{self, InCluster},
     identity::Gid,
     path::Outcome,
     routing::mix,
     topics::{Answer, Failure, Sending, Topics},
-    value::Text,
-    window::WindowUpdate,
 };
 use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
 use tokio::task::coop::consume_budget;
@@ -50,7 +48,8 @@ async fn run(mut view: View<Topics>) {
             topics.requests(now)
         });
         for Sending { to, token, request } in requests {
-            let sealed = envelope::seal(&view.hub.gid, &view.me, &(&request, &view.wiring.settings.cluster_name));
+            let cluster = &view.wiring.settings.cluster_name;
+            let sealed = envelope::seal(&view.hub.gid, &view.me, &InCluster { cluster, request: &request });
             let hub = Arc::downgrade(&view.hub);
             let moves = move || {
                 if let Some(hub) = hub.upgrade() {
@@ -89,10 +88,7 @@ async fn run(mut view: View<Topics>) {
                 let now = hub.now();
                 hub.with(|topics| {
                     for (to, token, answer) in [first].into_iter().chain(others) {
-                        if let Ok((_, cut)) = &answer {
-                            topics.cut_off(to, cut);
-                        }
-                        topics.answered(now, to, token, answer.map(|(answer, _)| answer));
+                        topics.answered(now, to, token, answer);
                     }
                 });
                 None
@@ -119,16 +115,10 @@ async fn run(mut view: View<Topics>) {
     }
 }
 
-/// Returns an answer, and the topics whose messages the member cannot bring here. Only a link keeps the order that credit needs.
-fn read_answer(text: &str, is_direct: bool) -> Result<(Answer, Vec<Text>), CallError> {
-    let read = envelope::read_extended_answer::<(Answer, Vec<Text>, Option<WindowUpdate>), Vec<Text>>(text);
-    // the earliest releases name no topics, and the next ones send no update
-    let ((mut answer, cut, update), taking_gaps) = read.or_else(|_| {
-        envelope::read_extended_answer(text).map(|(answer, cut)| ((answer, Option::unwrap_or_default(cut), None), None))
-    })?;
-    answer.update = update.map(|update| if is_direct { update } else { update.without_credit() });
-    answer.taking_gaps = taking_gaps.unwrap_or_default();
-    Ok((answer, cut))
+/// Reads an answer. Only a link keeps the order that credit needs.
+fn read_answer(text: &str, is_direct: bool) -> Result<Answer, CallError> {
+    let answer: Answer = envelope::read_answer(text)?;
+    Ok(if is_direct { answer } else { answer.without_credit() })
 }
 
 fn failure(why: CallError) -> Failure {

@@ -15,8 +15,8 @@ use chinwag_protocol::{
     },
     routing::mix,
     values::{
-        Answer, Comparison, ComparisonReply, Entry, Key, Outcome, Purpose, Question, Replica, Saved, Schedule, Seen,
-        Step,
+        Answer, Comparison, ComparisonReply, ComparisonRequest, Entry, Key, Outcome, Purpose, Question, Replica, Saved,
+        Schedule, Seen, Step, ValueWrite,
     },
 };
 use futures_util::{
@@ -95,9 +95,9 @@ pub(crate) async fn write(
     })?;
     let dot = entry.dot;
     wiring.hubs.touch();
+    let write = ValueWrite { key, entry, era: era.began };
     // only nodes may call `comm.merge`, whoever has asked for the write
-    let letter =
-        Letter { method: "merge".into(), message: envelope::seal(&hub.gid, &wiring.nid, &(key, entry, era.began)) };
+    let letter = Letter { method: "merge".into(), message: envelope::seal(&hub.gid, &wiring.nid, &write) };
     let node = Caller::new(wiring.clone());
     let gid = hub.gid.clone();
     let spreading = async move {
@@ -177,7 +177,7 @@ async fn run(mut view: View<Values>) {
         }
         let now = hub.now();
         if now >= swept + removal_time / 4 {
-            hub.with(|values| values.replica.forget_past_removals(now, removal_time, view.wiring.time.time_of_day()));
+            hub.with(|values| values.replica.forget_removals(now, removal_time, view.wiring.time.time_of_day()));
             swept = now;
         }
         if let Some(members) = view.members.clone()
@@ -311,7 +311,6 @@ async fn compare(
     let level = if why.kind == CallError::limit_exceeded("").kind { log::Level::Error } else { log::Level::Debug };
     log::log!(target: "chinwag::values", level, cause:% = why; "the values of {} were not compared with {}: {why}", hub.gid, peer.sid());
     Some(match why.kind {
-        ErrorKind::UnknownGroup => Outcome::Refused,
         // such a node gives this one nothing, however long it waits
         ErrorKind::Forbidden | ErrorKind::Unauthorized => Outcome::Absent,
         _ if matches!(path::Outcome::of_error(&why), Ending | Refused | Unsupported) => Outcome::Absent,
@@ -338,7 +337,7 @@ async fn pull(
     let purpose = if waits { Purpose::Follow } else { Purpose::Compare };
     let pulling = Pulling { wiring, hub, peer, target, purpose, has_substitute };
     let is_first = true;
-    let ComparisonReply { answer, has_caught_up, is_ready, .. } = pulling.ask(&question, is_first).await?;
+    let ComparisonReply { answer, has_caught_up, is_ready, .. } = pulling.ask(question, is_first).await?;
     let differed = answer.shows_difference();
     if !pulling.pull_all(comparison, answer).await? {
         return Ok(None);
@@ -360,17 +359,9 @@ struct Pulling<'a> {
 }
 
 impl Pulling<'_> {
-    async fn ask(&self, question: &Question, is_first: bool) -> Result<ComparisonReply, CallError> {
-        ask(
-            self.wiring,
-            &self.hub.gid,
-            self.peer,
-            self.target,
-            (question, self.purpose, None),
-            is_first,
-            self.has_substitute,
-        )
-        .await
+    async fn ask(&self, question: Question, is_first: bool) -> Result<ComparisonReply, CallError> {
+        let request = ComparisonRequest { question, purpose: self.purpose, write: None };
+        ask(self.wiring, &self.hub.gid, self.peer, self.target, &request, is_first, self.has_substitute).await
     }
 
     /// Carries a comparison from its first answer to its end. Returns false if it is dropped.
@@ -385,7 +376,7 @@ impl Pulling<'_> {
                 break parts;
             }
             let is_first = false;
-            answer = self.ask(&question, is_first).await?.answer;
+            answer = self.ask(question, is_first).await?.answer;
         };
         let pulling = parts.into_iter().map(|(part, question)| self.pull_part(part, question));
         if try_join_all(pulling).await?.contains(&false) {
@@ -407,7 +398,7 @@ impl Pulling<'_> {
     async fn pull_part(&self, mut part: Comparison, mut question: Question) -> Result<bool, CallError> {
         loop {
             let is_first = false;
-            let answer = self.ask(&question, is_first).await?.answer;
+            let answer = self.ask(question, is_first).await?.answer;
             match self.take(&mut part, answer)? {
                 Some(Step::Ask(next)) => question = next,
                 step => return Ok(step.is_some()),

@@ -96,8 +96,6 @@ pub(crate) enum Item {
 /// The one-way messages that have left in batches of the type `B`.
 pub(crate) struct Stream<B> {
     pub id: u32,
-    /// Whether the receiver sends updates and reads causes, which one of an earlier release does not.
-    pub is_windowed: bool,
     pub window: SendWindow<B>,
 }
 

@@ -3,7 +3,6 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
-    time::Duration,
 };
 
 use chinwag_protocol::sync::Mutex;
@@ -41,8 +40,6 @@ pub(crate) struct SharedQueue {
     arrival_signal: Option<(usize, oneshot::Sender<()>)>,
     /// The stream, while no task has it.
     pub stream: Option<Stream<SharedBatch>>,
-    /// Set if the peer shares no streams. It is asked again after that time, because it may have been upgraded.
-    pub refused_until: Option<Duration>,
 }
 
 impl SharedQueue {

@@ -9,15 +9,15 @@ use super::findings::{Findings, some_of};
 
 /// Examines the table of seeds of each member.
 pub(super) fn examine(members: &[(String, Metrics)], findings: &mut Findings) {
-    let is_any_ready = members.iter().any(|(_, metrics)| metrics.phase == Some(Phase::Ready));
+    let is_any_ready = members.iter().any(|(_, metrics)| metrics.phase == Phase::Ready);
     // members have mostly the same seeds
     let mut wrong = BTreeMap::<_, Vec<String>>::new();
-    for (sid, metrics) in members.iter().filter(|(_, metrics)| metrics.phase != Some(Phase::Starting)) {
+    for (sid, metrics) in members.iter().filter(|(_, metrics)| metrics.phase != Phase::Starting) {
         for row in metrics.seeds.iter().filter(|row| row.state.is_wrong()) {
             wrong.entry((row.state, &row.text)).or_default().push(sid.clone());
         }
         let has_met_nobody = metrics.members.values().sum::<u64>() == 1;
-        let may_need_seeds = !is_any_ready && metrics.phase == Some(Phase::CatchingUp);
+        let may_need_seeds = !is_any_ready && metrics.phase == Phase::CatchingUp;
         for row in metrics.seeds.iter().filter(|row| may_need_seeds && row.state == SeedState::Silent) {
             findings.wrong(
                 format!("no member is ready, and {sid} may need the values of {}", row.text),
@@ -61,7 +61,7 @@ mod tests {
         let mut metrics: Metrics = answer.unwrap().unwrap().deserialize().unwrap();
         let seeds = json!([{"state": "silent", "text": "the seed a"}, {"state": "silent", "text": "the seed b"}]);
         metrics.seeds = serde_json::from_value(seeds).unwrap();
-        metrics.phase = Some(phase);
+        metrics.phase = phase;
         metrics.members.clear();
         ("12345".to_owned(), metrics)
     }

@@ -114,7 +114,7 @@ fn a_host_with_another_place_is_refused_beside_a_living_one_and_follows_one_that
             let backend = Observed(store.clone(), Dials { place, ..Dials::default() }.into());
             accounts(Store::new(backend)).host(&net.node(node).group(GROUP)).await
         };
-        // a host of e211851d has no place for SQLite
+        // a backend need not have a place
         host(0, None).await.unwrap();
         sleep(Duration::from_secs(2)).await;
         host(1, Some([1, 1])).await.unwrap();

@@ -22,7 +22,7 @@ async fn within(millis: u64, watch: &mut Watch<Account>) -> Option<u64> {
     Some(timeout(Duration::from_millis(millis), watch.next()).await.ok()?.unwrap().unwrap().balance)
 }
 
-/// Sets a balance in the store, as an operator or a host of an earlier release would: without a notification.
+/// Sets a balance in the store, as an operator would: without a notification.
 async fn edit(bank: &Bank, key: &str, balance: u64) {
     let expected = bank.store.tokens("account", &[key.into()]).await.unwrap()[0];
     let state = serde_json::to_string(&Account { balance, ..Account::default() }).ok();

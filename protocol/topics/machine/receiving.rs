@@ -8,6 +8,7 @@ use crate::{
     routing::mix,
     topics::{
         directory::{Presence, PublisherIntroduction, Topic},
+        feed::{Feed, PATIENCE},
         queue::Gap,
         wire::{Answer, Batch, FeedReply, Item, Request, Run, Sender},
     },
@@ -22,29 +23,36 @@ impl Topics {
     /// Answers a request of a member.
     pub fn receive(&mut self, now: Duration, from: Nid, request: Request) -> Answer {
         self.meet_requester(now, from, request.sender);
+        let outcome = self.take_batch(now, from, request).unwrap_or(FeedReply::Refused);
+        let holds = self.peers.get(&from).and_then(|peer| peer.incoming).map(|(feed, _)| feed);
+        Answer {
+            sender: Sender { process: self.process, holds, has_statements: self.directory.has_statements() },
+            outcome,
+            undelivered: self.undelivered(now, &from),
+        }
+    }
+
+    /// Returns the topics whose messages do not get through to a member.
+    fn undelivered(&self, now: Duration, member: &Nid) -> Vec<Text> {
+        let feed = self.peers.get(member).map(|peer| &peer.feed).filter(|feed| feed.is_silent(now, PATIENCE));
+        feed.into_iter().flat_map(Feed::topics).take(MAX_NAMED).cloned().collect()
+    }
+
+    /// Returns the topics of a request whose subscribers all take gaps.
+    fn taking_gaps(&self, request: &Request) -> Vec<Text> {
         let mut last = None;
         let topics = request.runs().map(|(name, _)| name).filter(|name| last.replace(*name) != Some(name));
         let takes_gaps = |name: &&Text| {
             self.directory.topics.get(*name).is_some_and(|topic| self.queues.take_gaps(&topic.subscribers))
         };
-        let taking_gaps = BTreeSet::from_iter(topics.filter(takes_gaps)).into_iter().take(MAX_NAMED).cloned().collect();
-        let outcome = self.take_batch(now, from, request.batch).unwrap_or(FeedReply::Refused);
-        let (holds, window) = self.peers.get(&from).and_then(|peer| peer.incoming).unzip();
-        // if all members fill their windows at once, subscribers still have room
-        let free = self.queues.of_node.most().saturating_sub(self.queues.of_node.held());
-        let room = free / 2 / self.peers.len().max(1);
-        Answer {
-            sender: Sender { process: self.process, holds, has_statements: self.directory.has_statements() },
-            outcome,
-            update: window.map(|window| window.update(now, room)),
-            taking_gaps,
-        }
+        BTreeSet::from_iter(topics.filter(takes_gaps)).into_iter().take(MAX_NAMED).cloned().collect()
     }
 
-    fn take_batch(&mut self, now: Duration, from: Nid, batch: Option<Batch>) -> Option<FeedReply> {
+    fn take_batch(&mut self, now: Duration, from: Nid, request: Request) -> Option<FeedReply> {
+        let taking_gaps = self.taking_gaps(&request);
         let id = mix(self.process.wrapping_add(self.next_id()));
         let peer = self.peers.get_mut(&from)?;
-        let Some(Batch { feed, number, items }) = batch else {
+        let Some(Batch { feed, number, items }) = request.batch else {
             if peer.offered.len() == MAX_OFFERED {
                 peer.offered.remove(0);
             }
@@ -74,10 +82,15 @@ impl Topics {
                 self.take_item(now, from, item);
             }
         }
-        let full = &mut self.peers.get_mut(&from)?.full;
+        // if all members fill their windows at once, subscribers still have room
+        let free = self.queues.of_node.most().saturating_sub(self.queues.of_node.held());
+        let room = free / 2 / self.peers.len();
+        let TopicPeer { full, incoming, .. } = self.peers.get_mut(&from)?;
+        let (_, window) = incoming.as_ref()?;
         let topics = &self.directory.topics;
         full.retain(|name| topics.get(name).is_some_and(|topic| self.queues.hold_up(now, &topic.subscribers)));
-        Some(FeedReply::Taken(full.iter().take(MAX_NAMED).cloned().collect()))
+        let full = full.iter().take(MAX_NAMED).cloned().collect();
+        Some(FeedReply::Taken { update: window.update(now, room), full, taking_gaps })
     }
 
     fn take_item(&mut self, now: Duration, from: Nid, item: Item) -> Option<()> {

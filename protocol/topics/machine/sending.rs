@@ -107,7 +107,12 @@ impl Topics {
     }
 
     /// Takes the outcome of a request.
-    pub fn answered(&mut self, now: Duration, member: Nid, token: u64, mut answer: Result<Answer, Failure>) {
+    pub fn answered(&mut self, now: Duration, member: Nid, token: u64, answer: Result<Answer, Failure>) {
+        if let Ok(Answer { undelivered, .. }) = &answer {
+            for topic in undelivered.iter().filter_map(|name| self.directory.topics.get(name)) {
+                self.queues.push_gap(&topic.subscribers, Gap { publisher: Some(member), missed: None });
+            }
+        }
         if let Ok(answer) = &answer
             && self.peers.get(&member).is_some_and(|peer| peer.feed.awaits(token))
         {
@@ -120,8 +125,6 @@ impl Topics {
         let Some(TopicPeer { feed, .. }) = self.peers.get_mut(&member).filter(|peer| peer.feed.awaits(token)) else {
             return;
         };
-        let update = answer.as_ref().ok().and_then(|answer| answer.update);
-        let taking_gaps = answer.as_mut().map(|answer| std::mem::take(&mut answer.taking_gaps)).unwrap_or_default();
         match answer.map(|answer| answer.outcome) {
             Ok(FeedReply::Opened(id)) => feed.opened(id, self.directory.version),
             Ok(FeedReply::Unknown) => feed.reopen(),
@@ -130,7 +133,7 @@ impl Topics {
                 feed.failed(now, token, failure);
                 self.report_if_silent(now, member);
             }
-            Ok(FeedReply::Taken(full)) => {
+            Ok(FeedReply::Taken { update, full, taking_gaps }) => {
                 let batches = feed.taken(now, token, full, update);
                 let mut last = None;
                 for item in batches.iter().flat_map(|batch| batch.items.iter()) {

@@ -69,7 +69,7 @@ impl Families {
             .encode_info(&version)?;
         let began = *started as f64 / 1_000.0;
         gauge(to, "chinwag_start_time", "When the node started, since 1970.", Some(Unit::Seconds), one(began))?;
-        let phase = self.metrics.phase.map(|phase| (vec![("phase", phase.to_string())], 1_u64));
+        let phase = [(vec![("phase", self.metrics.phase.to_string())], 1_u64)];
         gauge(to, "chinwag_phase", "Is 1 for the phase that the node is in.", None, phase)?;
         for (name, help, bytes) in [
             ("chinwag_heap", "Memory that the allocator of the process holds.", *heap_total),
