@@ -149,7 +149,7 @@ fn broadcasts((fanout, round): (&str, Option<u32>)) -> Vec<Cell> {
         }
         let mut times = Vec::new();
         for (message, at) in sent {
-            assert!(net.until_all_heard(&message, Duration::from_secs(60)).await, "{message} is lost");
+            assert!(net.until_all_heard(&message, Duration::from_mins(1)).await, "{message} is lost");
             times.extend(net.reach(&message).curve.last().map(|(last, _)| (*last - at).as_secs_f64() * 1_000.0));
         }
         times.sort_by(f64::total_cmp);
@@ -171,7 +171,7 @@ fn sum(nodes: usize, has_faults: bool) -> Vec<Cell> {
     let simulation = Simulation::new(1).nodes(nodes).without_scripts().latency(Latency::Constant(25)).service(one);
     let measured = simulation.run(async |net| {
         net.tell(0, "it rains");
-        assert!(net.until_all_heard("it rains", Duration::from_secs(60)).await);
+        assert!(net.until_all_heard("it rains", Duration::from_mins(1)).await);
         let dead: Vec<usize> = (1..nodes).step_by(100).filter(|_| has_faults).collect();
         for node in &dead {
             if node % 200 == 1 {

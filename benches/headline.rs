@@ -40,7 +40,7 @@ use support::{
 };
 
 /// How long `up --once` may take.
-const LONGEST_LAUNCH: Duration = Duration::from_secs(60);
+const LONGEST_LAUNCH: Duration = Duration::from_mins(1);
 
 /// The pause before processes count as idle, and the time for which they are watched.
 const IDLE: Duration = Duration::from_secs(10);

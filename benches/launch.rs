@@ -32,7 +32,7 @@ use support::{
 };
 
 /// The timeout for the start and the end of nodes.
-const LONGEST_START: Duration = Duration::from_secs(60);
+const LONGEST_START: Duration = Duration::from_mins(1);
 
 fn main() -> ExitCode {
     support::main("The time and memory that 100 nodes take to start.", |options| {

@@ -59,7 +59,7 @@ use support::{
 };
 
 /// The timeout for the removal of a process, and for its return.
-const LONGEST_REMOVAL: Duration = Duration::from_secs(60);
+const LONGEST_REMOVAL: Duration = Duration::from_mins(1);
 
 /// The shortest pause between the return of one victim and the end of the next.
 const SETTLE: Duration = Duration::from_secs(3);

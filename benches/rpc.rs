@@ -149,7 +149,7 @@ async fn measure(options: Options) -> Report {
 
     let (say, mut said) = mpsc::unbounded_channel();
     let near = Node::builder().port(0).service(echo()).service(driver(say)).start().await.expect("a free port");
-    let patient = near.with_deadline(Duration::from_secs(600));
+    let patient = near.with_deadline(Duration::from_mins(10));
     let client = awc::Client::builder().connector(awc::Connector::new().limit(0)).disable_timeout().finish();
     let url: Rc<str> = format!("http://{bare_at}/local/echo/echo").into();
     let body = wire_body(&request);
@@ -248,7 +248,7 @@ async fn signed(
     let to = NodeAddr::new(at.ip().to_string(), at.port());
     let (say, mut said) = mpsc::unbounded_channel();
     let near = Node::builder().port(0).secret(SECRET).service(driver(say)).start().await.expect("a free port");
-    let patient = near.with_deadline(Duration::from_secs(600));
+    let patient = near.with_deadline(Duration::from_mins(10));
     let mut rows = Vec::new();
     for in_flight in IN_FLIGHT.into_iter().filter(|&calls| options.in_flight.is_none_or(|only| only == calls)) {
         let (mut without, mut with) = (Vec::new(), Vec::new());

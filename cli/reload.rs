@@ -9,7 +9,7 @@
 //!
 //! A file that is not valid changes nothing, and the log says why.
 
-use std::{collections::BTreeMap, convert::Infallible};
+use std::collections::BTreeMap;
 
 use chinwag::{Gid, Node, Value};
 
@@ -44,7 +44,7 @@ pub(crate) async fn reload(
     mut hangups: Hangups,
     mut before: Settings,
     read: fn() -> Result<Settings, String>,
-) -> Infallible {
+) -> ! {
     loop {
         hangups.next().await;
         tell_manager(Standing::Reloading);

@@ -23,7 +23,7 @@ use rand::{RngExt as _, SeedableRng as _};
 type Told = Rc<RefCell<Vec<(Duration, usize, Event)>>>;
 
 /// How long a killed node is watched for.
-const PATIENCE: Duration = Duration::from_secs(120);
+const PATIENCE: Duration = Duration::from_mins(2);
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut given = std::env::args().skip(1);

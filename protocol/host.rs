@@ -57,7 +57,7 @@ pub fn canonical(host: &str) -> Cow<'_, str> {
         let text = address.to_string();
         return if text == host { Cow::Borrowed(host) } else { Cow::Owned(text) };
     }
-    let name = host.strip_suffix('.').unwrap_or(host);
+    let name = host.trim_suffix('.');
     if name.eq_ignore_ascii_case("localhost") {
         return Cow::Owned(LOCALHOST.to_string());
     }
@@ -74,7 +74,7 @@ pub fn is_host(text: &str) -> bool {
         let zone = text.trim_end_matches(']').split_once('%').map_or("", |(_, zone)| zone);
         return literal(text).is_some() && text.len() <= MAX_HOST_BYTES && zone.bytes().all(is_name_byte);
     }
-    let name = text.strip_suffix('.').unwrap_or(text);
+    let name = text.trim_suffix('.');
     name.len() <= MAX_HOST_BYTES
         && name.split('.').all(|label| (1..=MAX_LABEL_BYTES).contains(&label.len()) && label.bytes().all(is_name_byte))
 }
@@ -105,7 +105,7 @@ pub fn undialable(host: &str) -> Option<&'static str> {
 
 /// Returns whether the last part of a name is a number, which is invalid (RFC 1123, WHATWG URL).
 fn ends_in_a_number(name: &str) -> bool {
-    let name = name.strip_suffix('.').unwrap_or(name);
+    let name = name.trim_suffix('.');
     let last = name.rsplit('.').next().unwrap_or_default();
     let hexadecimal = last.strip_prefix("0x").or_else(|| last.strip_prefix("0X"));
     match hexadecimal {

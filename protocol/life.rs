@@ -36,7 +36,7 @@ pub const MOST: u64 = 1 << 48;
 const MINUTE: u64 = 60_000;
 
 /// How far ahead of this node's clock the life of another node may be, as others claim it.
-pub const LIFE_AHEAD: Duration = Duration::from_secs(3_600);
+pub const LIFE_AHEAD: Duration = Duration::from_hours(1);
 
 const CLAIMED: u64 = 60 * MINUTE;
 const ANSWERED: u64 = 75 * MINUTE;
@@ -310,7 +310,7 @@ mod tests {
             }
             assert!(taken <= 4, "a liar forced {taken} lives within twenty minutes");
             // the node restarts, and the others know its last life
-            let now = Duration::from_secs(1_200);
+            let now = Duration::from_mins(20);
             let again = Lives::new(BORN + 1_200_000).limits(Duration::ZERO).above(own);
             assert!(again.is_some_and(|again| again > own && again <= Lives::new(BORN - skew).limits(now).stated));
         }

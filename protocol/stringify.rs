@@ -1,6 +1,6 @@
 //! JSON text as ECMAScript's `JSON.stringify` writes it: its parts, and that of a value.
 
-use std::convert::Infallible;
+use core::fmt::NumBuffer;
 use std::io;
 
 use crate::value::Value;
@@ -23,9 +23,9 @@ pub(crate) struct SinkFull;
 
 /// Text of any length.
 impl JsonSink for Vec<u8> {
-    type Full = Infallible;
+    type Full = !;
 
-    fn put(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
+    fn put(&mut self, bytes: &[u8]) -> Result<(), !> {
         self.extend_from_slice(bytes);
         Ok(())
     }
@@ -197,7 +197,7 @@ pub(crate) fn index_key<S: JsonSink>(index: u32, out: &mut S) -> Result<(), S::F
 
 /// Appends an index as a number.
 pub(crate) fn index<S: JsonSink>(index: u32, out: &mut S) -> Result<(), S::Full> {
-    out.put(itoa::Buffer::new().format(index).as_bytes())
+    out.put(index.format_into(&mut NumBuffer::new()).as_bytes())
 }
 
 /// Appends a comma, unless the bracket that begins the array or object is the last byte.

@@ -139,7 +139,7 @@ pub(super) fn is_function(syntax: &Syntax<'_, '_>, source: &str) -> bool {
         }
         Some(Form::ArrowOfOne) => {
             let name = source.split("=>").next().unwrap_or_default();
-            let name = name.strip_prefix("async ").unwrap_or(name).trim();
+            let name = name.trim_prefix("async ").trim();
             name.chars().all(|letter| letter.is_alphanumeric() || letter == '_' || letter == '$') && is_all()
         }
         Some(Form::Method(_)) => {

@@ -19,7 +19,7 @@ use super::{
 
 /// After this time without a call, a function gives way to others of its caller if a quota is used up. Callbacks of the node expire
 /// after the same time.
-const UNUSED: Duration = Duration::from_secs(900);
+const UNUSED: Duration = Duration::from_mins(15);
 
 /// The functions that code has registered, by name.
 pub(super) struct RegisteredFunctions {

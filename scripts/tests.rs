@@ -75,14 +75,14 @@ macro_rules! settings {
 }
 
 async fn call(scripts: &Scripts, source: &str) -> Result<Value, CallError> {
-    let origin = Origin::starting(Duration::from_secs(60), Clock::default());
+    let origin = Origin::starting(Duration::from_mins(1), Clock::default());
     scripts.clone().run(Job::Function(Function::new(source)), Vec::new(), origin).await.map(Answer::into_value)
 }
 
 async fn evaluate(scripts: &Scripts, source: &str) -> Result<String, CallError> {
     let answer = scripts
         .clone()
-        .run(Job::Source(source.into()), Vec::new(), Origin::starting(Duration::from_secs(60), Clock::default()))
+        .run(Job::Source(source.into()), Vec::new(), Origin::starting(Duration::from_mins(1), Clock::default()))
         .await?;
     Ok(answer.into_value().deserialize()?)
 }
@@ -128,7 +128,7 @@ fn registered_functions_that_nobody_calls_give_way_to_newer_ones() {
         assert!(error.message.contains("hold 16 functions registered with createRPC"), "{error}");
         let used = host.registered.borrow()[0].clone();
         let five = async |name: &str| {
-            let origin = Origin::starting(Duration::from_secs(60), Clock::default());
+            let origin = Origin::starting(Duration::from_mins(1), Clock::default());
             scripts.clone().run(Job::Registered(name.to_string()), Vec::new(), origin).await.map(Answer::into_value)
         };
         tokio::time::advance(Duration::from_secs(899)).await;
@@ -153,7 +153,7 @@ fn what_a_function_has_made_ends_with_it_if_the_node_kept_it() {
         }";
         let kept = keep(&Function::new(make));
         for _ in 0..2 {
-            let origin = Origin::starting(Duration::from_secs(60), Clock::default());
+            let origin = Origin::starting(Duration::from_mins(1), Clock::default());
             scripts.clone().run(Job::Function(kept.clone()), Vec::new(), origin).await.unwrap();
         }
         assert_eq!(host.registered.borrow().len(), 2);
@@ -177,7 +177,7 @@ fn a_function_that_code_receives_runs_nothing_until_it_is_called() {
         let (scripts, _) = scripts(settings! { inline: Some(1_000) });
         let sent = Function::new("(() => { globalThis.ran = true; return (x) => x + 1; })()");
         let source = "(f, cb) => { const before = typeof ran; cb(null, [before, f(1), f(2), typeof ran].join()); }";
-        let origin = Origin::starting(Duration::from_secs(60), Clock::default());
+        let origin = Origin::starting(Duration::from_mins(1), Clock::default());
         let answer =
             scripts.clone().run(Job::Function(Function::new(source)), vec![Value::Function(sent)], origin).await;
         assert_eq!(answer.unwrap().into_value(), "undefined,2,3,boolean".into());
@@ -335,7 +335,7 @@ fn a_function_without_a_node_can_call_another_node() {
 #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_function_that_runs_out_of_memory_fails_with_an_error_in_words() {
     in_actix(false, async {
-        let minute = Duration::from_secs(60);
+        let minute = Duration::from_mins(1);
         let (scripts, _) = scripts(settings! { processor_time: minute, grace: minute });
         let sources = [
             "() => new Uint8Array(1 << 30)",
@@ -371,7 +371,7 @@ fn a_function_that_runs_out_of_memory_fails_with_an_error_in_words() {
 async fn shown(scripts: &Scripts, lines: &[&str]) -> Vec<String> {
     let mut shown = Vec::new();
     for (number, line) in (1..).zip(lines) {
-        let origin = Origin::starting(Duration::from_secs(60), Clock::default());
+        let origin = Origin::starting(Duration::from_mins(1), Clock::default());
         shown.push(match scripts.clone().run(Job::Source(Script::line(number, *line)), Vec::new(), origin).await {
             Ok(answer) => answer.into_value().deserialize().unwrap(),
             Err(error) => format!("Uncaught {}", error.shown.unwrap_or_default()),

@@ -15,7 +15,7 @@ use std::{
 use super::clock::nanoseconds;
 
 /// The longest time that the watchdog sleeps, so that nothing depends on its being woken.
-const LONGEST_SLEEP: Duration = Duration::from_secs(60);
+const LONGEST_SLEEP: Duration = Duration::from_mins(1);
 
 /// Nobody.
 const NOBODY: u64 = u64::MAX;

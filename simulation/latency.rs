@@ -125,7 +125,7 @@ impl FromStr for Latency {
     fn from_str(text: &str) -> Result<Latency, LatencyError> {
         let unknown = || LatencyError::Unknown(text.chars().take(64).collect());
         let (kind, rest) = text.split_once(':').unwrap_or(("constant", text));
-        let number = |text: &str| text.strip_suffix("ms").unwrap_or(text).trim().parse::<u32>().map_err(|_| unknown());
+        let number = |text: &str| text.trim_suffix("ms").trim().parse::<u32>().map_err(|_| unknown());
         let latency = match kind {
             "constant" => Latency::Constant(number(rest)?),
             "uniform" => {

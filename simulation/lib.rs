@@ -123,7 +123,7 @@ const BANDWIDTH: u64 = 125_000_000;
 const SEEDS: usize = 3;
 
 /// How long a simulation waits at most for nodes with seeds to become one cluster.
-const MAX_FORMING_TIME: Duration = Duration::from_secs(60);
+const MAX_FORMING_TIME: Duration = Duration::from_mins(1);
 
 /// The settings of a simulation that has not started.
 ///
@@ -133,7 +133,7 @@ const MAX_FORMING_TIME: Duration = Duration::from_secs(60);
 /// let town = Simulation::new(7).nodes(6).overlay(Overlay::Ring).latency(Latency::Uniform(1, 20)).loss(0.1);
 /// let [first, second] = [town.clone(), town].map(|town| town.run(|net| async move {
 ///     net.tell(0, "the same seed");
-///     net.until_all_heard("the same seed", std::time::Duration::from_secs(60)).await;
+///     net.until_all_heard("the same seed", std::time::Duration::from_mins(1)).await;
 ///     net.now()
 /// }));
 /// assert_eq!(first?, second?);
@@ -373,7 +373,7 @@ impl Simulation {
     ///     net.tell(0, "node 1 is down");
     ///     net.advance(Duration::from_secs(2)).await;
     ///     net.restart(1);
-    ///     net.until_all_heard("node 1 is down", Duration::from_secs(60)).await
+    ///     net.until_all_heard("node 1 is down", Duration::from_mins(1)).await
     /// })?;
     /// assert!(heard);
     /// # Ok::<(), chinwag_simulation::SimulationError>(())

@@ -64,10 +64,10 @@ const LATENCIES_PER_NODE: f64 = 8.0;
 const WRITES: f64 = 20.0;
 
 /// The further time for topics and values, whose pauses do not depend on the period: several of the longest between comparisons.
-const SHARING_TIME: Duration = Duration::from_secs(120);
+const SHARING_TIME: Duration = Duration::from_mins(2);
 
 /// The time within which a cluster with seeds is whole again, twice over.
-const REJOIN_TIME: Duration = Duration::from_secs(60);
+const REJOIN_TIME: Duration = Duration::from_mins(1);
 
 /// How long the test of an application waits after healing for chinwag to come to rest. An application with work of its own never lets it.
 const REST_TIMEOUT: Duration = Duration::from_secs(30);

@@ -47,7 +47,7 @@ pub const MIN_BANDWIDTH: u64 = 1_000;
 const MAX_PAYLOAD_ON_LINKS: usize = 8_000_000;
 
 /// The longest time for which nodes can retain a rumor. No run is longer.
-const MAX_TIME: Duration = Duration::from_secs(86_400);
+const MAX_TIME: Duration = Duration::from_hours(24);
 
 /// The default timeout of a real node's requests, in milliseconds.
 const TIMEOUT_ON_LINKS: f64 = 2_000.0;

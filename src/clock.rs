@@ -5,19 +5,19 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use chinwag_actors::clock::BootClock;
 
 /// The clock behind `Instant` stands still while Linux or macOS sleeps. On Windows, it goes on.
-#[cfg(any(target_os = "linux", target_os = "macos"))]
-pub(crate) const BOOT_CLOCK: Option<BootClock> = Some(since_boot);
-#[cfg(not(any(target_os = "linux", target_os = "macos")))]
-pub(crate) const BOOT_CLOCK: Option<BootClock> = None;
+pub(crate) const BOOT_CLOCK: Option<BootClock> = cfg_select! {
+    any(target_os = "linux", target_os = "macos") => Some(since_boot),
+    _ => None,
+};
 
 /// Returns zero if the system lacks the clock.
 #[cfg(any(target_os = "linux", target_os = "macos"))]
 #[allow(unsafe_code, reason = "the standard library has no such clock")]
 fn since_boot() -> std::time::Duration {
-    #[cfg(target_os = "linux")]
-    const CLOCK: libc::clockid_t = libc::CLOCK_BOOTTIME;
-    #[cfg(target_os = "macos")]
-    const CLOCK: libc::clockid_t = libc::CLOCK_MONOTONIC_RAW;
+    const CLOCK: libc::clockid_t = cfg_select! {
+        target_os = "linux" => libc::CLOCK_BOOTTIME,
+        _ => libc::CLOCK_MONOTONIC_RAW,
+    };
     // SAFETY: a `timespec` consists of integers, and the call writes only to it.
     let time = unsafe {
         let mut time: libc::timespec = std::mem::zeroed();

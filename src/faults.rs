@@ -30,7 +30,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 /// The longest delay and the longest pause.
-const MAX_DURATION: Duration = Duration::from_secs(600);
+const MAX_DURATION: Duration = Duration::from_mins(10);
 
 /// How long a node that is about to pause or to end goes on, so that the answer to the call arrives.
 const ANSWER_TIME: Duration = Duration::from_millis(20);

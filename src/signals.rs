@@ -15,22 +15,22 @@
 /// # Panics
 /// Outside of a tokio runtime with I/O.
 pub fn shutdown_signal() -> std::io::Result<impl Future<Output = ()> + Send + 'static> {
-    #[cfg(unix)]
-    {
-        use actix_web::rt::signal::unix::{SignalKind, signal};
-        let mut terminated = signal(SignalKind::terminate())?;
-        let mut interrupted = signal(SignalKind::interrupt())?;
-        Ok(async move {
-            tokio::select! {
-                _ = terminated.recv() => {}
-                _ = interrupted.recv() => {}
-            }
-        })
-    }
-    #[cfg(not(unix))]
-    Ok(async {
-        if actix_web::rt::signal::ctrl_c().await.is_err() {
-            std::future::pending().await
+    cfg_select! {
+        unix => {
+            use actix_web::rt::signal::unix::{SignalKind, signal};
+            let mut terminated = signal(SignalKind::terminate())?;
+            let mut interrupted = signal(SignalKind::interrupt())?;
+            Ok(async move {
+                tokio::select! {
+                    _ = terminated.recv() => {}
+                    _ = interrupted.recv() => {}
+                }
+            })
         }
-    })
+        _ => Ok(async {
+            if actix_web::rt::signal::ctrl_c().await.is_err() {
+                std::future::pending().await
+            }
+        }),
+    }
 }

@@ -43,7 +43,7 @@ const MIN_INTERVAL: f64 = 1.0;
 const MAX_INTERVAL: f64 = 2_147_483_647.0;
 
 /// How long a timer waits for a callback, which is a call like any other. The callback's node may be gone. A guess.
-const CALLBACK_TIME: Duration = Duration::from_secs(60);
+const CALLBACK_TIME: Duration = Duration::from_mins(1);
 
 /// After how long the log names a run that holds up its timer. A guess: twice the default deadline of a call.
 const LONG_RUN: Duration = Duration::from_secs(10);

@@ -27,7 +27,7 @@ use crate::{
 };
 
 /// How long the entry of a caller from outside lasts unless it is renewed. Nothing else shows that such a caller is gone.
-const LEASE: Duration = Duration::from_secs(60);
+const LEASE: Duration = Duration::from_mins(1);
 
 #[derive(Clone, Default)]
 struct TopicsState {

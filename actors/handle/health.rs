@@ -71,11 +71,7 @@ impl NodeHandle {
     /// # Errors
     /// [`ErrorKind::Stopping`](chinwag_protocol::call::ErrorKind::Stopping) if the node ends first.
     pub async fn joined(&self) -> Result<(), CallError> {
-        self.wiring()
-            .until_joined()
-            .await
-            .then_some(())
-            .ok_or_else(|| CallError::stopping("the node has ended before it joined"))
+        self.wiring().until_joined().await.ok_or_else(|| CallError::stopping("the node has ended before it joined"))
     }
 
     /// Says whether the node works and can be sent calls. This never fails, and returns within a second. A busy node and a node

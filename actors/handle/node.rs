@@ -82,7 +82,7 @@ impl NodeHandle {
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
-    /// let patient = node.with_deadline(Duration::from_secs(60));
+    /// let patient = node.with_deadline(Duration::from_mins(1));
     /// assert_eq!(patient.status().get("port").await?, 8080.into());
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```

@@ -50,7 +50,7 @@ const PAUSE_IF_UNSUPPORTED: Duration = Duration::from_secs(10);
 const PAUSE_IF_REFUSED: Duration = Duration::from_secs(1);
 
 /// The deadline of a flush: the longest that a node grants by default.
-const FLUSH_DEADLINE: Duration = Duration::from_secs(60);
+const FLUSH_DEADLINE: Duration = Duration::from_mins(1);
 
 /// What has become of a call that needs no order.
 #[derive(Debug)]

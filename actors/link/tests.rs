@@ -227,7 +227,7 @@ impl Linked {
     }
 }
 
-const DAY: Duration = Duration::from_secs(86_400);
+const DAY: Duration = Duration::from_hours(24);
 
 #[test]
 fn an_unused_link_stays_open_without_traffic_and_a_notice_gets_no_answer() {

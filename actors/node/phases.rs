@@ -3,7 +3,6 @@
 use std::{
     cell::RefCell,
     collections::BTreeMap,
-    convert::Infallible,
     future::pending,
     panic::AssertUnwindSafe,
     rc::{Rc, Weak},
@@ -210,7 +209,7 @@ impl Phases {
     }
 
     /// Logs what a task waits for, first after a pause.
-    async fn log_waits(&self, mut awaited: watch::Receiver<String>, mut pause: Duration) -> Infallible {
+    async fn log_waits(&self, mut awaited: watch::Receiver<String>, mut pause: Duration) -> ! {
         let mut said = String::new();
         while awaited.changed().await.is_ok() {
             self.state.clock.sleep(pause).await;

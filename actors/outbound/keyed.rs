@@ -6,7 +6,7 @@
 //!                             the member refuses, ends or falls silent -> the next member gets the same number
 //! ```
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Performed, Reply},
@@ -114,7 +114,7 @@ fn passes_on(why: &CallError) -> bool {
 
 /// Fails once a member does not answer, soon enough for the next member to find that out for itself. One whose handlers are slow answers,
 /// and keeps the call.
-async fn watch(caller: &Caller, member: &Provider) -> Result<Infallible, CallError> {
+async fn watch(caller: &Caller, member: &Provider) -> Result<!, CallError> {
     let patience = caller.wiring().traffic.paths.patience(Some(member.key));
     let own = Caller::new(caller.wiring().clone()).despite_drain().with_deadline(patience.timeout());
     let mut pause = 2 * patience.stall();

@@ -37,7 +37,7 @@ use crate::{
 };
 
 /// How long the unused slots of a peer are kept.
-const SLOTS_IDLE_TIME: Duration = Duration::from_secs(60);
+const SLOTS_IDLE_TIME: Duration = Duration::from_mins(1);
 
 /// The actor that makes calls on other nodes.
 pub(crate) struct Comm(Rc<PeerCalls>);

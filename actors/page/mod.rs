@@ -19,7 +19,7 @@ pub fn recording_page(title: &str, recording: &str) -> String {
         .into_iter()
         .flat_map(str::lines)
         .filter(|line| !line.starts_with("import "));
-    let script: String = lines.flat_map(|line| [line.strip_prefix("export ").unwrap_or(line), "\n"]).collect();
+    let script: String = lines.flat_map(|line| [line.trim_prefix("export "), "\n"]).collect();
     let fill = |piece| match piece {
         "TITLE" => &title,
         "STYLE" => STYLE,

@@ -174,8 +174,8 @@ mod tests {
         let uptime =
             Uptime::start(Clock::default(), Some(|| Duration::from_secs(3_600 * HOURS.load(Ordering::Relaxed))));
         HOURS.store(7, Ordering::Relaxed);
-        assert_eq!(uptime.read(), Duration::from_secs(7_200));
-        assert!(uptime.restarted().read() < Duration::from_secs(3_600));
+        assert_eq!(uptime.read(), Duration::from_hours(2));
+        assert!(uptime.restarted().read() < Duration::from_hours(1));
     }
 
     #[test]

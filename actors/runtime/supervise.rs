@@ -57,7 +57,7 @@ use super::{
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(1), Duration::from_secs(5));
 
 /// Panics further apart than this count as separate, so the pause starts over.
-const BACKOFF_RESET_TIME: Duration = Duration::from_secs(60);
+const BACKOFF_RESET_TIME: Duration = Duration::from_mins(1);
 
 /// The result of a message, or why the actor did not return one.
 pub(crate) type Delivery<T> = BoxFuture<'static, Result<T, CallError>>;

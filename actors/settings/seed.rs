@@ -111,7 +111,7 @@ impl Seed {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn parse_lenient(text: &str) -> Result<Seed, AddrError> {
-        let text = text.trim().strip_prefix("dns+").unwrap_or(text.trim());
+        let text = text.trim().trim_prefix("dns+");
         let why = match NodeAddr::parse_lenient(text) {
             Ok(node) => return Ok(Seed::from(&node)),
             Err(why) => why,

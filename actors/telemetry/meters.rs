@@ -260,7 +260,7 @@ mod tests {
         let meter = meters.of(&Gid::local(), "counter", "add");
         meter.count(Duration::from_micros(100), false);
         meter.count(Duration::from_micros(101), true);
-        meter.count(Duration::from_secs(60), false);
+        meter.count(Duration::from_mins(1), false);
         meters.of(&Gid::all(), "counter", "add").lasting().count(Duration::ZERO, false);
         let metered: Metered = meters.read();
         let [own, of_group] = &metered.methods[..] else { panic!("{metered:?}") };

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 /// The failures in a row from which a transfer is reported, and for how long the last one counts. Both are guesses.
 const MIN_FAILURES: u32 = 3;
-const FAILURE_LIFETIME: Duration = Duration::from_secs(60);
+const FAILURE_LIFETIME: Duration = Duration::from_mins(1);
 
 /// The most transfers that are remembered. A guess: a few show the cause.
 const MAX_TRANSFERS: usize = 16;

@@ -35,7 +35,7 @@ const START: Duration = Duration::from_secs(30);
 
 /// The timeout until all processes see all. It is generous: on a busy machine, agents of serf that join at once need
 /// several exchanges of views, which are 30 s apart.
-const MEETING: Duration = Duration::from_secs(120);
+const MEETING: Duration = Duration::from_mins(2);
 
 /// The pause between two requests for an incomplete view. The answers are long in large groups, and cost the process
 /// time.

@@ -54,7 +54,7 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The processor time for code that the user types or runs on their own machine.
-const PROCESSOR_TIME: Duration = Duration::from_secs(60);
+const PROCESSOR_TIME: Duration = Duration::from_mins(1);
 
 /// The arguments of `repl`.
 #[derive(Debug, Args)]

@@ -85,7 +85,7 @@ fn properties_of_global(source: &str) -> BTreeSet<&str> {
 fn required_paths(source: &str) -> impl Iterator<Item = &str> {
     source.match_indices("require").filter_map(|(at, word)| {
         let rest = &source[at + word.len()..];
-        let argument = rest.strip_prefix(".resolve").unwrap_or(rest).trim_start().strip_prefix('(')?.trim_start();
+        let argument = rest.trim_prefix(".resolve").trim_start().strip_prefix('(')?.trim_start();
         let quote = argument.chars().next().filter(|quote| "'\"`".contains(*quote))?;
         let (name, _) = argument[1..].split_once(quote)?;
         let is_path = matches!(name.split('/').next(), Some("." | "..")) || Path::new(name).is_absolute();

@@ -3,7 +3,7 @@
 //!
 //! An ordinary spelling gives the same value as the clean one, and an ambiguous one gets a message that names the cause.
 
-use std::{convert::Infallible, ffi::OsStr, path::PathBuf, str::FromStr, time::Duration};
+use std::{ffi::OsStr, path::PathBuf, str::FromStr, time::Duration};
 
 use bytesize::ByteSize;
 use chinwag::{
@@ -221,7 +221,7 @@ pub(crate) fn tag_texts(text: &str) -> Vec<&str> {
 }
 
 /// Reads one or more tags.
-pub(crate) fn tags(text: &str) -> Result<List<(String, Value)>, Infallible> {
+pub(crate) fn tags(text: &str) -> Result<List<(String, Value)>, !> {
     let texts = tag_texts(text);
     if texts.len() < parts(text).len() {
         note(&format_args!(

@@ -29,7 +29,7 @@ use crate::options::values;
 const AT_ONCE: usize = 32;
 
 /// How long a handler may take for a rumor or a one-way message, which have no deadline. A guess.
-const ONE_WAY_TIME: Duration = Duration::from_secs(60);
+const ONE_WAY_TIME: Duration = Duration::from_mins(1);
 
 /// A method, and what performs it.
 #[derive(Clone, Debug, PartialEq)]

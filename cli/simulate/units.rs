@@ -7,7 +7,7 @@ use crate::options::values;
 /// Reads a bandwidth such as `10Mbit` or `2MB/s`, and returns its bytes a second.
 pub(super) fn bandwidth(text: &str) -> Result<u64, String> {
     let text = text.trim();
-    let text = text.strip_suffix("/s").unwrap_or(text);
+    let text = text.trim_suffix("/s");
     // a capital B stands for bytes, as in MBps
     let text = text.strip_suffix("Bps").map_or_else(|| text.to_owned(), |number| format!("{number}B"));
     let in_bits = ["bits", "bit", "Bit", "bps", "b"].into_iter().find_map(|unit| text.strip_suffix(unit));

@@ -148,7 +148,7 @@ async fn print_reduced(
     for (sid, why) in &errors {
         print_error(&format!("{sid}: {}", named(why)));
     }
-    if errors.is_empty() { Ok(()) } else { Err(Failure::Printed) }
+    errors.is_empty().ok_or(Failure::Printed)
 }
 
 /// Reads the arguments of a call.

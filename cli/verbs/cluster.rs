@@ -268,5 +268,5 @@ pub(crate) fn report(members: usize, failed: Vec<(String, CallError)>, what: &st
     } else {
         print(&format!("{done} of {members} members {what}"))?;
     }
-    if failed.is_empty() { Ok(()) } else { Err(Failure::Printed) }
+    failed.is_empty().ok_or(Failure::Printed)
 }

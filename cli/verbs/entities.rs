@@ -262,6 +262,6 @@ impl Hosts {
             )
         };
         let was_there: bool = read(self.ask("@drop", json!({"key": key, "message": id})).await?)?;
-        was_there.then_some(()).ok_or_else(|| Failure::Refused(missing()))
+        was_there.ok_or_else(|| Failure::Refused(missing()))
     }
 }

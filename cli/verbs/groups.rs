@@ -1,6 +1,6 @@
 //! `chinwag groups`: the groups that a node knows, and changes of groups on all their members.
 
-use std::{collections::BTreeMap, convert::Infallible};
+use std::collections::BTreeMap;
 
 use bytesize::ByteSize;
 use chinwag::{
@@ -111,7 +111,7 @@ enum GroupsVerb {
 }
 
 /// Reads options of a group. Unlike that of a tag, a number is a number in any spelling.
-fn options(text: &str) -> Result<values::List<(String, Value)>, Infallible> {
+fn options(text: &str) -> Result<values::List<(String, Value)>, !> {
     let option = |text: &str| {
         let (name, value) = values::tag(text);
         let number = text.split_once('=').and_then(|(_, typed)| serde_json::from_str::<f64>(typed).ok());

@@ -150,5 +150,5 @@ fn print_all(all: &[Times], json: bool) -> Result<(), Failure> {
     }
     let lost = all.iter().filter_map(|times| Some((&times.node, times.lost.as_ref()?)));
     let lost = lost.map(|(node, why)| format!("{node}: {why}")).collect::<Vec<String>>();
-    if lost.is_empty() { Ok(()) } else { Err(Failure::Refused(lost.join("; "))) }
+    lost.is_empty().ok_or_else(|| Failure::Refused(lost.join("; ")))
 }

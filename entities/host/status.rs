@@ -21,7 +21,7 @@ const MAX_CALLS: usize = 16_384;
 const MAX_CALL_BYTES: usize = 64 << 20;
 
 /// For how long a trouble is reported after it has last happened.
-const TROUBLE_TIME: Duration = Duration::from_secs(60);
+const TROUBLE_TIME: Duration = Duration::from_mins(1);
 
 /// The subjects of the troubles of a store. One that is full or locked can be read, and takes no commits.
 pub(super) const STORE: &str = "store";

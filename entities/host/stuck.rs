@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use crate::outbox::Outbox;
 
 /// For how long a message has to fail until it counts as stuck.
-pub(super) const STUCK_TIME: Duration = Duration::from_secs(60);
+pub(super) const STUCK_TIME: Duration = Duration::from_mins(1);
 
 /// After how long without a commit a key counts as served by another host. It covers the longest pause and a whole attempt.
 const MOVED_TIME: Duration = Duration::from_secs(75);

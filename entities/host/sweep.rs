@@ -43,7 +43,7 @@ const MAX_WAKES: usize = 1_024;
 const MAX_EVICTED: usize = 16_384;
 
 /// How often the rows of deleted entities are purged, and how many at a time.
-const PURGE_PERIOD: Duration = Duration::from_secs(60);
+const PURGE_PERIOD: Duration = Duration::from_mins(1);
 const MAX_PURGED: usize = 1_024;
 
 /// For how long after the last row that could not be served there are two passes. A guess.

@@ -224,7 +224,7 @@ pub trait Backend: Send + Sync + 'static {
     /// Upgrades the tables for [`Store::upgrade`](super::Store::upgrade).
     fn upgrade_tables(&self) -> Pending<'_, ()> {
         let is_done = self.tables_version() > 1;
-        Box::pin(async move { is_done.then_some(()).ok_or_else(only_version_1) })
+        Box::pin(async move { is_done.ok_or_else(only_version_1) })
     }
 
     /// Reads the rows of the first keys, and of at least one. It stops once their size exceeds `bytes`.

@@ -70,9 +70,7 @@ impl Store {
         let (scheme, rest) = url.trim().split_once(':').unwrap_or_default();
         match (scheme, rest) {
             #[cfg(feature = "sqlite")]
-            ("sqlite", path) => {
-                Ok(Store::new(super::sqlite::Sqlite::open(path.strip_prefix("//").unwrap_or(path)).await?))
-            }
+            ("sqlite", path) => Ok(Store::new(super::sqlite::Sqlite::open(path.trim_prefix("//")).await?)),
             #[cfg(feature = "postgres")]
             ("postgres" | "postgresql", _) => Ok(Store::new(super::postgres::Postgres::open(url.trim()).await?)),
             ("memory", _) => {
@@ -81,7 +79,7 @@ impl Store {
             }
             #[allow(unreachable_patterns, reason = "it is for the features that are off")]
             ("sqlite" | "postgres" | "postgresql", _) => {
-                let feature = scheme.strip_suffix("ql").unwrap_or(scheme);
+                let feature = scheme.trim_suffix("ql");
                 Err(StoreError::new(format!("this store needs the feature `{feature}` of chinwag-entities")))
             }
             // the URL is not quoted, because it can have a password

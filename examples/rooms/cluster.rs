@@ -160,7 +160,7 @@ async fn visit(
 pub(crate) async fn serve(address: &str, seeds: &str) -> Result<(), Box<dyn Error>> {
     let builder = Node::builder().mounted(address).group("chat").per_key(|node| {
         let rooms = node.group("chat").per_key("rooms", |_, _| Room::default()).takes_all();
-        rooms.idle_after(Duration::from_secs(600)).moves_state(std::mem::take, |_, _, room| room)
+        rooms.idle_after(Duration::from_mins(10)).moves_state(std::mem::take, |_, _, room| room)
     });
     let node = seeds.split(',').fold(builder, |builder, seed| builder.join(seed)).start().await?;
     let mount = node.mount();

@@ -10,7 +10,7 @@ use sha2::Sha256;
 pub const MAX_AGE: Duration = Duration::from_secs(30);
 
 /// How long a challenge can be answered.
-const ANSWER_TIME: Duration = Duration::from_secs(60);
+const ANSWER_TIME: Duration = Duration::from_mins(1);
 
 /// How many requests of a session can overtake one that is still accepted. Requests travel over many connections, some of which
 /// have yet to be opened.
@@ -340,9 +340,9 @@ mod tests {
         assert_eq!(sessions.admit(session, 1, 5, NOW), Ok(()));
         let later = NOW + Duration::from_secs(100);
         assert_eq!(sessions.admit(session, 2, 100_005, later), Ok(()));
-        assert_eq!(sessions.admit(session, 3, 40_005, later), Err(Refused::Stale(Duration::from_secs(60))));
-        assert_eq!(sessions.admit(session, 3, 160_005, later), Err(Refused::Early(Duration::from_secs(60))));
-        assert!(Refused::Stale(Duration::from_secs(60)).to_string().contains("60 s ago"));
+        assert_eq!(sessions.admit(session, 3, 40_005, later), Err(Refused::Stale(Duration::from_mins(1))));
+        assert_eq!(sessions.admit(session, 3, 160_005, later), Err(Refused::Early(Duration::from_mins(1))));
+        assert!(Refused::Stale(Duration::from_mins(1)).to_string().contains("60 s ago"));
         for time in [0, u64::MAX] {
             assert!(sessions.admit(session, 3, time, later).is_err());
         }

@@ -46,7 +46,7 @@ pub const MAX_DEPTH: u16 = 16;
 pub const DEFAULT_DEADLINE: Duration = Duration::from_secs(5);
 
 /// The longest time that a caller can set for a call.
-pub const MAX_DEADLINE: Duration = Duration::from_secs(600);
+pub const MAX_DEADLINE: Duration = Duration::from_mins(10);
 
 /// A call on a service of one node or of a group.
 ///
@@ -56,7 +56,7 @@ pub const MAX_DEADLINE: Duration = Duration::from_secs(600);
 /// use chinwag::{Call, Gid, protocol::call::CallContext};
 ///
 /// let call = Call::new(Gid::all(), "status", "get", vec!["sid".into()]);
-/// let patient = call.within(CallContext::new(Duration::from_secs(60)));
+/// let patient = call.within(CallContext::new(Duration::from_mins(1)));
 /// assert_eq!(patient.context.time_left.as_secs(), 60);
 /// ```
 #[derive(Clone, Debug, PartialEq)]

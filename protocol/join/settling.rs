@@ -197,7 +197,7 @@ mod tests {
         let mut now = Duration::ZERO;
         while let Some(pause) = settling.end_round(now, now, finding) {
             now += pause;
-            if now > Duration::from_secs(3_600) {
+            if now > Duration::from_hours(1) {
                 return None;
             }
         }

@@ -14,7 +14,7 @@ use crate::{
 pub const SAMPLE: usize = 2 * MAX_CANDIDATES;
 
 /// For how long a row holds. A guess: a seed that still matters has been asked again several times by then.
-const ROW_LIFETIME: Duration = Duration::from_secs(60);
+const ROW_LIFETIME: Duration = Duration::from_mins(1);
 
 /// The most rows that are shown, the gravest first.
 const MAX_SHOWN: usize = 64;

@@ -1,7 +1,5 @@
 //! From CBOR to a Rust type, or to a [`Value`].
 
-use std::convert::Infallible;
-
 use cbor4ii::core::{
     dec::{self, Decode, Reference},
     major, marker, types,
@@ -49,10 +47,10 @@ pub(super) struct Reader<'b> {
 }
 
 impl<'b> dec::Read<'b> for Reader<'b> {
-    type Error = Infallible;
+    type Error = !;
 
     #[inline]
-    fn fill<'short>(&'short mut self, _: usize) -> Result<Reference<'b, 'short>, Infallible> {
+    fn fill<'short>(&'short mut self, _: usize) -> Result<Reference<'b, 'short>, !> {
         Ok(Reference::Long(self.rest))
     }
 

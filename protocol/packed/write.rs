@@ -1,6 +1,6 @@
 //! From a Rust type to CBOR.
 
-use std::{any::type_name, convert::Infallible, ops::Range};
+use std::{any::type_name, ops::Range};
 
 use cbor4ii::core::{
     enc::{self, Encode},
@@ -65,10 +65,10 @@ fn is_native(value: &Value) -> bool {
 struct ByteWriter(Vec<u8>);
 
 impl enc::Write for ByteWriter {
-    type Error = Infallible;
+    type Error = !;
 
     #[inline]
-    fn push(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
+    fn push(&mut self, bytes: &[u8]) -> Result<(), !> {
         self.0.extend_from_slice(bytes);
         Ok(())
     }

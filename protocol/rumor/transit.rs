@@ -15,7 +15,7 @@ use crate::{
 const MAX_LIVES: usize = 1_024;
 
 /// How long a request can lie in a socket. Linux repeats a segment for about as long.
-const MAX_TIME_IN_SOCKET: Duration = Duration::from_secs(16 * 60);
+const MAX_TIME_IN_SOCKET: Duration = Duration::from_mins(16);
 
 /// A request with no more delay than this becomes the one that later requests are compared with. A guess.
 const MAX_TIMELY_DELAY: Duration = Duration::from_millis(50);

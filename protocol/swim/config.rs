@@ -135,7 +135,7 @@ impl Default for SwimConfig {
             members: 262_144,
             news_interval: Duration::from_millis(200),
             remembered: 1_024,
-            forget_after: Duration::from_secs(72 * 3_600),
+            forget_after: Duration::from_hours(72),
         }
     }
 }
@@ -218,8 +218,8 @@ impl SwimConfig {
     pub fn check(&self) -> Result<(), SwimConfigError> {
         const MILLISECOND: Duration = Duration::from_millis(1);
         const TICK: Duration = Duration::from_millis(10);
-        const HOUR: Duration = Duration::from_secs(3_600);
-        const DAY: Duration = Duration::from_secs(86_400);
+        const HOUR: Duration = Duration::from_hours(1);
+        const DAY: Duration = Duration::from_hours(24);
         for (knob, value, least, most) in [
             ("probe_interval", self.probe_interval, TICK, HOUR),
             ("probe_timeout", self.probe_timeout, MILLISECOND, HOUR),

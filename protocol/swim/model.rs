@@ -19,7 +19,7 @@ const NODES: u32 = 3;
 const LIFE: u64 = 1;
 const START: Duration = Duration::ZERO;
 /// A time after any suspicion time.
-const LATE: Duration = Duration::from_secs(3_600);
+const LATE: Duration = Duration::from_hours(1);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct State {

@@ -30,7 +30,7 @@ const LONGEST_PAUSE: u32 = 2;
 const DOUBLINGS: u32 = 2;
 
 /// For how long a node looks often after it has lost its seeds. A guess: most restarts are over by then.
-const HURRY_TIME: Duration = Duration::from_secs(60);
+const HURRY_TIME: Duration = Duration::from_mins(1);
 
 /// How many members of a cluster look in each tenth of a period meanwhile, on average. A guess.
 const HURRYING_MEMBERS: usize = 4;

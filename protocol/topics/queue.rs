@@ -18,7 +18,7 @@ const MAX_BYTES_BEHIND: usize = 1 << 20;
 const MAX_BYTES_BEHIND_IF_CROWDED: usize = 64 << 10;
 
 /// For how long a subscriber counts as slow after its queue was full. A guess: until an operator has looked.
-const SLOW_FOR: Duration = Duration::from_secs(60);
+const SLOW_FOR: Duration = Duration::from_mins(1);
 
 /// What happens when a subscriber is 1 MiB behind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -67,7 +67,7 @@ impl Date {
             b'0' => byte.is_ascii_digit(),
             mark => byte == mark,
         });
-        let year_digits = year.strip_prefix(['+', '-']).unwrap_or(year);
+        let year_digits = year.trim_prefix(['+', '-']);
         if !shape || !year_digits.bytes().all(|byte| byte.is_ascii_digit()) {
             return None;
         }

@@ -1,5 +1,6 @@
 //! [`BigInt`], and numbers and array indices as JavaScript prints them.
 
+use core::fmt::NumBuffer;
 use std::fmt;
 use std::str::FromStr;
 
@@ -58,7 +59,7 @@ impl FromStr for BigInt {
     type Err = NotDecimal;
 
     fn from_str(text: &str) -> Result<Self, NotDecimal> {
-        let digits = text.strip_prefix('-').unwrap_or(text);
+        let digits = text.trim_prefix('-');
         if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
             return Err(NotDecimal(text.chars().take(40).collect()));
         }
@@ -153,7 +154,7 @@ pub(crate) fn array_index(key: &str) -> Option<u32> {
 /// Returns the integer that a number is, if JavaScript prints the number with exactly its digits.
 pub(crate) fn exact_integer(number: f64) -> Option<i128> {
     let integer = number as i128;
-    (number.fract() == 0.0 && ryu_js::Buffer::new().format(number) == itoa::Buffer::new().format(integer))
+    (number.fract() == 0.0 && ryu_js::Buffer::new().format(number) == integer.format_into(&mut NumBuffer::new()))
         .then_some(integer)
 }
 

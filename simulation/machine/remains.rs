@@ -20,10 +20,10 @@ use tokio::{
 
 /// How long an action or a check is idle before it is taken to wait for a killed process. A guess: twice the longest
 /// wait in a node, and twice of it is within the default time limit.
-pub(crate) const IDLE_TIME: Duration = Duration::from_secs(120);
+pub(crate) const IDLE_TIME: Duration = Duration::from_mins(2);
 
 /// How long a test is idle before it is taken to wait for a killed process. A test often sleeps for minutes.
-pub(crate) const IDLE_TIME_OF_TEST: Duration = Duration::from_secs(1_800);
+pub(crate) const IDLE_TIME_OF_TEST: Duration = Duration::from_mins(30);
 
 /// The tasks, actors and values of killed processes.
 #[derive(Default)]

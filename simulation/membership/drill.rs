@@ -32,7 +32,7 @@ use crate::{
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How long an incident lasts that takes time, and the longest recovery.
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 
 /// How long a cluster rests after it has formed. A guess: its nodes have their links by then.
 const REST: Duration = Duration::from_secs(20);

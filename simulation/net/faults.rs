@@ -252,7 +252,7 @@ impl Net {
     ///     net.tell(0, "it rains");
     ///     assert!(!net.until_all_heard("it rains", Duration::from_secs(5)).await);
     ///     net.heal();
-    ///     assert!(net.until_all_heard("it rains", Duration::from_secs(60)).await);
+    ///     assert!(net.until_all_heard("it rains", Duration::from_mins(1)).await);
     /// })?;
     /// # Ok::<(), chinwag_simulation::SimulationError>(())
     /// ```

@@ -42,7 +42,7 @@ impl Labels {
 fn actor_type(address_type: &str) -> String {
     let paths = address_type.split_inclusive(|one: char| !one.is_alphanumeric() && !"_:{}".contains(one));
     let short: String = paths.filter_map(|path| path.rsplit("::").next()).collect();
-    let strong = short.strip_prefix("Weak").unwrap_or(&short);
+    let strong = short.trim_prefix("Weak");
     strong.strip_prefix("Addr<").and_then(|rest| rest.strip_suffix('>')).unwrap_or(strong).to_owned()
 }
 

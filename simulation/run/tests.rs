@@ -22,7 +22,7 @@ use crate::{
 };
 
 const SECOND: Duration = Duration::from_secs(1);
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 
 /// Returns a scenario of three nodes, with an event every four seconds. It has seeds if it has clients.
 fn scenario(events: Value) -> Scenario {

@@ -311,9 +311,7 @@ impl Swarm {
         name: &'static str,
         holds: impl Fn(Net) -> F + 'static,
     ) -> Swarm {
-        self.application.check(name, When::Sometimes, move |net| {
-            holds(net).map(|holds| holds.then_some(()).ok_or_else(String::new))
-        });
+        self.application.check(name, When::Sometimes, move |net| holds(net).map(|holds| holds.ok_or_else(String::new)));
         self
     }
 

@@ -20,7 +20,7 @@ use crate::{
 pub(crate) const LOOK: Duration = Duration::from_millis(250);
 
 /// How long an action may take after healing, and a check at any time, by default. A guess: several of the longest deadlines.
-const TIME_LIMIT: Duration = Duration::from_secs(300);
+const TIME_LIMIT: Duration = Duration::from_mins(5);
 
 /// What an application does in an event of a scenario, on a node that is up.
 type Act = Rc<dyn Fn(Net, usize) -> LocalBoxFuture<'static, ()>>;

@@ -38,7 +38,7 @@ use super::{
 };
 
 /// The virtual time within which the test of a simulation has to end by default.
-const TIME_LIMIT: Duration = Duration::from_secs(3_600);
+const TIME_LIMIT: Duration = Duration::from_hours(1);
 
 const RECORDED: Verbosity = Verbosity { tracing: Tracing::Recording, prints_panics: false, first_of_seed: None };
 

@@ -48,7 +48,7 @@ pub(super) fn escaped(text: &str) -> String {
 
 fn of_message(message: &Message) -> impl Iterator<Item = StoryLine> {
     let Message { from, to, method, sent, arrived, returned, reply, body, answer, .. } = message;
-    let name = method.strip_prefix("local.").unwrap_or(method);
+    let name = method.trim_prefix("local.");
     let is_notable = !["gossip.", "comm.", "membership.", "status."].iter().any(|own| name.starts_with(own));
     let line =
         |at, node, text, is_notable| StoryLine { at: Duration::from_millis(at), node: Some(node), text, is_notable };

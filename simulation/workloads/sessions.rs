@@ -186,7 +186,7 @@ pub(crate) async fn start(net: Net, index: usize) {
 pub(crate) async fn converse(net: &Net, from: usize, message: String) -> Result<(), CallError> {
     let with = net.node(from).recipient(&net.addr(from), ACTOR, "echo");
     let has_reply = next_desk(net, from, "converse").send(Converse { message, with }).await?;
-    has_reply.then_some(()).ok_or_else(|| CallError::new(ErrorKind::DeadlineExceeded, "the handler has got no reply"))
+    has_reply.ok_or_else(|| CallError::new(ErrorKind::DeadlineExceeded, "the handler has got no reply"))
 }
 
 async fn open(net: &Net, from: usize, sessions: usize) -> Result<Vec<RemoteRecipient<Work>>, CallError> {

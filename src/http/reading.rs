@@ -338,9 +338,9 @@ fn path(path: &str, prefix: &str) -> Result<(Gid, Text, Text), String> {
             Ok(Cow::Borrowed(segment))
         }
     };
-    let rest = path.strip_prefix(prefix).unwrap_or(path);
-    let rest = rest.strip_suffix('/').unwrap_or(rest);
-    let mut rest = Some(rest.strip_prefix('/').unwrap_or(rest));
+    let rest = path.trim_prefix(prefix);
+    let rest = rest.trim_suffix('/');
+    let mut rest = Some(rest.trim_prefix('/'));
     let mut segment = || {
         let text = rest?;
         // `split` looks for a character in a way that is made for long texts

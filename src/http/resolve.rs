@@ -41,7 +41,7 @@ const HEAD_START: Duration = Duration::from_millis(100);
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long an address is tried in vain before it is forgotten. A guess: longer than a restart takes.
-const FAILING: Duration = Duration::from_secs(60);
+const FAILING: Duration = Duration::from_mins(1);
 
 /// The most names that are remembered: the default limit of members. The name that was used least recently gives way.
 const MAX_NAMES: usize = 65_536;

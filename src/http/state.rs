@@ -1,5 +1,6 @@
 //! What the requests of one node share on its server.
 
+use core::fmt::NumBuffer;
 use std::{
     sync::{
         Arc,
@@ -105,7 +106,7 @@ impl ServerState {
     pub(super) fn name_request(&self, context: &mut CallContext) {
         context.request.get_or_insert_with(|| {
             let number = self.served.fetch_add(1, Ordering::Relaxed);
-            Text::from(self.ids.as_str()) + itoa::Buffer::new().format(number)
+            Text::from(self.ids.as_str()) + number.format_into(&mut NumBuffer::new())
         });
     }
 

@@ -114,7 +114,7 @@ impl Node {
     /// use std::time::Duration;
     /// # tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
     /// # let node = chinwag::Node::builder().port(0).start().await?;
-    /// let patient = node.with_deadline(Duration::from_secs(60));
+    /// let patient = node.with_deadline(Duration::from_mins(1));
     /// patient.group("all").status().counts().await?;
     /// # node.stop().await;
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();

@@ -38,7 +38,7 @@ const MIN_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const WATCH_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How often the log repeats that the certificate expires.
-const REMINDER_INTERVAL: Duration = Duration::from_secs(3_600);
+const REMINDER_INTERVAL: Duration = Duration::from_hours(1);
 
 /// How long the hosts of a name may present certificates for the name. Joining takes a few requests.
 const NAME_TRUST_TIME: Duration = Duration::from_secs(30);

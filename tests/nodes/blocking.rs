@@ -61,7 +61,7 @@ async fn a_handler_that_blocks_the_nodes_thread_is_named_in_a_warning() {
 async fn a_node_answers_while_an_actor_or_a_singleton_on_its_own_thread_blocks() {
     let (node, (release, blocker)) = (node().await, blocker());
     let (all, held, twin) =
-        (node.with_deadline(Duration::from_secs(60)).group("all"), blocker.0.clone(), blocker.clone());
+        (node.with_deadline(Duration::from_mins(1)).group("all"), blocker.0.clone(), blocker.clone());
     node.offer(Offer::supervised("oven", move |_| blocker.clone()).on_own_thread().handles::<Block>("bake"))
         .await
         .unwrap();

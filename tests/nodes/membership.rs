@@ -241,7 +241,7 @@ async fn busy_and_unreachable_members_stay_and_an_expelled_member_stays_out() {
     // a call that never ends takes the only permit of the node
     let stuck = busy.clone();
     tokio::spawn(async move {
-        let patient = stuck.with_deadline(Duration::from_secs(60));
+        let patient = stuck.with_deadline(Duration::from_mins(1));
         // repeated until it has the permit
         while patient.call(Gid::local(), "counter", "never", ()).await.is_err_and(|why| why.kind == ErrorKind::Busy) {}
     });

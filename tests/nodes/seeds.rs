@@ -274,7 +274,7 @@ async fn a_host_without_a_port_has_that_of_the_node() {
 
 #[actix::test]
 async fn a_node_in_its_drain_delay_closes_the_connections_that_it_has_answered() {
-    let node = builder().drain_delay(Duration::from_secs(60)).start().await.unwrap();
+    let node = builder().drain_delay(Duration::from_mins(1)).start().await.unwrap();
     let (to, draining) = (node.server().address(), node.clone());
     actix::spawn(async move { draining.drain().await });
     until("the delay", async || !node.health().await.is_ready()).await;

@@ -228,7 +228,7 @@ async fn a_put_on_a_group_carries_140_000_members() {
         (format!("{number:05x}"), chinwag::NodeAddr::new(address.to_string(), 8080).to_value())
     });
     let set = Group::from_value(&Value::Object(members.collect())).unwrap();
-    let patient = nodes[0].with_deadline(std::time::Duration::from_secs(300));
+    let patient = nodes[0].with_deadline(std::time::Duration::from_mins(5));
     let replies = patient.group("pair").groups().put("crowd", set).await.unwrap();
     assert!(replies.errors.is_empty(), "{:?}", replies.errors);
     assert_eq!(nodes[1].group("crowd").members().await.unwrap().len(), 140_000);

@@ -72,7 +72,7 @@ async fn calls_of_clients_that_have_hung_up_end() {
     let port = silent.local_addr().unwrap().port();
     let node = with(|settings| {
         settings.calls_in_flight = 64;
-        settings.longest_deadline = Duration::from_secs(600);
+        settings.longest_deadline = Duration::from_mins(10);
     })
     .await;
     let address = node.server().address();

@@ -51,7 +51,7 @@ fn two_pages_show_only_committed_bids_and_one_sale_although_the_host_of_the_auct
     for node in &nodes {
         wait_for(|| {
             let kinds = typed(&format!("entities --json --connect {node}"), 80).out;
-            nodes.iter().all(|host| kinds.contains(host.sid().as_str())).then_some(()).ok_or(kinds)
+            nodes.iter().all(|host| kinds.contains(host.sid().as_str())).ok_or(kinds)
         });
     }
     let [first, second, _] = nodes.each_ref().map(|at| format!("http://{at}/"));

@@ -41,7 +41,7 @@ pub(crate) fn drains_at_sigterm(process: &mut Child, node: &NodeAddr, other: &No
     wait_for(|| {
         let members = typed(&format!("members --json --connect {other}"), 200).out;
         let has_left = members.lines().any(|line| line.contains(node.sid().as_str()) && line.contains(r#""left""#));
-        has_left.then_some(()).ok_or(members)
+        has_left.ok_or(members)
     });
 }
 

@@ -252,7 +252,7 @@ fn a_page_leaves_out_its_own_calls_says_why_it_cannot_send_and_has_the_words_of_
     let other = Process::start(&["--port", "0", "--join", &first.node.to_string()]);
     wait_for(|| {
         let members = process::text(&process::run(&["members", "--connect", &first.node.to_string()]).stdout);
-        members.contains(other.node.sid().as_str()).then_some(()).ok_or(members)
+        members.contains(other.node.sid().as_str()).ok_or(members)
     });
     look(&browser, "idle", &[&format!("http://{}/", first.node), other.node.sid().as_str()]);
 }

@@ -261,7 +261,7 @@ fn many_failed_members_are_summed_up_and_forgotten_by_one_command() {
     let at = first.node.to_string();
     let others = [(); 10].map(|()| Process::start(&["--port", "0", "--probe-interval", "200", "--join", &at]));
     let listed = |status: &str| typed(&format!("members --connect {at}"), 200).out.matches(status).count();
-    wait_for(|| (listed(" alive ") == 11).then_some(()).ok_or_else(|| "not all have joined".to_owned()));
+    wait_for(|| (listed(" alive ") == 11).ok_or_else(|| "not all have joined".to_owned()));
     for other in &others {
         other.signal("-KILL");
     }

@@ -40,7 +40,7 @@ impl Message for Write {
 impl Handle<Write> for Note {
     async fn handle(&mut self, Write(text): Write, context: &mut Context<Self>) {
         if text == "stuck" {
-            context.wake_after(Duration::from_secs(7_200));
+            context.wake_after(Duration::from_hours(2));
             context.entity::<Note>("bob").tell(Untaken);
         }
         self.0 = text;
@@ -146,7 +146,7 @@ async fn an_operator_lists_and_shows_entities_and_drops_a_stuck_message_through_
     assert!(shown.starts_with("state: \"stuck\"\nalarm: due in ") && shown.contains("to the note \"bob\""), "{shown}");
     let row: Value = serde_json::from_str(&succeeds(&command("entities show shop note ada --json"))).unwrap();
     let id = row["messages"][0]["id"].as_str().unwrap();
-    store.advance_clock(Duration::from_secs(60));
+    store.advance_clock(Duration::from_mins(1));
     assert!(prints("doctor --json", id).contains("chinwag entities drop"));
     let dropping = format!("entities drop shop note ada {id}");
     succeeds(&command(&dropping));
@@ -266,7 +266,7 @@ async fn a_reader_sees_the_kinds_their_messages_their_figures_and_a_trouble_with
     assert!(["note", "write", "read"].iter().all(|name| kinds.contains(name)), "{kinds}");
     until_it_has("chinwag_part_call_duration_seconds_count{part=\"entities.shop.note\"}", || read("GET /metrics", ""));
     let troubles = until_it_has("does not take untaken", || {
-        host.store.advance_clock(Duration::from_secs(60));
+        host.store.advance_clock(Duration::from_mins(1));
         read("POST /local/status/get", r#"["metrics"]"#)
     });
     assert!(troubles.contains("ada"), "{troubles}");

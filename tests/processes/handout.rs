@@ -349,7 +349,7 @@ fn in_order() {
         writeln!(typed, "{lines}").unwrap();
         wait_for(|| {
             let printed = shown.text().split_off(before);
-            printed.contains(prints).then_some(()).ok_or_else(|| format!("{prints:?} after {lines}\n{printed}"))
+            printed.contains(prints).ok_or_else(|| format!("{prints:?} after {lines}\n{printed}"))
         });
     }
     let printed = shown.text_at_end();

@@ -22,14 +22,14 @@ fn is_ready(node: &Process) -> bool {
 }
 
 fn until_ready(node: &Process) {
-    wait_for(|| is_ready(node).then_some(()).ok_or_else(|| format!("{} to be ready", node.node)));
+    wait_for(|| is_ready(node).ok_or_else(|| format!("{} to be ready", node.node)));
 }
 
 /// Waits until a node says that its former members refuse it, and checks that it is not ready.
 fn until_refused(node: &Process) {
     wait_for(|| {
         let lifecycle = call(node, "local/status/get", json!(["lifecycle"])).to_string();
-        lifecycle.contains("a former member to accept").then_some(()).ok_or(lifecycle)
+        lifecycle.contains("a former member to accept").ok_or(lifecycle)
     });
     assert!(!is_ready(node));
 }
@@ -90,7 +90,7 @@ fn a_restarted_node_that_its_members_refuse_is_ready_only_once_one_of_them_accep
     let mut second = start_refused();
     wait_for(|| {
         let members = call(&second, "local/membership/list", json!([])).to_string();
-        members.contains("failed").then_some(()).ok_or(members)
+        members.contains("failed").ok_or(members)
     });
     let found = typed(&format!("doctor --connect {}", second.node), 200).out;
     assert!(found.contains(r#"runs, and is in the cluster "old", not "new""#), "{found}");
@@ -131,7 +131,7 @@ fn a_node_without_seeds_that_has_stopped_last_is_not_ready_while_its_former_memb
     until_ready(&first);
     wait_for(|| {
         let members = call(&second, "local/membership/list", json!([])).to_string();
-        (members.matches("alive").count() == 2).then_some(()).ok_or(members)
+        (members.matches("alive").count() == 2).ok_or(members)
     });
     let found = typed(&format!("doctor --connect {}", second.node), 200).out;
     assert!(!found.contains("cannot use the seed"), "{found}");
@@ -148,7 +148,7 @@ fn a_node_of_another_cluster_takes_no_part_in_a_group_that_lists_it() {
     }
     wait_for(|| {
         let answer = call(&here, "g/status/get", json!(["port"]));
-        answer[0].to_string().contains("is in the cluster").then_some(()).ok_or(answer.to_string())
+        answer[0].to_string().contains("is in the cluster").ok_or(answer.to_string())
     });
     let write =
         send(&here, "POST /g/maps/set HTTP/1.1\r\nChinwag-Deadline: 1000", r#"["m", "k", 1, {"replicated": true}]"#);
@@ -191,10 +191,10 @@ fn a_drain_that_cuts_off_a_call_names_its_handler_and_not_its_caller() {
         scope.spawn(|| {
             wait_for(|| {
                 let answer = send(&caller, "POST /g/video/encode HTTP/1.1\r\nChinwag-Deadline: 60000", "[1]");
-                begun.exists().then_some(()).ok_or(answer)
+                begun.exists().ok_or(answer)
             });
         });
-        wait_for(|| begun.exists().then_some(()).ok_or("the job".into()));
+        wait_for(|| begun.exists().ok_or("the job".into()));
         let drained = typed(&format!("drain --strict --connect {}", worker.node), 400);
         let said = drained.out + &drained.err;
         assert!(drained.code == Some(1) && said.contains("video.encode"), "{said}");

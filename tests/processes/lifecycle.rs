@@ -80,7 +80,7 @@ fn a_drain_waits_for_calls_that_a_busy_thread_has_yet_to_send() {
         let draining = nodes[1].handle().clone();
         std::thread::spawn(move || actix::System::new().block_on(draining.begin_drain()).unwrap());
         // the thread is busy until the node refuses calls
-        wait_for(|| nodes[1].handle().is_stopping().then_some(()).ok_or_else(|| "the announcement".to_owned()));
+        wait_for(|| nodes[1].handle().is_stopping().ok_or_else(|| "the announcement".to_owned()));
         assert!(nodes[1].handle().waits_for().contains_key("calls"));
         assert_eq!(queued.await, Vec::from_iter((0..20).map(Ok)));
         nodes[1].stopped().await;

@@ -129,9 +129,9 @@ fn a_command_answers_when_it_exits_learns_of_its_call_and_ends_with_a_killed_nod
     log.shows("no paper");
 
     let job = call(&node, "chat/t/job", json!([]))[1].as_u64().unwrap().try_into().unwrap();
-    wait_for(|| runs(job).then_some(()).ok_or("the job".into()));
+    wait_for(|| runs(job).ok_or("the job".into()));
     node.signal("-KILL");
-    wait_for(|| (!runs(job)).then_some(()).ok_or("the end of the job".into()));
+    wait_for(|| (!runs(job)).ok_or("the end of the job".into()));
 }
 
 #[test]
@@ -226,7 +226,7 @@ fn a_rolling_restart_of_nodes_and_their_programs_loses_and_repeats_no_rumor() {
     let sent = AtomicU64::new(0);
     let until_more_are_sent = || {
         let count = sent.load(Ordering::SeqCst) + 10;
-        wait_for(|| (sent.load(Ordering::SeqCst) >= count).then_some(()).ok_or("further rumors".into()));
+        wait_for(|| (sent.load(Ordering::SeqCst) >= count).ok_or("further rumors".into()));
     };
     let _running = thread::scope(|scope| {
         let rolling = scope.spawn(|| {
@@ -253,7 +253,7 @@ fn a_rolling_restart_of_nodes_and_their_programs_loses_and_repeats_no_rumor() {
     for numbers in &numbers {
         wait_for(|| {
             let got = numbers.lock().unwrap();
-            (*got == all).then_some(()).ok_or_else(|| format!("{} rumors, and not {got:?}", all.len()))
+            (*got == all).ok_or_else(|| format!("{} rumors, and not {got:?}", all.len()))
         });
     }
 }

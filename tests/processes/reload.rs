@@ -168,7 +168,7 @@ fn a_tag_that_came_by_a_reload_ends_with_its_setting() {
     let mut node = start();
     fs::write(&settings, plain.clone() + "[tag]\ncanary = true\n").unwrap();
     node.signal("-HUP");
-    wait_for(|| tags(&node).contains("canary").then_some(()).ok_or_else(|| "the tag".to_owned()));
+    wait_for(|| tags(&node).contains("canary").ok_or_else(|| "the tag".to_owned()));
     node.signal("-TERM");
     node.ended();
     assert_eq!(tags(&start()).trim(), "{}");

@@ -25,9 +25,7 @@ pub(crate) fn pair(options: &[&str]) -> [Process; 2] {
     let second = Process::start(&["--port", "0", "--group", "chat", "--join", &first.node.to_string()]);
     for node in [&first, &second] {
         wait_for(|| {
-            (call(node, "local/groups/get", json!(["chat"]))[1].as_object().unwrap().len() == 2)
-                .then_some(())
-                .ok_or("a pair".into())
+            (call(node, "local/groups/get", json!(["chat"]))[1].as_object().unwrap().len() == 2).ok_or("a pair".into())
         });
     }
     [first, second]
@@ -128,11 +126,7 @@ fn the_entry_of_a_client_ends_with_its_connection_or_its_time() {
     assert_eq!(call(&one, "chat/topics/present", json!(["room"]))[1][0]["state"], 2);
     call(&two, "chat/topics/untrack", json!([name]));
     call(&two, "chat/topics/track", json!(["room", "cleo", null, {"ttl": 1}]));
-    wait_for(|| {
-        (call(&one, "chat/topics/present", json!(["room"]))[1] == json!([]))
-            .then_some(())
-            .ok_or("nobody is present".into())
-    });
+    wait_for(|| (call(&one, "chat/topics/present", json!(["room"]))[1] == json!([])).ok_or("nobody is present".into()));
 }
 
 #[test]
@@ -217,7 +211,7 @@ fn a_command_is_a_service_and_one_that_fails_hangs_or_floods_costs_only_its_call
     ];
     let [_one, two] = pair(&offers.iter().flat_map(|offer| ["--offer", offer]).collect::<Vec<_>>());
     let message = json!({"text": "$(exit 1); `x` \"'", "large": "y".repeat(100_000)});
-    wait_for(|| (call(&two, "chat/tool/echo", json!([message]))[1] == message).then_some(()).ok_or("the echo".into()));
+    wait_for(|| (call(&two, "chat/tool/echo", json!([message]))[1] == message).ok_or("the echo".into()));
     assert_eq!(call(&two, "chat/tool/text", json!([]))[1], "I am text");
     for (method, cause) in [("fail", "no paper"), ("flood", "more than")] {
         let error = call(&two, &format!("chat/tool/{method}"), json!([]))[0].to_string();
@@ -232,9 +226,7 @@ fn a_command_is_a_service_and_one_that_fails_hangs_or_floods_costs_only_its_call
         let answer = hanging.join().unwrap();
         assert!(answer.contains(r#""name":"DeadlineExceeded""#), "{answer}");
         let child = child.trim().parse().unwrap();
-        wait_for(|| {
-            (!crate::support::process::runs(child)).then_some(()).ok_or("the end of the handler's child".into())
-        });
+        wait_for(|| (!crate::support::process::runs(child)).ok_or("the end of the handler's child".into()));
     });
     (0..5).for_each(|number| {
         drop(call(&two, "chat/gossip/send", json!([[number], {"service": "tool", "method": "note"}])))

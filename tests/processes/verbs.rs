@@ -273,7 +273,7 @@ fn changes() {
     // the first event shows that the program follows
     wait_for(|| {
         succeeds("groups put lunch 8bc87");
-        events.text().contains("groupChanged  lunch").then_some(()).ok_or_else(|| "an event of the group".to_owned())
+        events.text().contains("groupChanged  lunch").ok_or_else(|| "an event of the group".to_owned())
     });
     says("drain --connect 127.0.0.1:8081", "127.0.0.1:8081 has ended");
     assert!(second.ended().success());
@@ -317,7 +317,7 @@ fn a_lone_node_that_a_member_joins_learns_who_has_left() {
     let knows_it = |node: &Process| {
         succeeds(&format!("members --status left --connect {}", node.node)).contains(&gone.node.to_string())
     };
-    wait_for(|| knows_it(&member).then_some(()).ok_or_else(|| "the farewell".to_owned()));
+    wait_for(|| knows_it(&member).ok_or_else(|| "the farewell".to_owned()));
     succeeds(&format!("join {} --connect {}", lone.node, member.node));
     assert!(knows_it(&lone));
 }
@@ -362,7 +362,7 @@ pub(crate) fn one_id_in_two_groups() -> ([Process; 2], String) {
     let mid = send("pair", &format!("{at} {}", second.node));
     wait_for(|| {
         let shown = succeeds(&format!("trace {mid} --connect {at}"));
-        shown.contains("2 of 2 living").then_some(()).ok_or(shown)
+        shown.contains("2 of 2 living").ok_or(shown)
     });
     assert_eq!(send("single", &at), mid);
     ([first, second], mid)

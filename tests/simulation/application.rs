@@ -210,7 +210,7 @@ fn a_monitor_notices_that_the_node_of_an_actor_is_gone() {
         until("the offer is known", async || offered.connected()).await;
         assert!(unlisted.connected());
         let closed = async |address: &RemoteRecipient<Count>| {
-            let end = tokio::time::timeout(Duration::from_secs(60), address.closed()).await;
+            let end = tokio::time::timeout(Duration::from_mins(1), address.closed()).await;
             assert!(end.is_ok() && !address.connected(), "{address:?} has closed");
         };
         // no call on the first one is ever answered or refused

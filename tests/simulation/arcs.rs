@@ -93,7 +93,7 @@ fn slow_nodes_make_a_burst_slow_and_add_little_to_its_frames() {
                 net.advance(ms(5)).await;
             }
             let all = |net: &Net| messages.iter().all(|message| net.all_heard(message));
-            assert!(net.until(Duration::from_secs(60), all).await, "{each:?}");
+            assert!(net.until(Duration::from_mins(1), all).await, "{each:?}");
             (net.now() - began, net.counts().since(before).requests)
         });
         run.unwrap()

@@ -14,7 +14,7 @@ use crate::{
 };
 
 const SECOND: Duration = Duration::from_secs(1);
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 
 fn actors(net: &Net, name: &str) -> GroupActor<Note> {
     net.node(0).group(GROUP).actor(name, "note")

@@ -14,7 +14,7 @@ fn network(seed: u64, nodes: usize) -> Simulation {
 /// Waits until all nodes have heard all of these messages, and checks that no node heard one twice.
 async fn all_nodes_hear(net: &Net, messages: &[String]) {
     let all = |net: &Net| messages.iter().all(|message| net.all_heard(message));
-    assert!(net.until(Duration::from_secs(120), all).await, "not everybody heard everything");
+    assert!(net.until(Duration::from_mins(2), all).await, "not everybody heard everything");
     for node in 0..net.len() {
         assert_eq!(net.heard(node).len(), messages.len(), "node {node} heard each once");
     }
@@ -85,7 +85,7 @@ fn a_restarted_node_hears_messages_sent_after_its_entry_and_no_older_ones() {
             net.tell(1, message);
         }
         let all = |net: &Net| later.iter().all(|message| net.all_heard(message));
-        assert!(net.until(Duration::from_secs(120), all).await, "not everybody heard what was told later");
+        assert!(net.until(Duration::from_mins(2), all).await, "not everybody heard what was told later");
         assert_eq!(net.heard(7).len(), later.len(), "it heard each once, and nothing older");
     });
     result.unwrap();

@@ -62,7 +62,7 @@ impl Handler<Rest> for Worker {
     type Result = ResponseFuture<()>;
 
     fn handle(&mut self, _: Rest, _: &mut Context<Worker>) -> Self::Result {
-        Box::pin(sleep(Duration::from_secs(3_600)))
+        Box::pin(sleep(Duration::from_hours(1)))
     }
 }
 

@@ -130,7 +130,7 @@ fn a_nonexistent_member_stays_as_unreachable_and_delays_no_call() {
         node.groups().put("g", [at(1), made_up.clone()]).await.unwrap();
         until("it is unreachable", async || status(&node, made_up.nid()).await == Some(Status::Unreachable)).await;
         // a member that does not answer for two minutes
-        sleep(Duration::from_secs(120)).await;
+        sleep(Duration::from_mins(2)).await;
         assert!(sees(&node, "g", made_up.nid()).await);
         let mut told = 0;
         while let Some(Some(event)) = events.next().now_or_never() {
@@ -164,7 +164,7 @@ fn a_node_of_another_cluster_at_the_address_of_a_dead_member_is_a_stranger() {
         let stray = network.start_life(&at(3), 2, joining(&at(11)));
         until("it is in the west", || sees(&west[0], "all", stray.nid())).await;
         // the time in which they could meet
-        sleep(Duration::from_secs(60)).await;
+        sleep(Duration::from_mins(1)).await;
         for node in &east[..2] {
             assert_eq!(size(node, "all").await, 2, "{:?}", node.groups().get("all").await);
             assert_eq!(status(node, stray.nid()).await, Some(Status::Failed));
@@ -272,7 +272,7 @@ fn clusters_with_different_names_never_merge() {
         let other = network.start_life(&at(2), 1, named("west", Some(&at(1))));
         one.groups().put("g", [at(1), at(2)]).await.unwrap();
         // the time in which they could merge
-        sleep(Duration::from_secs(60)).await;
+        sleep(Duration::from_mins(1)).await;
         assert_eq!((size(&other, "all").await, status(&one, other.nid()).await), (1, Some(Status::Unreachable)));
         let same = network.start_life(&at(3), 1, named("east", Some(&at(1))));
         until("one of the same name joins", || sees(&one, "all", same.nid())).await;
@@ -455,7 +455,7 @@ fn a_node_stops_trying_itself_as_a_seed() {
     in_virtual_time(async |network| {
         let node = network.start_life(&at(1), 1, joining(&at(1)));
         // the time in which it could try
-        sleep(Duration::from_secs(120)).await;
+        sleep(Duration::from_mins(2)).await;
         assert_eq!(network.receivers_of("sync"), []);
         assert_eq!(size(&node, "all").await, 1);
     });

@@ -233,7 +233,7 @@ fn an_invariant_waits_for_the_first_start() {
             sleep(3 * SECOND).await;
             net.state::<Cell<bool>>().set(true);
         };
-        let is_set_up = async |net: Net| net.state::<Cell<bool>>().get().then_some(()).ok_or_else(String::new);
+        let is_set_up = async |net: Net| net.state::<Cell<bool>>().get().ok_or_else(String::new);
         swarm.nodes(1).kinds([]).on_node_start(start).always("it is set up", is_set_up)
     });
 }

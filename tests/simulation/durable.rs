@@ -284,7 +284,7 @@ fn a_node_that_stops_works_off_its_queue_and_leaves_later_messages_to_the_next_p
         cluster.stop(1).await;
         assert_eq!(cluster.machines[1].performed(), [1]);
         cluster.restart(1);
-        sleep(Duration::from_secs(60)).await;
+        sleep(Duration::from_mins(1)).await;
         assert_eq!(cluster.machines[1].performed(), [1, 2]);
     });
 }
@@ -487,7 +487,7 @@ fn nodes_at_rest_write_nothing() {
     in_virtual_time(async |network| {
         let cluster = Cluster::of(network, 3).await;
         cluster.send(0, 1).await;
-        sleep(Duration::from_secs(60)).await;
+        sleep(Duration::from_mins(1)).await;
         let before: Vec<usize> = cluster.machines.iter().map(Machine::writes).collect();
         assert!(before.iter().all(|writes| (1..100).contains(writes)), "{before:?}");
         // in the long form, twice the time for which rumors are retained
@@ -519,7 +519,7 @@ fn a_node_runs_on_with_a_full_disk_and_says_so() {
         cluster.restart(1);
         cluster.send(0, 11).await;
         cluster.until_performed(1, [11]).await;
-        sleep(Duration::from_secs(60)).await;
+        sleep(Duration::from_mins(1)).await;
         assert_eq!(cluster.machines[1].performed(), (1..=11).collect::<Vec<u64>>());
     });
 }

@@ -120,7 +120,7 @@ fn a_message_of_a_topic_reaches_its_subscribers_if_its_publisher_starts_sends_an
         net.restart(1);
         topic(1).publish(7).await.unwrap();
         net.drain(1);
-        let first = timeout(Duration::from_secs(60), messages.next()).await;
+        let first = timeout(Duration::from_mins(1), messages.next()).await;
         assert!(matches!(first, Ok(Some(Ok(7)))), "{first:?}");
     });
     run.unwrap();

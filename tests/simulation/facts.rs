@@ -42,7 +42,7 @@ async fn change_all(net: &Net, value: &str) -> Duration {
     let changed = net.now();
     for node in 0..net.len() {
         while !knows_all(net, node, value).await {
-            assert!(net.now() - changed < Duration::from_secs(60), "node {node} does not know all tags");
+            assert!(net.now() - changed < Duration::from_mins(1), "node {node} does not know all tags");
             // looking costs more than all that happens meanwhile
             net.advance(Duration::from_millis(50) + (net.now() - changed) / 10).await;
         }
@@ -166,7 +166,7 @@ fn after_a_partition_the_latest_tags_of_each_node_prevail() {
         }
         net.advance(Duration::from_secs(5)).await;
         net.partition([0..half, half..nodes]);
-        net.advance(Duration::from_secs(60)).await;
+        net.advance(Duration::from_mins(1)).await;
         let apart = net.node(0).members().await.unwrap().len();
         for node in 0..nodes {
             net.node(node).tags().set("version", 2).await.unwrap();
@@ -184,7 +184,7 @@ fn after_a_partition_the_latest_tags_of_each_node_prevail() {
                 members.iter().filter(latest).count() == nodes
             };
             while !agrees().await {
-                assert!(net.now() - healed < Duration::from_secs(600), "node {node} lacks tags");
+                assert!(net.now() - healed < Duration::from_mins(10), "node {node} lacks tags");
                 net.advance(Duration::from_millis(100)).await;
             }
         }
@@ -225,9 +225,9 @@ fn tags_cost_no_request_at_rest() {
         for port in 1..=5 {
             until_all_know(&nodes.each_ref(), &at(port), Some(&format!("zone={port}"))).await;
         }
-        tokio::time::sleep(Duration::from_secs(60)).await;
+        tokio::time::sleep(Duration::from_mins(1)).await;
         network.forget_requests();
-        tokio::time::sleep(Duration::from_secs(60)).await;
+        tokio::time::sleep(Duration::from_mins(1)).await;
         let (all, pings) = (network.requests(), network.receivers_of("ping").len());
         assert!((5 * 58..=5 * 62).contains(&pings) && all - pings <= 2, "{pings} probes of {all} requests");
     });

@@ -35,7 +35,7 @@ fn the_figures_of_a_rumor_follow_from_its_run() {
 fn idle_comparisons_are_not_counted_even_if_they_are_lost() {
     let run = Simulation::new(3).nodes(10).loss(0.3).run(|net| async move {
         net.tell(0, "news");
-        assert!(net.until(Duration::from_secs(60), |net| net.all_heard("news")).await);
+        assert!(net.until(Duration::from_mins(1), |net| net.all_heard("news")).await);
         // messages under way when the last node heard it come to their end
         net.advance(Duration::from_secs(10)).await;
         let before = net.counts();

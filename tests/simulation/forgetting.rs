@@ -13,8 +13,8 @@ use crate::{
     whole_group::{CREW, call, command, set, sid, until_view, view},
 };
 
-const EXPIRY: Duration = Duration::from_secs(300);
-const MINUTE: Duration = Duration::from_secs(60);
+const EXPIRY: Duration = Duration::from_mins(5);
+const MINUTE: Duration = Duration::from_mins(1);
 
 fn forgetful(simulation: Simulation) -> Simulation {
     let mut settings = Settings::default();

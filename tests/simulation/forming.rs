@@ -75,7 +75,7 @@ async fn cost_until_rest(net: &Net, before: u64, tags: usize) -> f64 {
         if is_formed && net.counts().requests - requests <= nodes * 3 / 2 {
             break;
         }
-        assert!(net.now() < began + Duration::from_secs(60), "{nodes} nodes do not come to rest");
+        assert!(net.now() < began + Duration::from_mins(1), "{nodes} nodes do not come to rest");
     }
     let mut by_method = BTreeMap::<String, u64>::new();
     for node in 0..net.len() {

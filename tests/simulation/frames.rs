@@ -7,7 +7,7 @@ use chinwag_simulation::{GROUP, Latency, Net, Simulation};
 
 use crate::support::form::sized;
 
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 
 /// Opens the links between all nodes.
 async fn link_all(net: &Net) {

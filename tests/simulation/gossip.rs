@@ -46,7 +46,7 @@ fn a_timed_function_is_called_by_the_node_on_which_it_was_set_until_that_node_st
             net.stop(1);
             net.advance(Duration::from_secs(1)).await;
             let stopped = counted.load(Ordering::Relaxed);
-            net.advance(Duration::from_secs(60)).await;
+            net.advance(Duration::from_mins(1)).await;
             assert_eq!(counted.load(Ordering::Relaxed), stopped);
         })
         .unwrap();

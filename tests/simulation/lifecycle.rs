@@ -19,7 +19,7 @@ use crate::{
     testbed::{Testbed, at, in_virtual_time},
 };
 
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 
 /// Starts a node in the group `web` with the nodes at these ports as its seeds.
 fn start(testbed: &Testbed, port: u16, life: u64, seeds: &[u16]) -> NodeHandle {

@@ -20,7 +20,7 @@ use crate::{
     testbed::*,
 };
 
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 
 /// Starts nodes with the service `counter` and without membership, at the addresses from 1 on. The first one has them in the group `g`.
 async fn start(network: &Testbed, count: u16) -> NodeHandle {

@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use crate::sink::{Note, Sink, failures, metrics};
 use crate::support::form::sized;
 
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 
 /// Runs a test on nodes with links that all offer the actor `sink`.
 fn with_sinks(simulation: Simulation, nodes: usize, test: impl AsyncFnOnce(Net, Vec<Sink>)) {

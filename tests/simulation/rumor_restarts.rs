@@ -19,7 +19,7 @@ use crate::{
 };
 
 const SECOND: Duration = Duration::from_secs(1);
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 
 /// Runs a test on nodes with links that all offer the actor `sink`.
 fn with_sinks(simulation: Simulation, nodes: usize, test: impl AsyncFnOnce(Net, Vec<Sink>)) {

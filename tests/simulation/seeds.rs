@@ -178,7 +178,7 @@ fn islands_behind_one_name_merge_and_then_ask_the_name_rarely() {
         sleep(BOUND).await;
         network.forget_requests();
         // the minute that is measured
-        sleep(Duration::from_secs(60)).await;
+        sleep(Duration::from_mins(1)).await;
         assert_eq!(network.receivers_of("sync"), []);
         let asked = network.receivers_of("ping").iter().filter(|to| to.ip() == at(1).ip()).count();
         assert!((4 * 6..=4 * 8).contains(&asked), "{asked}");

@@ -15,7 +15,7 @@ use crate::{
     support::{form::sized, kind, number, until},
 };
 
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 
 fn run(simulation: Simulation, nodes: usize, test: impl AsyncFnOnce(Net)) {
     simulation.nodes(nodes).with_membership().bandwidth(50_000_000).run(async |net| test(net).await).unwrap();

@@ -83,7 +83,7 @@ fn with_schedulers(test: impl AsyncFnOnce(Net, Instances)) {
 }
 
 async fn until(net: &Net, what: &str, holds: impl Fn() -> bool) {
-    assert!(net.until(Duration::from_secs(600), |_| holds()).await, "timed out until {what}");
+    assert!(net.until(Duration::from_mins(10), |_| holds()).await, "timed out until {what}");
 }
 
 /// The nodes in the order in which they run the scheduler.

@@ -67,7 +67,7 @@ fn large_rumors_one_way_messages_and_calls_arrive() {
         }
         net.advance(Duration::from_secs(2)).await;
         let (node, note) =
-            (net.node(0).with_deadline(Duration::from_secs(60)), |number| Note(number, vec![1; 2_000_000]));
+            (net.node(0).with_deadline(Duration::from_mins(1)), |number| Note(number, vec![1; 2_000_000]));
         let (notes, began) = (node.group(GROUP).actor::<Note>("sink", "note"), net.now());
         notes.gossip(note(0)).await.unwrap();
         assert!(net.until(time_for(2_000_000, 2.5), |_| sinks.iter().all(|sink| sink.has_all(1))).await);

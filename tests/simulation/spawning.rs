@@ -35,7 +35,7 @@ impl Nursery {
         let lists_all =
             async |node: &NodeHandle| node.groups().get("team").await.is_ok_and(|group| group.len() == members);
         let all_do = || async { join_all(nodes.iter().map(&lists_all)).await.into_iter().all(|does| does) };
-        until_within(Duration::from_secs(60), "all list all", all_do).await;
+        until_within(Duration::from_mins(1), "all list all", all_do).await;
         assert_eq!(nodes.len(), members);
     }
 }
@@ -84,7 +84,7 @@ fn children_that_end_right_after_their_spawn_are_forgotten() {
             nursery.0.crash(&at(port));
         }
         let is_alone = async || parent.groups().get("all").await.unwrap().len() == 1;
-        until_within(Duration::from_secs(60), "the parent is alone", is_alone).await;
+        until_within(Duration::from_mins(1), "the parent is alone", is_alone).await;
     });
 }
 

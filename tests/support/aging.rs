@@ -21,9 +21,9 @@ const POOL: &str = "pool";
 /// The newcomers of one survey.
 const NEWCOMERS: usize = 3;
 
-const FORGET_AFTER: Duration = Duration::from_secs(120);
-const RETAINED_AGE: Duration = Duration::from_secs(60);
-const MINUTE: Duration = Duration::from_secs(60);
+const FORGET_AFTER: Duration = Duration::from_mins(2);
+const RETAINED_AGE: Duration = Duration::from_mins(1);
+const MINUTE: Duration = Duration::from_mins(1);
 
 /// The time after a call in which its cost is still counted.
 const AFTERMATH: Duration = Duration::from_millis(50);

@@ -32,10 +32,7 @@ pub(crate) fn latencies(network: fn(u64) -> Simulation, fault: Fault, bytes: usi
             let (message, sent) = ("~".repeat(bytes), net.now());
             let living = (0..NODES).filter(|node| net.lives(*node)).count() as u32;
             net.tell(first % NODES, &message);
-            assert!(
-                net.until(Duration::from_secs(120), |net| net.reach(&message).nodes == living).await,
-                "seed {seed}"
-            );
+            assert!(net.until(Duration::from_mins(2), |net| net.reach(&message).nodes == living).await, "seed {seed}");
             net.reach(&message).curve.last().unwrap().0 - sent
         });
         took.unwrap().div_duration_f64(LATENCY)

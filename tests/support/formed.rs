@@ -15,7 +15,7 @@ use chinwag::{
 };
 
 /// The timeout until all nodes know all.
-const FORMING: Duration = Duration::from_secs(120);
+const FORMING: Duration = Duration::from_mins(2);
 
 /// `chinwag up`, after its rumor. It ends with its nodes when this is dropped.
 pub struct Up {

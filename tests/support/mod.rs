@@ -37,7 +37,7 @@ ctor::declarative::ctor! {
 }
 
 /// The timeout of every wait. It is generous, so that a wait reaches it only when something is broken.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const PATIENCE: Duration = Duration::from_mins(1);
 
 /// An object with these keys and values.
 pub fn object<const N: usize>(entries: [(&str, Value); N]) -> Value {

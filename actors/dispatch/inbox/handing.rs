@@ -37,7 +37,7 @@ use crate::{
 };
 
 /// How long a message is tried again while its service is full. An offered actor that runs never is.
-const RETRY_TIME: Duration = Duration::from_secs(60);
+const RETRY_TIME: Duration = Duration::from_mins(1);
 
 /// The pause before a message is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);

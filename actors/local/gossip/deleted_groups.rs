@@ -235,7 +235,7 @@ mod tests {
         let mut first = deleted.restore(&gid(0), fresh());
         assert_eq!(hear(&mut first, 1, Duration::ZERO, now), Answer::Had);
         assert_eq!(hear(&mut first, 2, now, now), Answer::Fresh);
-        deleted.expire(now + Duration::from_secs(3_600));
+        deleted.expire(now + Duration::from_hours(1));
         assert_eq!((deleted.by_group.len(), deleted.by_age.len(), deleted.bytes), (0, 0, 0));
     }
 }

@@ -49,7 +49,7 @@ use crate::{
 };
 
 /// How long an unused callback that can be called once is kept. A guess: longer than any deadline.
-pub const UNCLAIMED: Duration = Duration::from_secs(900);
+pub const UNCLAIMED: Duration = Duration::from_mins(15);
 
 /// What starts each built-in actor that starts when it is first needed, by its name.
 pub(crate) type Starters = Rc<[(&'static str, Rc<dyn Fn()>)]>;

@@ -401,7 +401,7 @@ impl<A: Actor<Context = Context<A>>> Life<A> {
         };
         let mut state = self.after_mailbox(last_step).await;
         self.dismissal.request();
-        let Err(end) = self.run_until(std::future::pending::<std::convert::Infallible>()).await;
+        let Err(end) = self.run_until(std::future::pending::<!>()).await;
         match state.try_recv() {
             Ok(Some(Ok(state))) => Ok(Ending::State(state)),
             Ok(Some(Err(unwritten))) => Ok(Ending::Unwritten(unwritten)),

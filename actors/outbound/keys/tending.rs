@@ -36,7 +36,7 @@ use crate::{
 };
 
 /// How long a node remembers where a key is that it has no address of, at the least. A guess; it takes a question to find out again.
-const MEMORY_TIME: Duration = Duration::from_secs(60);
+const MEMORY_TIME: Duration = Duration::from_mins(1);
 
 /// A key, as the addresses of one node lead to it.
 pub(crate) struct KeyAddress {

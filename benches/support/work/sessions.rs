@@ -118,7 +118,7 @@ pub fn hub(count: usize) {
     let bytes = |process| proc::memory(process).unwrap().proportional * f64::from(1 << 20) / count as f64;
     let measured = actix::System::new().block_on(async {
         let node = Node::builder().port(0).join(address.authority()).start().await.unwrap();
-        let door = node.group("all").remote_addr::<Door>(&address, "door").with_deadline(Duration::from_secs(60));
+        let door = node.group("all").remote_addr::<Door>(&address, "door").with_deadline(Duration::from_mins(1));
         door.send(Open(0)).await.unwrap();
         sleep(REST).await;
         let at_actor = bytes(host.id());

@@ -49,7 +49,7 @@ async fn until_had(cluster: &Cluster, count: u64) -> Vec<Had> {
         if had.iter().map(|had| had.count).sum::<u64>() == count {
             return had;
         }
-        assert!(began.elapsed() < Duration::from_secs(60), "a subscriber misses messages");
+        assert!(began.elapsed() < Duration::from_mins(1), "a subscriber misses messages");
     }
 }
 

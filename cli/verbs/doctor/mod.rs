@@ -112,7 +112,7 @@ pub(super) async fn run(args: DoctorArgs) -> Result<(), Failure> {
             print(&format!("{:INDENT$}{}", "", wrapped(remedy, INDENT, width())))?;
         }
     }
-    if is_well { Ok(()) } else { Err(Failure::Printed) }
+    is_well.ok_or(Failure::Printed)
 }
 
 /// Returns what the connected node and the members that answer say under a key of their status, by their SIDs.

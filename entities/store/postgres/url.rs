@@ -102,7 +102,7 @@ pub(super) fn invalid(name: &str, expected: &str) -> StoreError {
 /// Splits `host:port`, where the host can be an address in brackets.
 fn host_and_port(server: &str) -> (&str, &str) {
     match server.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-        Some((host, port)) => (host, port.strip_prefix(':').unwrap_or(port)),
+        Some((host, port)) => (host, port.trim_prefix(':')),
         None => server.split_once(':').unwrap_or((server, "")),
     }
 }

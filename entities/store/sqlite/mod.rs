@@ -109,7 +109,7 @@ impl File {
     /// SQLite goes on writing to a file that has no name any more.
     fn check(&self) -> Result<(), StoreError> {
         let replaced = || StoreError::new(format!("{} has been removed or replaced", self.path.display()));
-        (inode_of(&self.path) == self.inode).then_some(()).ok_or_else(replaced)
+        (inode_of(&self.path) == self.inode).ok_or_else(replaced)
     }
 
     fn has_long_log(&self) -> bool {

@@ -238,7 +238,7 @@ async fn an_open_import_a_busy_thread_and_a_reload_leave_other_writes_alone_and_
     let builder = Node::builder().port(0).scripts(false).host("all", sums).unwrap();
     let node = builder.host("all", accounts(store)).unwrap().start().await.unwrap();
     node.ready().await.unwrap();
-    let computing = node.group("all").entity::<Sum>("a").with_deadline(Duration::from_secs(60)).send(Compute);
+    let computing = node.group("all").entity::<Sum>("a").with_deadline(Duration::from_mins(1)).send(Compute);
     let meanwhile = async {
         tokio::task::spawn_blocking(meet).await.unwrap();
         for count in 1..=20 {

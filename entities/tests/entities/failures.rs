@@ -105,7 +105,7 @@ fn a_sender_whose_clock_is_behind_the_calls_that_a_row_has_forgotten_is_served()
         let from = |node| bank.net.node(node).group(GROUP).entity::<Account>("ada");
         assert_eq!(from(0).send(deposit(1)).await, Ok(Ok(1)));
         // the row forgets that sender when it is next written
-        bank.store.advance_clock(Duration::from_secs(3_600));
+        bank.store.advance_clock(Duration::from_hours(1));
         sleep(Duration::from_secs(1)).await;
         for (node, balance) in [(1, 2), (2, 3), (3, 4)] {
             assert_eq!(from(node).send(deposit(1)).await, Ok(Ok(balance)));

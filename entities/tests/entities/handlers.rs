@@ -28,7 +28,7 @@ fn a_handler_gets_the_last_resource_of_a_type_and_a_missing_one_is_named() {
 fn the_time_of_a_handler_is_that_of_the_store_whatever_the_clock_of_its_host_says() {
     in_bank(as_it_is, async |bank| {
         bank.net.jump_clock(bank.host_of("ada"), 86_400_000).unwrap();
-        bank.store.advance_clock(Duration::from_secs(3_600));
+        bank.store.advance_clock(Duration::from_hours(1));
         bank.net.advance(Duration::from_secs(1)).await;
         bank.perform("ada", [DepositTime]).await.unwrap();
         let now = bank.store.due("account", None, 1).await.unwrap().now as u64;

@@ -23,7 +23,7 @@ use crate::{
     form::sized,
 };
 
-const DAY: Duration = Duration::from_secs(25 * 3_600);
+const DAY: Duration = Duration::from_hours(25);
 
 pub(crate) fn tell(to: &str, amount: u64) -> Step {
     Tell(to.into(), vec![Deposit(amount)])
@@ -44,7 +44,7 @@ impl Bank {
     /// Keeps an entity in a handler for so many seconds.
     pub(crate) async fn occupy(&self, key: &str, seconds: u64) {
         actix::spawn(
-            self.account(key).with_deadline(Duration::from_secs(600)).send(Perform(vec![Sleep(1_000 * seconds)])),
+            self.account(key).with_deadline(Duration::from_mins(10)).send(Perform(vec![Sleep(1_000 * seconds)])),
         );
         sleep(Duration::from_millis(50)).await;
     }
@@ -157,7 +157,7 @@ fn a_message_that_fails_is_tried_ever_more_rarely_and_the_next_one_arrives_once_
     for failing in [vec![Panic], vec![Sleep(1_000), Panic]] {
         in_bank(as_it_is, async |bank| {
             bank.perform("ada", [tell("bob", 1), Tell("bob".into(), failing), tell("bob", 2)]).await.unwrap();
-            sleep(Duration::from_secs(60)).await;
+            sleep(Duration::from_mins(1)).await;
             assert!((6..=9).contains(&bank.count("panics").await), "{}", bank.count("panics").await);
             assert_eq!(bank.show("bob").await.deposits, [1]);
             let row = bank.row("ada").await;

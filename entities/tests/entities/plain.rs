@@ -63,7 +63,7 @@ fn a_node_that_hosts_nothing_is_served_although_its_clock_is_behind_the_calls_th
                 call(&bank, node, "perform", json!({"key": "ada", "message": [{"Deposit": 1}]})).await,
                 Ok(json!(balance))
             );
-            bank.store.advance_clock(Duration::from_secs(3_600));
+            bank.store.advance_clock(Duration::from_hours(1));
             sleep(Duration::from_secs(1)).await;
         }
     });

@@ -31,12 +31,12 @@ pub(crate) async fn host(url: &str) -> Node {
 
 /// Deposits 1 with an id, however long the store takes. Returns the balance.
 pub(crate) async fn pay(node: &Node, key: &str, id: &str) -> u64 {
-    let account = node.group("all").entity::<Account>(key).with_deadline(Duration::from_secs(60));
+    let account = node.group("all").entity::<Account>(key).with_deadline(Duration::from_mins(1));
     account.send_with_id(id, deposit(1)).await.unwrap().unwrap()
 }
 
 pub(crate) async fn balance(node: &Node, key: &str) -> u64 {
-    node.group("all").entity::<Account>(key).with_deadline(Duration::from_secs(60)).send(Show).await.unwrap().balance
+    node.group("all").entity::<Account>(key).with_deadline(Duration::from_mins(1)).send(Show).await.unwrap().balance
 }
 
 async fn row(store: &Store, key: &str) -> Row {
@@ -56,7 +56,7 @@ pub(crate) async fn check(url: &str) {
     for operation in &mut unpolled {
         drop(operation.now_or_never());
     }
-    tokio::time::timeout(Duration::from_secs(60), store.due("other", None, 1)).await.unwrap().unwrap();
+    tokio::time::timeout(Duration::from_mins(1), store.due("other", None, 1)).await.unwrap().unwrap();
     drop(unpolled);
 
     let large = |token: i64| Row { token, state: Some(format!("{:?}", "x".repeat(100_000))), ..Row::default() };
@@ -98,7 +98,7 @@ pub(crate) async fn edit(url: &str, execute: impl AsyncFn(&str)) {
     assert_eq!(account("first").send(deposit(13)).await, Ok(Ok(13)));
     let calls = [("ada", 1), ("ada", 13), ("ada", 1), ("new", 13), ("other", 1)];
     let answers =
-        join_all(calls.map(|(key, amount)| account(key).with_deadline(Duration::from_secs(60)).send(deposit(amount))))
+        join_all(calls.map(|(key, amount)| account(key).with_deadline(Duration::from_mins(1)).send(deposit(amount))))
             .await;
     let is_refused = answers
         .iter()

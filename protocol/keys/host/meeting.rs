@@ -23,7 +23,7 @@ use crate::{
 const PAGE_BYTES: usize = 64 << 10;
 
 /// How often a list that is not empty is read again, so that it loses the keys that have ended. A guess.
-const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
+const REFRESH_INTERVAL: Duration = Duration::from_mins(1);
 
 impl Host {
     /// Iterates over the nodes whose answers the host needs before it starts a key.

@@ -28,7 +28,7 @@ const PASS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long a host tries to start a key again whose move has failed. A guess: longer than most outages of a database. After that, a state
 /// that its constructor always refuses no longer blocks its key.
-const RESTORING_TIME: Duration = Duration::from_secs(600);
+const RESTORING_TIME: Duration = Duration::from_mins(10);
 
 /// The longest pause between these attempts. Each reads the state, which keeps the ties in it from breaking.
 const MAX_RESTORING_PAUSE: Duration = Duration::from_secs(5);

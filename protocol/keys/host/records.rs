@@ -8,7 +8,7 @@ use std::{
 use crate::{keys::wire::Answer, packed::Packed, value::Text};
 
 /// How long a host remembers the outcome of an offer after it was last asked for it. A request lives for seconds.
-const OFFER_MEMORY: Duration = Duration::from_secs(120);
+const OFFER_MEMORY: Duration = Duration::from_mins(2);
 
 /// Another node, for as long as it is listed with one hosting.
 #[derive(Debug)]

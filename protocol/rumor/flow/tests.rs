@@ -8,7 +8,7 @@ use crate::rumor::{Gossip, Id, Place, Progress, View};
 const ME: u32 = 1;
 const ORIGIN: u32 = 2;
 const MEMBERS: [u32; 3] = [ME, ORIGIN, 3];
-const HOUR: Duration = Duration::from_secs(3_600);
+const HOUR: Duration = Duration::from_hours(1);
 
 struct FlowNode {
     has_origin_failed: bool,

@@ -161,7 +161,7 @@ fn lives_whose_rumors_have_expired_are_forgotten_and_count_as_seen() {
     for life in 1..20 {
         assert!(is_performed(&mut driver, &mut member, life, 1));
     }
-    driver.now += Duration::from_secs(3_600);
+    driver.now += Duration::from_hours(1);
     assert!(is_performed(&mut driver, &mut member, 30, 1));
     assert_eq!(member.load().lives, 4);
     for life in (1..30).rev() {

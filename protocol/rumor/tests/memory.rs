@@ -137,7 +137,7 @@ proptest! {
     fn as_a_plain_set(
         arrivals in proptest::collection::vec((0u32..3, 1u64..3, 0u64..40), 0..300),
     ) {
-        let config = GossipConfig { gaps: 100, retained_age: Duration::from_secs(600), ..GossipConfig::default() };
+        let config = GossipConfig { gaps: 100, retained_age: Duration::from_mins(10), ..GossipConfig::default() };
         let mut seen = SeenSet::<u32>::default();
         let mut plain = BTreeSet::new();
         for (origin, incarnation, sequence) in arrivals {

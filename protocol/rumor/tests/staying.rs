@@ -3,7 +3,7 @@
 use super::*;
 use crate::tenure::Tenure;
 
-const HOUR: Duration = Duration::from_secs(3_600);
+const HOUR: Duration = Duration::from_hours(1);
 
 /// Returns a node that has had this tenure for an hour, and its driver.
 fn node_with(tenure: Tenure) -> (Driver, GossipNode) {

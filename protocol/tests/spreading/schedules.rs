@@ -129,7 +129,7 @@ fn newcomers(
     seed: u64,
 ) {
     // the time at which an entry ends without an answer is tested elsewhere
-    config.entry_time = Duration::from_secs(3_600);
+    config.entry_time = Duration::from_hours(1);
     let mut network = Network::in_any_order(old, fanout, loss, &config, seed);
     for _ in 0..5 {
         let first = network.chance.random_range(0..old);
@@ -243,7 +243,7 @@ fn rumors_cross_a_healed_partition() {
     }
     network.run(20_000);
     assert!(network.performed.iter().all(|performed| performed.len() == 8), "each side has its own");
-    network.now += Duration::from_secs(300);
+    network.now += Duration::from_mins(5);
     network.views = Views::All;
     network.complete(50_000);
 }

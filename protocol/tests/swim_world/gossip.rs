@@ -101,7 +101,7 @@ impl Rumors {
 
     /// Forgets rumors that all hold, and those that are a minute old.
     pub(super) fn expire(&mut self, now: Duration) {
-        let keep = Duration::from_secs(60);
+        let keep = Duration::from_mins(1);
         self.under_way.retain(|_, rumor| rumor.born + keep > now && rumor.lacking > 0);
         let first = self.under_way.first_key_value().map_or(self.count, |(number, _)| *number);
         let words = ((first - self.first_held) / 64) as usize;

@@ -10,7 +10,7 @@ use super::world::{Network, World};
 pub(crate) const INCIDENTS: [&str; 6] = ["start", "half", "stretch", "partition", "loss", "churn"];
 
 const STEP: Duration = Duration::from_millis(100);
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 
 /// How a cluster has recovered.
 #[derive(Debug)]

@@ -3,6 +3,8 @@
 //! [`PlainValue`] is a walk in a form that serde can write. It serves the plain answers of the wire, [`Value::to_json`], and
 //! the [`Serialize`] of [`Value`] towards formats that people read.
 
+use core::fmt::NumBuffer;
+
 use serde::ser::{Error as _, Serialize, SerializeMap, SerializeSeq, Serializer};
 use serde_json::value::RawValue;
 
@@ -95,7 +97,7 @@ impl Serialize for PlainValue<'_, '_> {
                 None if number.is_finite() => match (exact_integer(*number), self.1) {
                     (Some(integer), Wide::Digits | Wide::Exact) => serializer.serialize_i128(integer),
                     (Some(integer), Wide::Text) if (i64::MIN.into()..=u64::MAX.into()).contains(&integer) => {
-                        self.1.write(itoa::Buffer::new().format(integer), serializer)
+                        self.1.write(integer.format_into(&mut NumBuffer::new()), serializer)
                     }
                     _ => serializer.serialize_f64(*number),
                 },

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use crate::http::request::Head;
 
 /// How long a session lasts. A guess: a working day.
-const LASTS: Duration = Duration::from_secs(12 * 3600);
+const LASTS: Duration = Duration::from_hours(12);
 
 /// The most sessions. Past it, the oldest one ends.
 const MOST: usize = 256;

@@ -8,7 +8,7 @@ use tokio::time::{Instant, Sleep, sleep};
 use crate::http::state::KEEP_ALIVE;
 
 /// How long a link that has carried anything stays open without a batch. A guess.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(3_600);
+const IDLE_TIMEOUT: Duration = Duration::from_hours(1);
 
 /// Notices that no batch has arrived for a while.
 pub(super) struct Idle {

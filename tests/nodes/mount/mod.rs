@@ -415,7 +415,7 @@ async fn an_unserved_node_on_a_worker_stops_and_never_starts() {
 async fn a_node_probes_a_member_at_once_whose_kept_connection_closes() {
     let (listener, address) = bind();
     // its next probe would come after an hour
-    let slow = membership::Settings::paced(Duration::from_secs(3_600));
+    let slow = membership::Settings::paced(Duration::from_hours(1));
     let node = Node::builder().mounted(address.to_string()).membership(slow).start().await.unwrap();
     let mount = node.mount();
     let server = HttpServer::new(move || App::new().configure(mount.clone())).on_connect(node.on_connect());
