@@ -51,7 +51,7 @@ pub struct Entities<E> {
 impl<E: Entity> Entities<E> {
     /// Begins with a store that all hosts of the kind share. Several kinds can share one store.
     pub fn new(store: Store) -> Entities<E> {
-        let idle = Duration::from_secs(120);
+        let idle = Duration::from_mins(2);
         Entities {
             store,
             methods: Vec::new(),

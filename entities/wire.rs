@@ -262,9 +262,7 @@ pub(crate) fn check_name(what: &str, name: &str) -> Result<(), CallError> {
 pub(crate) fn check_name_of_type(name: &str) -> Result<(), CallError> {
     let is_valid = (1..=64).contains(&name.len())
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
-    is_valid
-        .then_some(())
-        .ok_or_else(|| bad_argument(format!("the name {name:?} must have 1 to 64 ASCII letters, digits, _ and -")))
+    is_valid.ok_or_else(|| bad_argument(format!("the name {name:?} must have 1 to 64 ASCII letters, digits, _ and -")))
 }
 
 /// Refuses a method that is among those for entities alone.

@@ -234,8 +234,8 @@ pub fn links(bytes: &[u8]) {
         node.receive(bytes.to_vec().into());
         while let Some(message) = node.next_message().transpose() {
             let Ok(message) = message else { break 'link };
-            if let Ok(link::Request::Call(_, Ok(parcel))) = link::read_request(&message, Duration::from_secs(60)) {
-                assert!(!message.is_too_long && parcel.call.context.time_left <= Duration::from_secs(60));
+            if let Ok(link::Request::Call(_, Ok(parcel))) = link::read_request(&message, Duration::from_mins(1)) {
+                assert!(!message.is_too_long && parcel.call.context.time_left <= Duration::from_mins(1));
                 packed(&parcel.body.into());
             }
         }

@@ -39,7 +39,7 @@ pub const STEADY: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(16);
 
 /// After how long without a refusal the pauses start over. A guess: several of the longest.
-const CALM_TIME: Duration = Duration::from_secs(120);
+const CALM_TIME: Duration = Duration::from_mins(2);
 
 /// The term of one instance. Terms are ordered by number, and terms with equal numbers by the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

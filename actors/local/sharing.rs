@@ -33,7 +33,7 @@ impl Sharing {
             "down" => monitors::take_notices(&self.wiring, blob),
             "feed" => {
                 let (gid, from, InCluster { cluster, request }) = open(blob)?;
-                self.wiring.check_cluster_name(Some(cluster))?;
+                self.wiring.check_cluster_name(cluster)?;
                 self.check_member(&gid, &self.state.nid)?;
                 let hub = topics::hub(&self.wiring, &gid);
                 let answer = hub.with(|topics| topics.receive(hub.now(), from, request));
@@ -53,7 +53,7 @@ impl Sharing {
             }
             _ => {
                 let (gid, from, InCluster { cluster, request }) = open(blob)?;
-                self.wiring.check_cluster_name(Some(cluster))?;
+                self.wiring.check_cluster_name(cluster)?;
                 Ok(write_answer(&self.compare(&gid, from, request)))
             }
         }

@@ -69,7 +69,7 @@ async fn until<F: Future<Output = bool>>(mut condition: impl FnMut() -> F) {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     };
-    timeout(Duration::from_secs(60), waiting).await.unwrap();
+    timeout(Duration::from_mins(1), waiting).await.unwrap();
 }
 
 #[actix::test]

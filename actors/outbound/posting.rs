@@ -31,7 +31,7 @@ use crate::{
 
 /// How long a node can be silent until the messages for it count as lost, and the deadline of a message that is sent as a call: the longest
 /// that a node grants by default.
-pub(super) const PATIENCE: Duration = Duration::from_secs(60);
+pub(super) const PATIENCE: Duration = Duration::from_mins(1);
 
 /// The pause before a message is sent again.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(10);

@@ -183,12 +183,9 @@ impl NodeWiring {
     }
 
     /// Refuses a request that states the name of another cluster.
-    pub(crate) fn check_cluster_name(&self, stated: Option<&str>) -> Result<(), CallError> {
+    pub(crate) fn check_cluster_name(&self, stated: &str) -> Result<(), CallError> {
         let own = &self.settings.cluster_name;
-        match stated {
-            Some(name) if name != own => Err(other_name(&self.me, own, name)),
-            _ => Ok(()),
-        }
+        if stated == own { Ok(()) } else { Err(other_name(&self.me, own, stated)) }
     }
 }
 

@@ -13,7 +13,7 @@ use crate::{
     packed::Packed,
 };
 
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 const NOW: Duration = Duration::ZERO;
 
 fn parcel(actor: &str, length: usize, fill: u8) -> Parcel {

@@ -18,7 +18,7 @@ use crate::{
 };
 
 const SECOND: Duration = Duration::from_secs(1);
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 
 /// As many small messages as fill 24 batches.
 const MANY: usize = 6_144;

@@ -34,10 +34,10 @@ use super::program::{OwnedChild, listening_address, node_command};
 pub const GROUP: &str = "town";
 
 /// For how long the members say that they have been settled.
-const AGE: Duration = Duration::from_secs(3_600);
+const AGE: Duration = Duration::from_hours(1);
 
 const LIFE: u64 = 1;
-const PATIENCE: Duration = Duration::from_secs(60);
+const PATIENCE: Duration = Duration::from_mins(1);
 
 struct Members {
     seed: NodeAddr,

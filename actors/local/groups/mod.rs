@@ -156,7 +156,7 @@ impl Groups {
 
     fn read_order(&self, argument: &Value) -> Result<Order, CallError> {
         let order = Order::from_value(argument)?;
-        self.caller.wiring().check_cluster_name(Some(&order.cluster_name))?;
+        self.caller.wiring().check_cluster_name(&order.cluster_name)?;
         self.map.offered_cluster.set(ClusterId::new(order.cluster));
         Ok(order)
     }

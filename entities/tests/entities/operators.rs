@@ -36,7 +36,7 @@ fn entities_leave_memory_when_it_is_short_or_they_are_idle_and_deleted_ones_leav
             assert!((15_000..=30_000).contains(&held(&bank, "cachedBytes").await));
             assert!(join_all(keys.iter().map(|key| bank.show(key))).await.iter().all(|account| account.balance == 1));
             bank.account("0").delete().await.unwrap();
-            bank.store.advance_clock(Duration::from_secs(24 * 3_600));
+            bank.store.advance_clock(Duration::from_hours(24));
             sleep(Duration::from_secs(61)).await;
             assert_eq!([held(&bank, "cached").await, held(&bank, "cachedBytes").await], [0, 0]);
             let tokens = bank.store.tokens("account", &["0".into(), "1".into()]).await.unwrap();
