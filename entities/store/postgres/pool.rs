@@ -308,7 +308,7 @@ impl PoolState {
 
     fn take_idle(&self, server: usize) -> Option<Counted> {
         let home = self.home.lock();
-        let mut idle = lock(&self.servers[server].idle);
+        let mut idle = self.servers[server].idle.lock();
         let is_fit = |(idle, _): &Counted| !idle.is_closed() && idle.place == home.place && !home.is_outdated(idle);
         std::iter::from_fn(|| idle.pop()).map(|(idle, _)| idle).find(is_fit)
     }
@@ -379,7 +379,7 @@ impl Lease {
         let locks = access.writes().then(|| connection.session.locks());
         let mut running = pin!(connection.query(text, values.as_ref(), access.writes()));
         let give_up_server = || {
-            lock(&shared.servers[server].idle).clear();
+            shared.servers[server].idle.lock().clear();
             shared.leave(server);
         };
         if let Ok(outcome) = timeout(SILENCE, &mut running).await {
