@@ -38,6 +38,7 @@ const SUBJECTS: [(&str, &[&str]); 3] = [
             "reader-secret-file",
             "allow-host",
             "allow-origin",
+            "all-users",
             "admit",
             "insecure",
             "remote-spawn",

@@ -265,6 +265,7 @@ pub(super) fn configuration(mut args: NodeArgs) -> Result<Config, StartError> {
     };
     config.data_dir = args.data_dir;
     config.insecure |= args.insecure;
+    config.all_users = args.access.all_users;
     config.remote_spawn = args.remote_spawn;
     config.remote_stop = args.remote_stop;
     config.chaos = args.chaos;

@@ -138,6 +138,7 @@ pub(super) async fn run(mut args: UpArgs, outputs: &Outputs) -> Ended {
     }
     args.access.secret.apply(&mut config.secrets);
     config.tls = args.access.tls.files();
+    config.all_users = args.access.all_users;
     config.dashboard = if args.control { DashboardMode::Control } else { DashboardMode::Read };
     // experiments are what these nodes are for
     config.chaos = true;

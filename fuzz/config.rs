@@ -12,7 +12,13 @@ pub fn check(bytes: &[u8]) {
             assert!(membership.cluster.len() <= 64);
             assert!(config.extra.keys().all(|key| !Config::KEYS.contains(&key)));
             // a text does not decide which callers the node trusts, nor where it keeps files
-            assert!(!config.insecure && !config.remote_spawn && !config.remote_stop && !config.remote_code);
+            assert!(
+                !config.insecure
+                    && !config.all_users
+                    && !config.remote_spawn
+                    && !config.remote_stop
+                    && !config.remote_code
+            );
             assert!(!config.is_protected() && config.admit.is_empty());
             assert!(config.data_dir.is_none() && config.store.is_none());
         }

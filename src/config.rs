@@ -17,6 +17,7 @@
 //! | bounds on calls | [`Settings`] | under way, relayed, to one peer |
 //! | services that are put | [`Settings`] | the memory of one, and of all together |
 //! | secrets | none | files of the secrets with which requests are signed; only the node's owner can set them |
+//! | `all_users` | off | whether a node without a secret or TLS deals with other users of its machine; only the node's owner can set it |
 //! | callers on other machines | no code, no `spawn`, no `stop` | what each of them may do; only the node's owner can set it |
 //! | `chaos` | off | whether callers may disturb the node and what it sends; only the node's owner can set it |
 //! | `allowed_hosts` | none | further names that the header `Host` may have; only the node's owner can set them |
@@ -79,7 +80,8 @@ pub struct Config {
     /// The address at which other nodes reach the node, or `None` for the address that it binds.
     pub advertise: Option<NodeAddr>,
     /// Further host names under which the node answers, such as that of a load balancer. It refuses other names, because a web page
-    /// could point one at it. [`Config::parse`] never sets them.
+    /// could point one at it. A node without a secret or TLS admits everybody whom a proxy forwards to it under such a name.
+    /// [`Config::parse`] never sets them.
     pub allowed_hosts: Vec<String>,
     /// The origins of other sites whose pages may make calls and read streams, such as `https://app.example`. [`Config::parse`] never sets them.
     pub allowed_origins: Vec<String>,
@@ -88,6 +90,9 @@ pub struct Config {
     pub health_port: Option<u16>,
     /// Whether the node may bind an address that other machines can reach, although anyone who reaches it can run calls.
     pub insecure: bool,
+    /// Whether a node without a secret or TLS admits every user of its machine, and calls their listeners. Otherwise it deals only with its
+    /// own user and root. [`Config::parse`] never sets it.
+    pub all_users: bool,
     /// The secrets with which the requests between nodes are signed.
     pub secrets: SecretsConfig,
     /// The loopback addresses from which the node takes unsigned requests although it has a secret, for nodes of the JavaScript

@@ -114,7 +114,7 @@ struct NodeEnd {
 /// Checks the configuration of a node that an application serves at this address.
 fn prepare(mut setup: Setup, me: NodeAddr) -> Result<Ready, StartError> {
     let store = setup.open_store()?;
-    let entry = setup.open_keys()?;
+    let mut entry = setup.open_keys()?;
     let tls = setup.open_tls()?;
     let faults = setup.allow_faults();
     let Setup { mut config, services, distributed, parts, children, seed, .. } = setup;
@@ -122,7 +122,7 @@ fn prepare(mut setup: Setup, me: NodeAddr) -> Result<Ready, StartError> {
     config.ip = Some(me.ip().to_owned());
     config.port = Some(me.port());
     config.advertise = Some(me.clone());
-    let address = checked_address(&mut config, &entry)?;
+    let address = checked_address(&mut config, &mut entry)?;
     let prefix = me.prefix().to_owned();
     let me = me.with_extra(config.extra.clone()).with_prefix(&prefix);
 
@@ -163,7 +163,7 @@ fn prepare(mut setup: Setup, me: NodeAddr) -> Result<Ready, StartError> {
     };
     let guest = Guest { prefix, open: config.is_open(), tls: tls.clone() };
     let mount = Mount::new(state.clone(), guest, served);
-    say_open(&config);
+    say_open(&config, state.gate.entry());
     let limits = config.limits;
     let settings = config.settings;
     let end = NodeEnd { mount: mount.clone(), state, stops, gone, me, limits, tls, settings, keys };
@@ -298,7 +298,8 @@ impl NodeEnd {
 
     /// Returns a transport that makes calls as the node does.
     fn transport(&self) -> HttpTransport {
-        HttpTransport::new(self.limits.clone()).with_keys(self.keys.clone()).secured(self.tls.clone())
+        let transport = HttpTransport::new(self.limits.clone()).with_keys(self.keys.clone()).secured(self.tls.clone());
+        transport.calling(self.state.gate.entry().users())
     }
 
     /// Says farewell for a node whose actors have ended.

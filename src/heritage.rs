@@ -35,6 +35,9 @@ impl Heritage {
         usual.settings.membership.detection.probe_interval = SwimConfig::default().probe_interval;
         let differing = shared(config).into_iter().zip(shared(&usual)).filter(|(own, usual)| own != usual);
         self.variables = differing.map(|((name, value), _)| (format!("CHINWAG_{name}"), value)).collect();
+        if config.all_users || config.insecure {
+            self.variables.push(("CHINWAG_ALL_USERS".to_owned(), true.to_string()));
+        }
     }
 }
 

@@ -31,6 +31,7 @@ use crate::{
         hosted::{self, Guest, LastMounted},
         kept::{Connection, Report},
         server::Served,
+        socket::SocketOf,
         state::ServerState,
     },
     plan::Plan,
@@ -149,7 +150,13 @@ impl Mount {
             let socket = connection.downcast_ref::<TcpStream>().or_else(|| tls.as_ref()?.socket_of_any(connection));
             let _ = socket.map(|socket| socket.set_nodelay(true));
             let identity = tls.as_ref().and_then(|tls| tls.identity_of_any(connection));
-            data.insert(Connection::new(&report, None, identity, None, socket.map(crate::http::socket::SocketOf::new)));
+            let known = Connection::new(&report, None, identity, None, socket.map(SocketOf::new));
+            #[cfg(unix)]
+            if let Some(socket) = connection.downcast_ref::<tokio::net::UnixStream>() {
+                // no user has the highest id
+                known.set_user(socket.peer_cred().map_or(u32::MAX, |peer| peer.uid()));
+            }
+            data.insert(known);
         }
     }
 

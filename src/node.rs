@@ -115,6 +115,10 @@ impl Node {
     /// [secret](crate::Builder::secret_file) or TLS, or was built with [`insecure`](crate::Builder::insecure). The server's TLS and the
     /// application's middleware apply to the node's requests, too.
     ///
+    /// Without any of these, the node admits only its own user and root, and refuses requests that a proxy has marked as forwarded. To
+    /// know the user, a server that listens at every address or on a Unix socket (`listen_uds`) needs [`on_connect`](Node::on_connect).
+    /// A test that calls the node's paths without a server needs [`all_users`](crate::Builder::all_users).
+    ///
     /// Other nodes call by plain HTTP, so a server with TLS needs a second, plain address for them, unless the nodes have TLS, too
     /// (`Builder::tls`, with the feature `tls`). The server's certificate is then that of the node, its rustls configuration asks
     /// clients for a certificate, and it needs [`on_connect`](Node::on_connect), by which the node knows them. The node answers only
@@ -131,7 +135,8 @@ impl Node {
     ///
     /// Members keep connections open to each other. With this closure, the node probes a member at once when such a connection
     /// closes, so it notices within milliseconds that the member's process has ended. Without it, the node notices with its next
-    /// probe, after a second or two. Nothing else is lost.
+    /// probe, after a second or two. A node without a secret or TLS also asks the system for its caller's user only once for each
+    /// connection then, and not for each request.
     ///
     /// ```
     /// use actix_web::{App, HttpServer};

@@ -83,11 +83,12 @@ impl Plan {
         let watched = tls.clone();
         let certified = tls.clone();
         let peers = server.peers.clone();
+        let users = server.gate.entry().users();
         let resolver = crate::http::resolve::Resolver::default();
         let transport = move || -> Rc<dyn Transport> {
             let transport =
                 HttpTransport::new(limits.clone()).sharing(peers.clone()).with_keys(keys.clone()).secured(tls.clone());
-            let transport = transport.resolving(resolver.clone()).of_node(self.kept_links);
+            let transport = transport.resolving(resolver.clone()).calling(users).of_node(self.kept_links);
             match faults.clone() {
                 Some(faults) => Rc::new(FaultyTransport::new(transport, faults)),
                 None => Rc::new(transport),

@@ -51,10 +51,12 @@ use crate::{
         hosts::Hosts,
         kept::Report,
         listen::listen,
+        owner::Owner,
         pages::Origins,
         port::Port,
         server::Served,
         state::ServerState,
+        users::Users,
     },
     keyring,
     keys::Keys,
@@ -126,14 +128,16 @@ impl Setup {
         if let Some(keys) = &keys {
             self.services.push(keyring::service(keys.clone()));
         }
-        Ok(Entry { keys, admitted, remote })
+        Ok(Entry { keys, admitted, remote, owner: None })
     }
 }
 
-/// Checks the configuration, and returns the address to bind. On a node that other machines reach, rumors have the rights of callers there.
-pub(crate) fn checked_address(config: &mut Config, entry: &Entry) -> Result<SocketAddr, StartError> {
+/// Checks the configuration, finds the node's owner, and returns the address to bind. On a node that other machines reach, rumors have the
+/// rights of callers there.
+pub(crate) fn checked_address(config: &mut Config, entry: &mut Entry) -> Result<SocketAddr, StartError> {
     config.settings.membership.detection.check().map_err(ConfigError::from)?;
     let address = config.bind_address()?;
+    entry.owner = Owner::of(config, address.ip()).map_err(|why| not_bound(address, why))?;
     if !address.ip().is_loopback() {
         config.settings.rumors = entry.remote;
     }
@@ -164,23 +168,30 @@ async fn open_when_free(address: SocketAddr, patience: Duration) -> io::Result<P
 }
 
 /// Says once who can call a node that has no secret.
-pub(crate) fn say_open(config: &Config) {
+pub(crate) fn say_open(config: &Config, entry: &Entry) {
     // the node that spawned this one has said it
     if config.is_protected() || is_spawned(config) {
         return;
     }
-    let who = if config.insecure { "everybody who reaches this node" } else { "every user of this machine" };
-    log::info!(target: "chinwag::access", "{who} can call this node; --secret-file closes it");
+    let said = match entry.users() {
+        _ if config.insecure => "everybody who reaches this node can call it; --secret-file closes it",
+        Users::Owner(_) => "only this user and root can call this node; --all-users or --secret-file admits others",
+        Users::All if config.all_users => "every user of this machine can call this node; --secret-file closes it",
+        Users::All => {
+            "this system does not say who calls, so every user of this machine can call this node; --secret-file closes it"
+        }
+    };
+    log::info!(target: "chinwag::access", "{said}");
 }
 
 /// Binds the socket, starts the actors, and waits until the node listens.
 pub(crate) async fn start(mut setup: Setup) -> Result<Node, StartError> {
     let store = setup.open_store()?;
-    let entry = setup.open_keys()?;
+    let mut entry = setup.open_keys()?;
     let tls = setup.open_tls()?;
     let faults = setup.allow_faults();
     let Setup { mut config, services, distributed, parts, children, seed, report } = setup;
-    let asked = checked_address(&mut config, &entry)?;
+    let asked = checked_address(&mut config, &mut entry)?;
     let bind = |why| not_bound(asked, why);
     let patience = if is_spawned(&config) { ENDING_PORT_TIME } else { Duration::ZERO };
     let port = open_when_free(asked, patience).await.map_err(bind)?;
@@ -247,8 +258,9 @@ pub(crate) async fn start(mut setup: Setup) -> Result<Node, StartError> {
     let (alive, ended) = mpsc_std::channel();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(StartError::Thread)?;
     let node_running = running.clone();
+    let served = state.clone();
     let serving = move || {
-        runtime.block_on(until_stopped(http, checks, state, stops, node_running, all_closed, gone));
+        runtime.block_on(until_stopped(http, checks, served, stops, node_running, all_closed, gone));
         runtime.shutdown_background();
         drop(alive);
     };
@@ -259,7 +271,7 @@ pub(crate) async fn start(mut setup: Setup) -> Result<Node, StartError> {
     let handle = started.await.map_err(|_| StartError::Worker)?;
     let _ = running.set(handle.clone());
     mount.started(handle.clone());
-    say_open(&config);
+    say_open(&config, state.gate.entry());
     let server = ServerHandle::new(address, handle.clone(), stop, going);
     Ok(Node::new(handle, server, mount))
 }
@@ -439,8 +451,8 @@ mod tests {
     fn rumors_have_the_rights_of_remote_callers_on_a_node_that_other_machines_reach() {
         for (ip, rights) in [("127.0.0.1", Rights::ALL), ("192.0.2.1", Rights::CALL.or(Rights::PROTOCOL))] {
             let mut config = Config { ip: Some(ip.into()), insecure: true, ..Config::default() };
-            let entry = Entry { keys: None, admitted: Vec::new(), remote: config.remote_rights() };
-            checked_address(&mut config, &entry).unwrap();
+            let mut entry = Entry { keys: None, admitted: Vec::new(), remote: config.remote_rights(), owner: None };
+            checked_address(&mut config, &mut entry).unwrap();
             assert_eq!(config.settings.rumors, rights);
         }
     }

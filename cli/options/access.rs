@@ -12,6 +12,9 @@ pub(crate) struct AccessArgs {
     pub(crate) secret: SecretArgs,
     #[command(flatten)]
     pub(crate) tls: TlsArgs,
+    /// Without a secret or TLS, call the nodes of all users of this machine, and as a node admit them [default: only this user and root]
+    #[arg(long)]
+    pub(crate) all_users: bool,
 }
 
 impl AccessArgs {
@@ -19,7 +22,7 @@ impl AccessArgs {
     pub(crate) fn open(self) -> Result<(HttpTransport, Option<Keyring>), String> {
         let ring = self.secret.ring()?;
         let transport = transport(ring.clone(), self.tls.files().as_ref()).map_err(|why| format!("TLS: {why}"))?;
-        Ok((transport, ring))
+        Ok((if self.all_users { transport.all_users() } else { transport }, ring))
     }
 }
 

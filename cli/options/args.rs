@@ -41,7 +41,8 @@ pub(crate) struct NodeArgs {
     /// Address at which other nodes reach this one, if it differs from the bound address; may be a subnet or interface:NAME
     #[arg(long, value_name = "HOST:PORT", value_parser = Advertised::read)]
     pub(crate) advertise: Option<Advertised>,
-    /// Also answer under this host name, such as that of a load balancer; may be repeated
+    /// Also answer under this host name, such as that of a load balancer; without a secret, admits all whom a proxy forwards to it; may
+    /// be repeated
     #[arg(long, value_name = "NAME", value_parser = host_names)]
     pub(crate) allow_host: Vec<List<String>>,
     /// Let the pages of this origin make calls and read streams, such as https://app.example; may be repeated
@@ -105,7 +106,7 @@ pub(crate) struct NodeArgs {
     /// the address; may be repeated
     #[arg(long, value_name = "IP", value_parser = values::words::<IpAddr>)]
     pub(crate) admit: Vec<List<IpAddr>>,
-    /// Bind an address that other machines can reach, although nothing authenticates them; not needed with a secret or TLS
+    /// Admit everybody, also at an address that other machines can reach; not needed with a secret or TLS
     #[arg(long)]
     pub(crate) insecure: bool,
     /// Let callers on other machines start nodes by status.spawn

@@ -31,7 +31,8 @@ use crate::options::{files, misspelt, typed::read_json, values};
 const PREFIX: &str = "CHINWAG_";
 
 /// The options by which a command reaches a node.
-const CONNECTION: [&str; 8] = ["connect", "timeout", "json", "secret-file", "tls-cert", "tls-key", "tls-ca", "tls-uri"];
+const CONNECTION: [&str; 9] =
+    ["connect", "timeout", "json", "all-users", "secret-file", "tls-cert", "tls-key", "tls-ca", "tls-uri"];
 
 /// The options that `--config` can contain, and their keys there.
 const IN_CONFIG: [(&str, &str); 9] = [

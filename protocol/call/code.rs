@@ -11,6 +11,10 @@ pub enum ErrorCode {
     TlsMismatch,
     /// One end of the connection does not accept the other's certificate.
     BadCertificate,
+    /// The two ends belong to different users of one machine, or nobody knows whether they do.
+    OtherUser,
+    /// A proxy has forwarded the request to a node that its owner has not opened.
+    Forwarded,
     /// Another node has the address, and not the name that the request states.
     Misdirected,
     /// The two ends speak different versions of the protocol.
@@ -30,6 +34,8 @@ impl ErrorCode {
             ErrorCode::ConnectionRefused => "ECONNREFUSED",
             ErrorCode::TlsMismatch => "TLS_MISMATCH",
             ErrorCode::BadCertificate => "BAD_CERTIFICATE",
+            ErrorCode::OtherUser => "OTHER_USER",
+            ErrorCode::Forwarded => "FORWARDED",
             ErrorCode::Misdirected => "MISDIRECTED",
             ErrorCode::OtherVersion => "OTHER_VERSION",
             ErrorCode::OtherClusterName => "OTHER_CLUSTER_NAME",

@@ -89,7 +89,9 @@ pub fn other_cluster(me: &NodeAddr) -> CallError {
 
 /// Returns the error for a newcomer that does not answer at the address that it states.
 pub fn failed_call_back(newcomer: &NodeAddr, why: &CallError) -> CallError {
-    let message = if why.kind == ErrorKind::Unauthorized && !why.has_code(ErrorCode::OtherVersion) {
+    let message = if why.has_code(ErrorCode::OtherUser) || why.has_code(ErrorCode::Forwarded) {
+        format!("the node through which {newcomer} joins cannot call it back: {why}")
+    } else if why.kind == ErrorKind::Unauthorized && !why.has_code(ErrorCode::OtherVersion) {
         format!(
             "{newcomer} refuses the call of the node through which it joins ({why}); all nodes of a cluster need the same secret"
         )

@@ -24,6 +24,17 @@ impl Builder {
         self
     }
 
+    /// Admits every user of this machine, and calls the listeners of all of them. So do the nodes that this node spawns. Default: a node
+    /// without a secret or TLS deals only with its own user and root, where the system can tell, as Linux can.
+    ///
+    /// ```
+    /// let builder = chinwag::Node::builder().all_users();
+    /// ```
+    pub fn all_users(mut self) -> Builder {
+        self.config.all_users = true;
+        self
+    }
+
     /// Sets the file with the secret of the cluster. All requests between its nodes are then signed, the node refuses all others, and
     /// it may bind an address that other machines reach. `chinwag keys generate` makes such a file. Nodes that this node spawns read
     /// it, too; their program must take `--secret-file` as `chinwag` does. Default: no secret.
@@ -102,6 +113,8 @@ impl Builder {
 
     /// Answers requests under another host name, too, such as that of a load balancer. A request that was signed for this name is valid
     /// on every node that allows it. Default: only the node's own addresses, because a web page could point any name at the node.
+    ///
+    /// A node without a secret or TLS then admits everybody whom a proxy forwards to it under this name.
     ///
     /// ```
     /// let builder = chinwag::Node::builder().allow_host("chinwag.default.svc");

@@ -5,7 +5,7 @@
 //! order while their link is silent.
 
 use std::{
-    cell::{OnceCell, RefCell},
+    cell::{Cell, OnceCell, RefCell},
     net::IpAddr,
     rc::Rc,
     sync::Arc,
@@ -35,7 +35,7 @@ use tokio::time::Instant;
 
 use super::{
     connection::if_connected_within, identity::check_answer, requests::Requests, resolve::Resolver, signer::Signer,
-    slow::SlowClients,
+    slow::SlowClients, users::Users,
 };
 use crate::{keys::Keys, tls::Tls};
 
@@ -119,7 +119,27 @@ impl HttpTransport {
     /// ```
     #[must_use]
     pub fn signed(self, ring: Keyring) -> HttpTransport {
-        self.with_keys(Some(Arc::new(Keys::new(ring))))
+        self.with_keys(Some(Arc::new(Keys::new(ring)))).all_users()
+    }
+
+    /// Calls the listeners of all users of this machine. Default: without a secret or TLS, nothing is sent to a listener on this machine
+    /// that belongs neither to this process's user nor to root. Only Linux can tell.
+    ///
+    /// ```
+    /// use chinwag::{HttpTransport, Limits};
+    /// # actix_web::rt::System::new().block_on(async {
+    /// let transport = HttpTransport::new(Limits::default()).all_users();
+    /// # drop(transport);
+    /// # });
+    /// ```
+    #[must_use]
+    pub fn all_users(self) -> HttpTransport {
+        self.calling(Users::All)
+    }
+
+    /// Calls the listeners of these users of this machine.
+    pub(crate) fn calling(self, users: Users) -> HttpTransport {
+        self.with(|requests| requests.dialer.users = Rc::new(Cell::new(Some(users))))
     }
 
     /// Signs the requests with the keys of a node, if it has any.
@@ -135,7 +155,7 @@ impl HttpTransport {
 
     /// Shares the addresses of names with the other transports of a node.
     pub(crate) fn resolving(self, resolver: Resolver) -> HttpTransport {
-        self.with(|requests| requests.resolver = resolver)
+        self.with(|requests| requests.dialer.resolver = resolver)
     }
 
     /// Shares the memory for large messages with the other transports of a node.
@@ -165,7 +185,7 @@ impl HttpTransport {
     /// Makes all connections with TLS, if there is any.
     #[must_use]
     pub(crate) fn secured(self, tls: Option<Tls>) -> HttpTransport {
-        self.with(|requests| requests.tls = tls)
+        self.with(|requests| requests.dialer.tls = tls)
     }
 
     /// Sets how long the connections of plain requests are used. Default: 30 s.
@@ -390,7 +410,7 @@ impl Transport for HttpTransport {
 
     #[cfg(feature = "tls")]
     fn resolved(&self, host: &str, nodes: &[NodeAddr]) {
-        if let Some(tls) = &self.requests.tls {
+        if let Some(tls) = &self.requests.dialer.tls {
             tls.resolved(host, nodes.iter().map(|node| node.ip().to_owned()));
         }
     }

@@ -27,14 +27,17 @@ use actix_web::{
     http::{Uri, header::HeaderMap},
     rt::net::{ActixStream, Ready, TcpStream},
 };
-use chinwag_protocol::call::ErrorCode;
+use chinwag_protocol::{
+    call::{CallError, ErrorCode, ErrorKind},
+    identity::NodeAddr,
+};
 use futures_util::future::LocalBoxFuture;
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     time::{Instant, timeout},
 };
 
-use super::identity::Identity;
+use super::{dialer::Dialer, identity::Identity};
 
 /// How long before its server closes an idle connection the client stops using it. This covers the time that the last answer
 /// took to arrive and that the next request takes. It is a guess, larger than any round trip within a group.
@@ -100,6 +103,14 @@ impl Exchange {
     pub(super) fn is_unanswered_after_idle(&self) -> bool {
         let over = self.0.over.borrow();
         over.as_ref().is_some_and(|state| state.reused.get() && !state.answered.get())
+    }
+
+    /// Checks that the request was written before its answer arrived. awc reads first, and takes whatever it finds for the answer.
+    pub(super) fn check_sent(&self, to: &NodeAddr) -> Result<(), CallError> {
+        match *self.0.over.borrow() {
+            Some(_) => Ok(()),
+            None => Err(CallError::new(ErrorKind::Unreachable, format!("{to} answered before it was sent a request"))),
+        }
     }
 
     /// What is known of the server that the request was written to.
@@ -189,7 +200,7 @@ impl Wire for TcpStream {
     }
 }
 
-/// The other end refused the connection, and has read no request.
+/// One end refused the connection, and the other has read no request.
 #[derive(Debug, thiserror::Error)]
 #[error("{why}")]
 pub(crate) struct NotAdmitted {
@@ -267,38 +278,20 @@ impl ActixStream for Socket {
     }
 }
 
-/// Wraps the connections that another service opens.
-#[derive(Clone)]
-pub(super) struct Connect<S>(pub S);
-
-impl<S> fmt::Debug for Connect<S> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Connect")
-    }
-}
-
-impl<S, W> Service<ConnectInfo<Uri>> for Connect<S>
-where
-    S: Service<ConnectInfo<Uri>, Response = Connected<Uri, W>, Error = ConnectError>,
-    S::Future: 'static,
-    W: Wire,
-{
+impl Service<ConnectInfo<Uri>> for Dialer {
     type Response = Connected<Uri, Socket>;
     type Error = ConnectError;
     type Future = LocalBoxFuture<'static, Result<Self::Response, Self::Error>>;
 
-    fn poll_ready(&self, cx: &mut Context<'_>) -> Poll<Result<(), ConnectError>> {
-        self.0.poll_ready(cx)
-    }
+    actix_service::always_ready!();
 
     fn call(&self, to: ConnectInfo<Uri>) -> Self::Future {
-        let connecting = self.0.call(to);
+        let dialer = self.clone();
+        let url = to.request().clone();
         Box::pin(async move {
-            let (stream, connected) = connecting.await?.replace_io(());
-            // a request must not wait until the one before it is acknowledged
-            stream.tcp().set_nodelay(true).map_err(ConnectError::Io)?;
+            let stream = dialer.connect(url.clone()).await?;
             let state = Rc::new(ConnectionState { identity: stream.identity(), ..ConnectionState::default() });
-            Ok(connected.replace_io(Socket { stream: Box::new(stream), state }).1)
+            Ok(Connected::new(url, Socket { stream, state }))
         })
     }
 }

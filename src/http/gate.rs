@@ -2,7 +2,7 @@
 //!
 //! | caller | rights |
 //! |---|---|
-//! | a request that the key of the cluster has signed; anybody, on a node without keys | all |
+//! | a request that the key of the cluster has signed; on a node without keys, anybody whom `owner.rs` admits | all |
 //! | … the key of tools | all but the requests of gossip and membership |
 //! | … the key of readers | what nodes say of themselves |
 //! | `Authorization: Bearer SECRET`, on loopback or over TLS | those of the secret, and at most those of a tool |
@@ -12,8 +12,8 @@
 //!
 //! The certificate of a tool or a reader limits a caller as the key of one does.
 //!
-//! A caller on another machine does not start nodes, stop them or ship code, unless the node's owner allows it. A request can state
-//! fewer rights than its sender has, and does so if it serves somebody who has fewer.
+//! A caller on another machine does not start nodes, stop them or ship code, unless the node's owner allows it. Neither does a request that
+//! is marked as forwarded. A request can state fewer rights than its sender has, and does so if it serves somebody who has fewer.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -46,7 +46,9 @@ use tokio::time::{Instant, timeout};
 
 #[cfg(feature = "dashboard")]
 use super::dashboard::access::Dashboard;
-use super::{identity::Identity, kept::Connection, request::Head, response::refuse, stated::Stated};
+use super::{
+    identity::Identity, kept::Connection, owner::Owner, request::Head, response::refuse, stated::Stated, users::Users,
+};
 use crate::{clock::milliseconds, keys::Keys};
 
 /// What a sender is told whose session this node has not begun. It usually opens another one, and nobody reads this.
@@ -70,6 +72,15 @@ pub(crate) struct Entry {
     pub admitted: Vec<IpAddr>,
     /// What callers on other machines may do at the most.
     pub remote: Rights,
+    /// Set if the node has no secret or TLS, and was not opened to everybody.
+    pub owner: Option<Owner>,
+}
+
+impl Entry {
+    /// The users of this machine whose listeners the node calls.
+    pub(crate) fn users(&self) -> Users {
+        self.owner.as_ref().map_or(Users::All, |owner| owner.users)
+    }
 }
 
 /// Decides who may call a node.
@@ -82,7 +93,7 @@ pub(crate) struct Gate {
     bound: u16,
     sessions: Mutex<Sessions>,
     began: Instant,
-    /// The number of requests that had no valid signature.
+    /// The number of requests whose callers were not admitted.
     refused: AtomicU64,
     #[cfg(feature = "dashboard")]
     dashboard: Option<Dashboard>,
@@ -161,6 +172,11 @@ impl Gate {
         self.entry.keys.is_some()
     }
 
+    /// What the node's owner has said about its callers.
+    pub(crate) fn entry(&self) -> &Entry {
+        &self.entry
+    }
+
     /// The keys of the node, if it has any.
     pub(crate) fn keys(&self) -> Option<&Keys> {
         self.entry.keys.as_deref()
@@ -173,6 +189,14 @@ impl Gate {
             ("unauthorizedRequests", Fill { held: self.refused.load(Ordering::Relaxed), most: MAX_SAFE_INTEGER }),
             ("sessions", Fill { held: sessions, most: MAX_SESSIONS as u64 }),
         ]
+    }
+
+    /// Checks that a request is the owner's, if the node admits no others.
+    pub(super) fn check_owner(&self, request: Head<'_>, stated: &Stated<'_>) -> Result<(), CallError> {
+        let Some(owner) = &self.entry.owner else { return Ok(()) };
+        owner.check(request, stated).inspect_err(|_| {
+            self.refused.fetch_add(1, Ordering::Relaxed);
+        })
     }
 
     /// Checks everything but the body, before any of the body is read.
@@ -195,7 +219,7 @@ impl Gate {
         prefix: &str,
     ) -> Result<Admitted, Unauthorized> {
         let from = request.peer_addr().map(|peer| peer.ip().to_canonical());
-        let most = self.most(from, request.identity());
+        let most = self.most(request, stated);
         let claimed = stated.rights.first.map_or(Rights::ALL, |rights| {
             // rights that cannot be read count as none
             rights.to_str().ok().and_then(|rights| rights.parse().ok()).unwrap_or(Rights::READ)
@@ -311,7 +335,7 @@ impl Gate {
         roles.iter().find_map(with_role).ok_or_else(|| self.refuse(unknown))
     }
 
-    /// Returns the rights with which a batch of a link arrives.
+    /// Returns the rights with which a batch of a link arrives. Its caller has [`most`](Gate::most) at the most.
     ///
     /// # Errors
     /// [`ErrorKind::Unauthorized`] if no key that the node knows has signed the message, and the node requires one.
@@ -320,9 +344,9 @@ impl Gate {
         signer: Signer,
         from: Option<SocketAddr>,
         identity: Option<&Identity>,
+        most: Rights,
     ) -> Result<Rights, CallError> {
         let from = from.map(|peer| peer.ip().to_canonical());
-        let most = self.most(from, identity);
         self.check_certificate(identity).map_err(|refused| *refused.error)?;
         match signer {
             _ if self.entry.keys.is_none() => Ok(most),
@@ -340,10 +364,10 @@ impl Gate {
         self.entry.keys.as_ref()?.find(id)
     }
 
-    /// The most rights that a caller at this address can have, with this certificate.
-    fn most(&self, from: Option<IpAddr>, identity: Option<&Identity>) -> Rights {
-        let most = if from.is_none_or(|from| from.is_loopback()) { Rights::ALL } else { self.entry.remote };
-        identity.map_or(most, |identity| most.and(identity.rights()))
+    /// The most rights that the sender of a request can have, by its place and its certificate.
+    pub(super) fn most(&self, request: Head<'_>, stated: &Stated<'_>) -> Rights {
+        let most = if request.is_local(stated) { Rights::ALL } else { self.entry.remote };
+        request.identity().map_or(most, |identity| most.and(identity.rights()))
     }
 
     fn admits_unsigned(&self, from: Option<IpAddr>) -> bool {
@@ -479,7 +503,7 @@ mod tests {
     #[test]
     fn only_callers_on_this_machine_start_and_stop_nodes_and_ship_code_by_default() {
         let remote = crate::Config::default().remote_rights();
-        let open = Entry { keys: None, admitted: Vec::new(), remote };
+        let open = Entry { keys: None, admitted: Vec::new(), remote, owner: None };
         for near in ["127.0.0.1:9", "127.9.9.9:9", "[::1]:9", "[::ffff:127.0.0.1]:9"] {
             assert_eq!(rights(&open, near, None), Some(Rights::ALL), "{near}");
         }
@@ -497,7 +521,7 @@ mod tests {
         for (spawn, stop, code) in [(true, false, false), (false, true, false), (false, false, true)] {
             let config =
                 crate::Config { remote_spawn: spawn, remote_stop: stop, remote_code: code, ..Default::default() };
-            let open = Entry { keys: None, admitted: Vec::new(), remote: config.remote_rights() };
+            let open = Entry { keys: None, admitted: Vec::new(), remote: config.remote_rights(), owner: None };
             let held = rights(&open, "192.0.2.1:9", None).unwrap();
             assert_eq!([Rights::SPAWN, Rights::STOP, Rights::CODE].map(|right| held.has(right)), [spawn, stop, code]);
         }
@@ -505,7 +529,7 @@ mod tests {
 
     #[test]
     fn a_request_has_no_more_rights_than_it_states() {
-        let open = Entry { keys: None, admitted: Vec::new(), remote: Rights::ALL };
+        let open = Entry { keys: None, admitted: Vec::new(), remote: Rights::ALL, owner: None };
         assert_eq!(rights(&open, "127.0.0.1:9", Some("1")), Some(Rights::CALL));
         assert_eq!(rights(&open, "127.0.0.1:9", Some("255")), Some(Rights::ALL));
         assert_eq!(rights(&open, "127.0.0.1:9", Some("all")), Some(Rights::READ));
@@ -515,7 +539,7 @@ mod tests {
     fn a_node_with_a_secret_refuses_unsigned_requests_except_from_addresses_that_it_admits() {
         let ring = Keyring::parse("c0ffee00c0ffee00c0ffee00", KeyRole::Cluster).unwrap();
         let keys = Some(Arc::new(Keys::new(ring)));
-        let entry = Entry { keys, admitted: vec!["127.0.0.2".parse().unwrap()], remote: Rights::ALL };
+        let entry = Entry { keys, admitted: vec!["127.0.0.2".parse().unwrap()], remote: Rights::ALL, owner: None };
         assert_eq!(rights(&entry, "127.0.0.1:9", None), None);
         assert_eq!(rights(&entry, "192.0.2.1:9", None), None);
         assert_eq!(rights(&entry, "127.0.0.2:9", None), Some(Rights::ALL));
@@ -524,7 +548,7 @@ mod tests {
 
     #[test]
     fn a_node_that_binds_every_address_refuses_what_was_signed_for_another_machine() {
-        let entry = Entry { keys: None, admitted: Vec::new(), remote: Rights::ALL };
+        let entry = Entry { keys: None, admitted: Vec::new(), remote: Rights::ALL, owner: None };
         let gate = Gate::new(entry, &NodeAddr::new("192.0.2.1", 80), 80);
         let dialled = "198.51.100.1".parse().ok();
         for own in ["192.0.2.1:80", "198.51.100.1", "[::ffff:198.51.100.1]:80", "localhost:80"] {

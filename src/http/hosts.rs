@@ -62,8 +62,8 @@ fn is_unspecified(name: &str) -> bool {
 }
 
 /// Checks whether a web page may have made a browser send a request, and returns why it is refused: it names another host than
-/// this node, or comes from another site than the node's own. The headers of proxies (`Forwarded`, `X-Forwarded-Host`) do not
-/// count, because anyone can send them.
+/// this node, or comes from another site than the node's own. The headers of proxies (`Forwarded`, `X-Forwarded-Host`) admit
+/// nothing here, because anyone can send them.
 pub(super) fn from_browser(
     request: Head<'_>,
     stated: &Stated<'_>,

@@ -11,7 +11,7 @@
 //! therefore reports none.
 
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
     fmt,
     net::{IpAddr, SocketAddr},
     rc::Rc,
@@ -55,6 +55,8 @@ pub(crate) struct Connection {
     /// The address at which a plain connection arrived, on a node that has bound every address.
     dialled: Option<IpAddr>,
     socket: Option<SocketOf>,
+    /// The user of this machine at the other end, once the system has named one.
+    user: Cell<Option<u32>>,
     /// Set once the connection has carried a stream.
     watch: RefCell<Option<SocketTask>>,
     keeper: Rc<Keeper>,
@@ -80,6 +82,7 @@ impl Connection {
             identity,
             dialled,
             socket,
+            user: Cell::new(None),
             watch: RefCell::default(),
             keeper: Rc::new(Keeper { report: report.clone(), peer: RefCell::default() }),
         }
@@ -101,6 +104,14 @@ impl Connection {
 
     pub(super) fn socket(&self) -> Option<SocketOf> {
         self.socket
+    }
+
+    pub(super) fn user(&self) -> Option<u32> {
+        self.user.get()
+    }
+
+    pub(crate) fn set_user(&self, user: u32) {
+        self.user.set(Some(user));
     }
 
     /// Ends the connection soon after the network of this client is gone. Returns whether that is possible. A client that does not read

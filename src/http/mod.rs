@@ -7,7 +7,7 @@ pub(crate) mod connection;
 #[cfg(feature = "dashboard")]
 pub(crate) mod dashboard;
 mod decoding;
-
+mod dialer;
 pub(crate) mod gate;
 pub(crate) mod heads;
 pub(crate) mod health;
@@ -20,6 +20,7 @@ mod link;
 pub(crate) mod listen;
 #[cfg(feature = "metrics")]
 mod metrics;
+pub(crate) mod owner;
 pub(crate) mod pages;
 pub(crate) mod port;
 pub(crate) mod reading;
@@ -36,6 +37,7 @@ pub(crate) mod state;
 mod stated;
 pub(crate) mod streams;
 mod upgrading;
+pub(crate) mod users;
 mod vanishing;
 mod version;
 

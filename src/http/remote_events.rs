@@ -135,6 +135,7 @@ impl HttpTransport {
         let signer = self.signer().map(|signer| &**signer);
         let sending = signer::send(signer, &exchange, of, &head, HeaderMap::new, &nothing, limits.bytes);
         let mut response = exchange.run(sending).await.map_err(|why| refused(of, &why))?;
+        exchange.check_sent(of)?;
         version::check_answerer(of, response.headers().get(&VERSION))?;
         if response.status().is_success() {
             exchange.stream();

@@ -1,10 +1,10 @@
 //! The head of a request to a node.
 
-use std::net::SocketAddr;
+use std::{io, net::SocketAddr};
 
 use actix_http::{Request, RequestHead};
 use actix_web::{
-    dev::ServiceRequest,
+    dev::{AppConfig, ServiceRequest},
     http::{
         Method, Uri,
         header::{CONTENT_LENGTH, HeaderMap, TRANSFER_ENCODING},
@@ -12,7 +12,10 @@ use actix_web::{
 };
 use chinwag_protocol::{call::Client, wire::Form};
 
-use super::{accepted::RequestGuard, heads::BodyLength, identity::Identity, kept::Connection};
+use super::{
+    accepted::RequestGuard, heads::BodyLength, identity::Identity, kept::Connection, stated::Stated,
+    users::user_of_caller,
+};
 
 /// The head of a request, and the connection over which it arrived. A request to the node's own server has another type than one to an
 /// application's server; both are read as this.
@@ -20,17 +23,19 @@ use super::{accepted::RequestGuard, heads::BodyLength, identity::Identity, kept:
 pub(crate) struct Head<'a> {
     head: &'a RequestHead,
     connection: Option<&'a Connection>,
+    /// The server, if it is an application's.
+    server: Option<&'a AppConfig>,
 }
 
 impl<'a> From<&'a Request> for Head<'a> {
     fn from(request: &'a Request) -> Head<'a> {
-        Head { head: request.head(), connection: request.conn_data() }
+        Head { head: request.head(), connection: request.conn_data(), server: None }
     }
 }
 
 impl<'a> From<&'a ServiceRequest> for Head<'a> {
     fn from(request: &'a ServiceRequest) -> Head<'a> {
-        Head { head: request.request().head(), connection: request.conn_data() }
+        Head { head: request.request().head(), connection: request.conn_data(), server: Some(request.app_config()) }
     }
 }
 
@@ -59,6 +64,37 @@ impl<'a> Head<'a> {
     /// What the certificate of the client says, if it has one.
     pub(super) fn identity(self) -> Option<&'a Identity> {
         self.connection?.identity()
+    }
+
+    /// Whether the request comes from this machine, and not through a proxy that says so.
+    pub(super) fn is_local(self, stated: &Stated<'_>) -> bool {
+        !stated.is_forwarded && self.peer_addr().is_none_or(|peer| peer.ip().to_canonical().is_loopback())
+    }
+
+    /// Returns the user of this machine who has opened the connection. Only a [`Connection`] can remember the answer of the system.
+    pub(super) fn user(self) -> io::Result<Option<u32>> {
+        if let Some(user) = self.connection.and_then(Connection::user) {
+            return Ok(Some(user));
+        }
+        let Some(peer) = self.peer_addr() else {
+            return Err(io::Error::other("a Unix socket needs HttpServer::listen_uds and Node::on_connect"));
+        };
+        let own = match self.connection.and_then(Connection::socket) {
+            Some(socket) => socket.with(peer, |socket| socket.local_addr()).and_then(|own| own.as_socket()),
+            None => self.server.map(AppConfig::local_addr),
+        };
+        let Some(own) = own else { return Ok(None) };
+        // a guess would not do, because two users can connect from one port to two addresses
+        if own.ip().is_unspecified() {
+            return Err(io::Error::other(
+                "the application's server listens at every address, and lacks Node::on_connect",
+            ));
+        }
+        let user = user_of_caller(peer, own)?;
+        if let (Some(connection), Some(user)) = (self.connection, user) {
+            connection.set_user(user);
+        }
+        Ok(user)
     }
 
     /// The client at the other end of the connection, if it has proved who it is.

@@ -12,15 +12,9 @@
 
 use std::{cell::RefCell, io, rc::Rc, time::Duration};
 
-use actix_service::boxed::rc_service;
-use actix_tls::connect::{ConnectInfo, Connection as Connected};
 use actix_web::{
-    dev::Service,
     error::ParseError,
-    http::{
-        Uri,
-        header::{CONTENT_LENGTH, CONTENT_TYPE, HOST, HeaderMap, HeaderValue},
-    },
+    http::header::{CONTENT_LENGTH, CONTENT_TYPE, HOST, HeaderMap, HeaderValue},
     web::Bytes,
 };
 use awc::{
@@ -29,7 +23,7 @@ use awc::{
 };
 use chinwag_actors::task;
 use chinwag_protocol::{
-    call::{Call, CallError, ErrorKind, Reply, Rights, reply_from_pair},
+    call::{Call, CallError, ErrorCode, ErrorKind, Reply, Rights, reply_from_pair},
     identity::NodeAddr,
     value::{Value, memory_bytes},
     wire::{self, Limits},
@@ -40,15 +34,14 @@ use tokio::time::{Instant, timeout_at};
 use super::{
     DEADLINE, DEPTH, JSON, REQUEST, RIGHTS, TRACE, TRACE_STATE,
     answers::{AnswerBytes, PeerBounds},
-    connection::{Connect, Exchange, NotAdmitted, Wire},
+    connection::{Exchange, NotAdmitted},
+    dialer::Dialer,
     identity::{Identity, check_answerer},
-    resolve::Resolver,
     response::LARGE,
     signer::{self, Signer},
     slow::{Charge, SlowClients},
     version::{self, THIS_VERSION, VERSION},
 };
-use crate::tls::Tls;
 
 /// How long an unused connection is kept. Shorter than the server's [`KEEP_ALIVE`](super::state::KEEP_ALIVE).
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -92,32 +85,20 @@ pub(super) struct Requests {
     pub life: Duration,
     pub bounds: Rc<PeerBounds>,
     pub signer: Option<Rc<Signer>>,
-    pub tls: Option<Tls>,
-    pub resolver: Resolver,
+    pub dialer: Dialer,
 }
 
 impl Requests {
     pub(super) fn new(limits: Limits) -> Requests {
         let bounds = Rc::new(PeerBounds { memory: SlowClients::within(&limits), limits });
-        Requests {
-            pool: Rc::default(),
-            life: POOL_LIFETIME,
-            bounds,
-            signer: None,
-            tls: None,
-            resolver: Resolver::default(),
-        }
+        Requests { pool: Rc::default(), life: POOL_LIFETIME, bounds, signer: None, dialer: Dialer::default() }
     }
 
     /// Returns a client with connections of its own.
     pub(super) fn client(&self) -> awc::Client {
-        match &self.tls {
-            None => client(self.resolver.clone()),
-            #[cfg(feature = "tls")]
-            Some(tls) => client(tls.over(self.resolver.clone())),
-            #[cfg(not(feature = "tls"))]
-            Some(tls) => match *tls {},
-        }
+        let connector = awc::Connector::new().connector(self.dialer.clone()).limit(0);
+        let connector = connector.conn_keep_alive(IDLE_TIMEOUT).conn_lifetime(POOL_LIFETIME);
+        awc::Client::builder().connector(connector).disable_timeout().disable_redirects().finish()
     }
 
     /// Makes a call with this body. Also returns whether a chinwag node has answered it.
@@ -188,6 +169,7 @@ impl Requests {
         let headers = || headers(call, deadline);
         let sending = signer::send(signer, exchange, to, head, headers, body, self.bounds.limits.bytes);
         let mut response = sending.await.map_err(|why| refused(to, &why))?;
+        exchange.check_sent(to)?;
         version::check_answerer(to, response.headers().get(&VERSION))?;
         let status = response.status();
         if matches!(status.as_u16(), 502..=504) && !response.headers().contains_key(&VERSION) {
@@ -240,20 +222,6 @@ impl Requests {
         }
         Ok((error, value))
     }
-}
-
-/// Returns a client that uses the connections of a service.
-fn client<S, W>(connections: S) -> awc::Client
-where
-    S: Service<ConnectInfo<Uri>, Response = Connected<Uri, W>, Error = actix_tls::connect::ConnectError>,
-    S: 'static,
-    S::Future: 'static,
-    W: Wire,
-{
-    // with one type for TCP and TLS, awc is compiled once
-    let connector = awc::Connector::new().connector(rc_service(Connect(connections))).limit(0);
-    let connector = connector.conn_keep_alive(IDLE_TIMEOUT).conn_lifetime(POOL_LIFETIME);
-    awc::Client::builder().connector(connector).disable_timeout().disable_redirects().finish()
 }
 
 /// The URL of a call.
@@ -313,7 +281,8 @@ pub(super) fn refused(to: &NodeAddr, why: &SendRequestError) -> CallError {
         _ => None,
     };
     if let Some(why) = broken.and_then(|why| why.get_ref()?.downcast_ref::<NotAdmitted>()) {
-        return CallError::new(ErrorKind::Unreachable, format!("{to}: {why}")).with_code(why.code);
+        let kind = if why.code == ErrorCode::OtherUser { ErrorKind::Unauthorized } else { ErrorKind::Unreachable };
+        return CallError::new(kind, format!("{to}: {why}")).with_code(why.code);
     }
     let kind = match why {
         SendRequestError::Connect(ConnectError::Disconnected) => ErrorKind::Interrupted,
@@ -326,5 +295,42 @@ pub(super) fn refused(to: &NodeAddr, why: &SendRequestError) -> CallError {
             CallError::refused(format!("{to}: connection refused"))
         }
         why => CallError::new(kind, format!("{to}: {why}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use actix_service::{Service as _, fn_service};
+    use actix_tls::connect::ConnectInfo;
+    use actix_web::{http::Uri, rt::net::ActixStream as _};
+    use chinwag_protocol::{call::Performed, identity::Gid};
+    use tokio::{io::AsyncWriteExt as _, net::TcpListener};
+
+    use super::*;
+
+    #[test]
+    fn an_answer_that_arrives_before_its_request_is_refused() {
+        actix_web::rt::System::new().block_on(async {
+            let listener = Rc::new(TcpListener::bind("127.0.0.1:0").await.unwrap());
+            let to = NodeAddr::new("127.0.0.1", listener.local_addr().unwrap().port());
+            // awc gets the connection only when the answer is there
+            let answered = fn_service(move |to: ConnectInfo<Uri>| {
+                let listener = listener.clone();
+                async move {
+                    let connection = Dialer::default().call(to).await?;
+                    let (mut server, _) = listener.accept().await.unwrap();
+                    server.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 8\r\n\r\n[null,1]").await.unwrap();
+                    std::future::poll_fn(|task| connection.io_ref().poll_read_ready(task)).await.unwrap();
+                    Ok(connection)
+                }
+            });
+            let requests = Requests::new(Limits::default());
+            let client = awc::Client::builder().connector(awc::Connector::new().connector(answered)).finish();
+            requests.pool.replace(Some(client));
+            let call = Call::new(Gid::local(), "status", "get", Vec::new());
+            let deadline = Instant::now() + Duration::from_secs(60);
+            let why = requests.call(&to, &call, &Bytes::from_static(b"[]"), deadline).await.0.unwrap_err();
+            assert!(why.message.contains("before it was sent") && why.performed() == Performed::No, "{why}");
+        });
     }
 }

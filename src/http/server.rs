@@ -17,7 +17,7 @@
 //! call is answered with status 200, because its callers are programs that read the pair. Other statuses mean that there was
 //! no call.
 //!
-//! Before that, `hosts.rs` refuses what a web page could send, and `gate.rs` decides who may call the node.
+//! Before that, `hosts.rs` refuses what a web page could send, and `owner.rs` and `gate.rs` decide who may call the node.
 //!
 //! The node's own server passes requests here without an `App` of actix-web, whose routes and data they do not need. Requests that come
 //! to an application's server pass through `hosted.rs`.
@@ -282,6 +282,9 @@ fn refuse_at_once(
     if let Some((status, error)) = from_browser(request, stated, &state.hosts, node.addr()) {
         return Some(refuse(status, error, Form::Plain));
     }
+    if let Err(error) = state.gate.check_owner(request, stated) {
+        return Some(refuse(StatusCode::FORBIDDEN, error, request.form()));
+    }
     if state.closed.load(Ordering::Acquire) {
         let error = CallError::stopping("the node is stopping");
         return Some(refuse(StatusCode::SERVICE_UNAVAILABLE, error, request.form()));
@@ -379,8 +382,11 @@ pub(super) fn link_of(
     let stated = Stated::of(request.headers());
     let is_link = request.method() == Method::GET && request.path() == CALLS;
     let is_of_page = served.state.hosts.origins.of(request).is_some();
-    if !is_link || is_of_page || refuse_at_once(request, &stated, &served.node, &served.state).is_some() {
+    if !is_link || is_of_page {
         return Err(None);
+    }
+    if let Some(refusal) = refuse_at_once(request, &stated, &served.node, &served.state) {
+        return Err(Some(Box::new(refusal)));
     }
     open_link(request, &stated, "", served, request.begin()).map_err(|why| match why {
         NoCall::Refused(response) => Some(response),

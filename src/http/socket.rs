@@ -25,6 +25,32 @@ pub(super) struct ReadPosition {
     pub is_behind: bool,
 }
 
+/// A TCP socket of any process of this machine.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct FoundSocket {
+    pub is_listener: bool,
+    /// The bytes that have arrived and were not read.
+    #[cfg(target_os = "linux")]
+    pub unread: u32,
+    /// The user who has opened it, or `None` if it has been closed.
+    pub user: Option<u32>,
+}
+
+#[cfg(target_os = "linux")]
+pub(super) use self::linux::find_socket;
+
+/// Fails, because only Linux is asked about the sockets of other processes.
+#[cfg(not(target_os = "linux"))]
+pub(super) fn find_socket(_from: SocketAddr, _to: SocketAddr) -> io::Result<Option<FoundSocket>> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+/// Whether the other end of a connection is on this machine, too.
+pub(super) fn is_on_this_machine(own: SocketAddr, peer: SocketAddr) -> bool {
+    let peer = peer.ip().to_canonical();
+    peer.is_loopback() || peer == own.ip().to_canonical()
+}
+
 impl SocketOf {
     #[cfg_attr(not(unix), expect(unused_variables, reason = "only Unix shows sockets as numbers"))]
     pub(crate) fn new(socket: &TcpStream) -> SocketOf {

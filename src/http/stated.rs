@@ -18,6 +18,10 @@ pub(super) struct Stated<'a> {
     pub rights: Header<'a>,
     pub trace: Header<'a>,
     pub authorization: Header<'a>,
+    /// Whether a proxy says that it has forwarded the request.
+    pub is_forwarded: bool,
+    forwarded: Header<'a>,
+    forwarded_host: Header<'a>,
 }
 
 /// The values of one header.
@@ -45,7 +49,14 @@ impl<'a> Stated<'a> {
                 "chinwag-rights" => &mut stated.rights,
                 "traceparent" => &mut stated.trace,
                 "authorization" => &mut stated.authorization,
-                _ => continue,
+                other => {
+                    stated.is_forwarded |= is_of_proxy(other);
+                    match other {
+                        "forwarded" => &mut stated.forwarded,
+                        "x-forwarded-host" => &mut stated.forwarded_host,
+                        _ => continue,
+                    }
+                }
             };
             header.repeated = header.first.is_some();
             header.first = header.first.or(Some(value));
@@ -53,10 +64,27 @@ impl<'a> Stated<'a> {
         stated
     }
 
+    /// The host that the client of a proxy has called. A proxy that replaces the header `Host` may state it in another one.
+    pub(super) fn original_host(&self) -> Option<&'a str> {
+        // each further proxy appends to these lists
+        let first = |header: Header<'a>| header.text()?.split(',').next();
+        let parameters = first(self.forwarded).unwrap_or_default().split(';');
+        let mut parameters = parameters.filter_map(|parameter| parameter.trim().split_once('='));
+        let standard = parameters.find(|(name, _)| name.eq_ignore_ascii_case("host"));
+        let standard = standard.map(|(_, host)| host.trim_matches('"'));
+        standard.or(first(self.forwarded_host)).or(self.host.text()).map(str::trim)
+    }
+
     /// The values that a signature covers, in the order of [`SIGNED`](super::SIGNED).
     pub(super) fn signed(&self) -> [&'a [u8]; 4] {
         [self.deadline, self.depth, self.request, self.rights].map(Header::bytes)
     }
+}
+
+/// Whether proxies add a header of this name, and other clients do not.
+fn is_of_proxy(name: &str) -> bool {
+    name.starts_with("x-forwarded-")
+        || matches!(name, "forwarded" | "via" | "x-real-ip" | "x-client-ip" | "true-client-ip" | "cf-connecting-ip")
 }
 
 impl<'a> Header<'a> {

@@ -7,10 +7,8 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
-use actix_tls::connect::{ConnectError, ConnectInfo, Connection as Connected};
-use actix_web::{dev::Service, http::Uri, rt::net::TcpStream};
+use actix_web::rt::net::TcpStream;
 use chinwag_protocol::{call::ErrorCode, host};
-use futures_util::future::LocalBoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_rustls::{
     TlsConnector,
@@ -37,7 +35,7 @@ pub(crate) struct ClientStream {
 
 impl Tls {
     /// Runs the handshake with the node at this host and port.
-    async fn connect(&self, tcp: TcpStream, host: &str, port: u16) -> io::Result<ClientStream> {
+    pub(crate) async fn connect(&self, tcp: TcpStream, host: &str, port: u16) -> io::Result<ClientStream> {
         let refused = |why: String| io::Error::other(NotAdmitted { code: ErrorCode::BadCertificate, why });
         // an IPv6 address has brackets in a URL
         let host = host.trim_start_matches('[').trim_end_matches(']');
@@ -68,11 +66,6 @@ impl Tls {
             self.peer(session.peer_certificates().unwrap_or_default(), &credentials, TlsCredentials::check_server);
         Ok(ClientStream { stream, identity })
     }
-
-    /// Returns a service that runs the handshake over the connections of another service.
-    pub(crate) fn over<S>(&self, tcp: S) -> Secured<S> {
-        Secured { tls: self.clone(), tcp }
-    }
 }
 
 /// Returns an error of rustls in other words. The other end has not read a request, if it is about a certificate.
@@ -83,40 +76,6 @@ fn explained(why: io::Error) -> io::Error {
         _ => ErrorCode::BadCertificate,
     };
     io::Error::new(why.kind(), NotAdmitted { code, why: reason(inner) })
-}
-
-/// Opens connections with TLS.
-#[derive(Clone)]
-pub(crate) struct Secured<S> {
-    tls: Tls,
-    tcp: S,
-}
-
-impl<S> Service<ConnectInfo<Uri>> for Secured<S>
-where
-    S: Service<ConnectInfo<Uri>, Response = Connected<Uri, TcpStream>, Error = ConnectError>,
-    S::Future: 'static,
-{
-    type Response = Connected<Uri, ClientStream>;
-    type Error = ConnectError;
-    type Future = LocalBoxFuture<'static, Result<Self::Response, Self::Error>>;
-
-    fn poll_ready(&self, cx: &mut Context<'_>) -> Poll<Result<(), ConnectError>> {
-        self.tcp.poll_ready(cx)
-    }
-
-    fn call(&self, to: ConnectInfo<Uri>) -> Self::Future {
-        let tls = self.tls.clone();
-        let connecting = self.tcp.call(to);
-        Box::pin(async move {
-            let (tcp, connected) = connecting.await?.replace_io(());
-            let to = connected.request();
-            let host = to.host().unwrap_or_default();
-            let port = to.port_u16().unwrap_or_default();
-            let stream = tls.connect(tcp, host, port).await.map_err(ConnectError::Io)?;
-            Ok(connected.replace_io(stream).1)
-        })
-    }
 }
 
 impl AsyncRead for ClientStream {

@@ -432,17 +432,23 @@ async fn a_spawned_node_gets_a_secret_that_is_in_no_file() {
 
 #[test]
 #[cfg_attr(not(unix), ignore = "needs signals")]
-fn the_first_line_says_that_every_user_of_the_machine_can_call_the_node() {
+fn the_first_line_says_who_can_call_a_node_without_a_secret() {
     let folder = Folder::new("open");
     let file = file(&folder, "key", SECRET);
-    for (arguments, says) in [(vec!["--port", "0"], 1), (vec!["--port", "0", "--secret-file", &file], 0)] {
-        let mut command = process::node_command(&arguments);
+    let by_default = if cfg!(target_os = "linux") { "only this user and root" } else { "does not say who calls" };
+    for (arguments, says) in [
+        (&[][..], Some(by_default)),
+        (&["--all-users"], Some("every user of this machine")),
+        (&["--secret-file", &file], None),
+    ] {
+        let mut command = process::node_command(&[&["--port", "0"], arguments].concat());
         let mut node = Process::up(command.stderr(Stdio::piped()));
         let log = StreamReader::start(node.child.stderr.take().unwrap());
         node.signal("-TERM");
         node.ended();
         let log = log.text_at_end();
-        assert_eq!(log.matches("every user of this machine can call this node; --secret-file").count(), says, "{log}");
+        assert_eq!(log.matches("can call this node").count(), usize::from(says.is_some()), "{log}");
+        assert!(says.is_none_or(|says| log.contains(says)), "{log}");
     }
 }
 

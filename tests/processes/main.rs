@@ -47,6 +47,8 @@ mod support;
 mod tables;
 mod tutorial;
 mod up;
+#[cfg(target_os = "linux")]
+mod users;
 mod verbs;
 mod versions;
 mod whole_group;

@@ -184,7 +184,8 @@ fn a_page_follows_a_topic_through_the_nginx_of_the_guide_across_a_restart() {
     nginx.args(["-e", "log", "-c", "nginx.conf", "-p"]).arg(&folder.0).stdin(Stdio::null());
     let _nginx = OwnedChild::from(nginx.spawn().unwrap());
     let (port, origin) = (inner.port().to_string(), format!("http://{page}"));
-    let command = [PROGRAM, "--port", &port, "--group", "chat", "--allow-origin", &origin];
+    let command =
+        [PROGRAM, "--port", &port, "--group", "chat", "--allow-origin", &origin, "--allow-host", "127.0.0.1,localhost"];
     let node = Process::start(&command[1..]);
 
     let mut socket = wait_for(|| TcpStream::connect(proxy.to_string()).map_err(|why| why.to_string()));

@@ -181,7 +181,9 @@ pub(super) fn node(protection: &str) -> Builder {
 
 /// Gives a node its address and its zone. On a host of its own, it keeps its port over restarts.
 fn placed(node: Builder, ip: &str, zone: &str) -> Builder {
-    node.ip(ip).zone(zone).port(if ip == "127.0.0.1" { 0 } else { 8080 })
+    let node = node.ip(ip).zone(zone);
+    // a node cannot see whose the sockets of another host are
+    if ip == "127.0.0.1" { node.port(0) } else { node.port(8080).all_users() }
 }
 
 /// Runs a member, whose arguments are its protection, its seed, its address and its zone.

@@ -43,6 +43,12 @@ pub(super) fn remedy_for_access(why: &CallError) -> Option<&'static str> {
         _ if why.has_code(ErrorCode::OtherVersion) => Some(
             "Stop all nodes of the older version, and start them with the newer program, as docs/upgrading.md describes.",
         ),
+        _ if why.has_code(ErrorCode::OtherUser) => {
+            Some("The nodes belong to different users of one machine. Give all of them one secret, or --all-users.")
+        }
+        _ if why.has_code(ErrorCode::Forwarded) => Some(
+            "A proxy stands in front of a node without a secret. Give all nodes one secret, or that node --allow-host.",
+        ),
         ErrorKind::Unauthorized => Some(
             "The nodes have different secrets, or one has none. If one was down while the secret was changed, copy the secret file of another member to \
              it, and restart it.",

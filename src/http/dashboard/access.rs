@@ -7,7 +7,7 @@ use chinwag_protocol::{
 };
 
 use super::sessions::{Session, Sessions};
-use crate::http::request::Head;
+use crate::http::{request::Head, stated::Stated};
 
 /// Whether a node serves a dashboard, and what its pages may do.
 ///
@@ -53,8 +53,7 @@ impl Dashboard {
 
     /// What the page in the browser that sends a request may do at the most.
     pub(super) fn most(&self, request: Head<'_>) -> Rights {
-        let is_near = request.peer_addr().is_none_or(|peer| peer.ip().to_canonical().is_loopback());
-        if is_near || self.tls { self.most } else { Rights::READ }
+        if request.is_local(&Stated::of(request.headers())) || self.tls { self.most } else { Rights::READ }
     }
 
     /// Opens a session for somebody with this key and these rights. Returns the cookie for the browser.

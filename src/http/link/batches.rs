@@ -72,9 +72,9 @@ impl<S: LinkSource> Host for Reading<'_, S> {
 impl BatchReader {
     /// Checks the signature of a message, and returns its batch.
     fn verify(&mut self, message: &Bytes) -> Option<Bytes> {
-        let Caller { state, peer, identity, .. } = &*self.caller;
+        let Caller { state, peer, identity, most, .. } = &*self.caller;
         let (signer, batch) = self.messages.read(message, self.opened.elapsed(), |id| state.gate.find_key(id))?;
-        self.rights = state.gate.check_message(signer, *peer, identity.as_ref());
+        self.rights = state.gate.check_message(signer, *peer, identity.as_ref(), *most);
         self.batches = self.batches.wrapping_add(1);
         Some(message.slice_ref(batch))
     }

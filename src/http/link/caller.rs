@@ -29,6 +29,7 @@ use crate::http::{
     response::{LARGE, encode, perform},
     slow::Charge,
     state::ServerState,
+    stated::Stated,
 };
 
 /// The longest packed message whose memory is not counted. It takes less than its call does, and admission bounds the calls.
@@ -41,6 +42,8 @@ pub(super) struct Caller {
     pub state: Arc<ServerState>,
     pub peer: Option<SocketAddr>,
     client: Client,
+    /// The most rights that the caller can have.
+    pub most: Rights,
     pub identity: Option<Identity>,
     pub keeper: Option<Rc<Keeper>>,
     pub memory: Rc<Memory>,
@@ -56,6 +59,7 @@ impl Caller {
             state: state.clone(),
             peer: request.peer_addr(),
             client: request.client(),
+            most: state.gate.most(request, &Stated::of(request.headers())),
             identity: request.identity().cloned(),
             keeper: request.connection().map(|connection| connection.keeper().clone()),
             sender: RefCell::default(),

@@ -12,9 +12,8 @@ use std::{
 };
 
 use actix_http::ws::{CloseCode, CloseReason, OpCode, Parser, hash_key};
-use actix_tls::connect::{ConnectError, ConnectInfo, Connection};
+use actix_tls::connect::ConnectError;
 use actix_web::{
-    dev::Service,
     http::Uri,
     web::{Bytes, BytesMut},
 };
@@ -36,6 +35,7 @@ use crate::{
     http::{
         answers::PeerBounds,
         connection::Wire,
+        dialer::Dialer,
         identity::Identity,
         requests::{Requests, refused},
         slow::Charge,
@@ -81,13 +81,7 @@ impl Network for Requests {
             let Ok(url) = format!("http://{}{}{CALLS}", to.authority(), to.prefix()).parse::<Uri>() else {
                 return Dialled::Refused;
             };
-            let connected = match &requests.tls {
-                None => connect(&requests.resolver, url.clone()).await,
-                #[cfg(feature = "tls")]
-                Some(tls) => connect(&tls.over(requests.resolver.clone()), url.clone()).await,
-                #[cfg(not(feature = "tls"))]
-                Some(tls) => match *tls {},
-            };
+            let connected = connect(&requests.dialer, url.clone()).await;
             match connected.map_err(|why| refused(&to, &SendRequestError::Connect(why.into()))) {
                 Ok(wire) => upgrade(requests, to, &url, wire).await,
                 Err(why) if why.kind == ErrorKind::Unreachable => Dialled::Failed(why),
@@ -114,17 +108,13 @@ impl Network for Requests {
     }
 }
 
-async fn connect<W: Wire>(
-    connections: &impl Service<ConnectInfo<Uri>, Response = Connection<Uri, W>, Error = ConnectError>,
-    url: Uri,
-) -> Result<Box<dyn Wire>, ConnectError> {
-    let (wire, _) = connections.call(ConnectInfo::new(url)).await?.into_parts();
-    // a batch must not wait until the one before it is acknowledged
-    wire.tcp().set_nodelay(true).and_then(|()| keep_alive(wire.tcp().into(), PROBE_AFTER)).map_err(ConnectError::Io)?;
+async fn connect(dialer: &Dialer, url: Uri) -> Result<Box<dyn Wire>, ConnectError> {
+    let wire = dialer.connect(url).await?;
+    keep_alive(wire.tcp().into(), PROBE_AFTER).map_err(ConnectError::Io)?;
     // a system that refuses this only lets more wait in front of a probe
     #[cfg(target_os = "linux")]
     let _ = socket2::SockRef::from(wire.tcp()).set_tcp_notsent_lowat(MAX_UNSENT);
-    Ok(Box::new(wire))
+    Ok(wire)
 }
 
 /// Asks a peer to make a connection a link.
@@ -155,8 +145,8 @@ async fn upgrade(requests: Requests, to: NodeAddr, url: &Uri, wire: Box<dyn Wire
             Ok(None) => {}
             Err(status) => {
                 log::debug!(target: "chinwag::http", peer:% = to; "{to} takes no link: it answers with the status {status}");
-                // a node that stops, a proxy without its node, a key that the node lacks, and its version can be otherwise in a moment
-                return if matches!(status, 0 | 401 | 426 | 500 | 502..) {
+                // a node that stops, a proxy without its node, a refusal of the caller, and its version can be otherwise in a moment
+                return if matches!(status, 0 | 401 | 403 | 426 | 500 | 502..) {
                     Dialled::Refused
                 } else {
                     Dialled::Unsupported

@@ -10,11 +10,16 @@ use std::{
 use libc::{c_int, socklen_t};
 use socket2::{SockRef, Socket, Type};
 
+use super::FoundSocket;
+
 /// From `linux/tcp.h`, since Linux 6.15.
 const TCP_RTO_MAX_MS: c_int = 44;
 
 /// From `linux/sock_diag.h`.
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
+
+/// From `netinet/tcp.h`.
+const TCP_LISTEN: u8 = 10;
 
 /// Returns the state of a connection. The fields that an older system lacks are zero.
 pub(in crate::http) fn tcp_info(socket: &SockRef<'_>) -> io::Result<libc::tcp_info> {
@@ -39,17 +44,23 @@ pub(in crate::http) fn set_longest_pause(socket: &SockRef<'_>, pause: Duration) 
     if status == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-/// Returns how many bytes wait at the other end of a connection, if that end is on this machine, as `ss` shows them (`sock_diag(7)`).
+/// Returns how many bytes wait at the other end of a connection, if that end is on this machine, as `ss` shows them.
 ///
 /// TCP reports free room only in steps of a segment or more, and a segment on loopback has 64 kB.
 pub(super) fn unread_by_peer(socket: &SockRef<'_>, peer: SocketAddr) -> Option<u32> {
     let own = socket.local_addr().ok()?.as_socket()?;
-    let peer_ip = peer.ip().to_canonical();
-    let own_ip = own.ip().to_canonical();
-    if !peer_ip.is_loopback() && peer_ip != own_ip {
+    if !super::is_on_this_machine(own, peer) {
         return None;
     }
-    let family = if peer_ip.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
+    Some(find_socket(peer, own).ok()??.unread)
+}
+
+/// Returns the socket of this machine that has the address `from` and is connected to `to`, or else the one that listens at `from`
+/// (`sock_diag(7)`).
+pub(in crate::http) fn find_socket(from: SocketAddr, to: SocketAddr) -> io::Result<Option<FoundSocket>> {
+    let from_ip = from.ip().to_canonical();
+    let to_ip = to.ip().to_canonical();
+    let family = if from_ip.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
     let padded = |ip| match ip {
         IpAddr::V4(ip) => (u128::from(ip.to_bits()) << 96).to_be_bytes(),
         IpAddr::V6(ip) => ip.octets(),
@@ -64,24 +75,30 @@ pub(super) fn unread_by_peer(socket: &SockRef<'_>, peer: SocketAddr) -> Option<u
         &[family as u8, libc::IPPROTO_TCP as u8, 0, 0],
         &[0xff; 4],
         // `inet_diag_sockid`: the ends, any interface, and no cookie
-        &peer.port().to_be_bytes(),
-        &own.port().to_be_bytes(),
-        &padded(peer_ip),
-        &padded(own_ip),
+        &from.port().to_be_bytes(),
+        &to.port().to_be_bytes(),
+        &padded(from_ip),
+        &padded(to_ip),
         &[0; 4],
         &[0xff; 8],
     ];
     let kind = Type::DGRAM.nonblocking();
     let protocol = libc::NETLINK_SOCK_DIAG.into();
-    let mut system = Socket::new(libc::AF_NETLINK.into(), kind, Some(protocol)).ok()?;
-    system.send(&request.concat()).ok()?;
-    // the system has answered when `send` returns: with `nlmsghdr` and `inet_diag_msg`, up to its `idiag_rqueue`, or with an error
-    let mut answer = [0; 76];
-    let is_found = system.read(&mut answer).ok()? == answer.len() && answer[4..6] == SOCK_DIAG_BY_FAMILY.to_ne_bytes();
-    if !is_found {
-        return None;
+    let mut system = Socket::new(libc::AF_NETLINK.into(), kind, Some(protocol))?;
+    system.send(&request.concat())?;
+    // the system has answered when `send` returns: with `nlmsghdr` and `inet_diag_msg`, or with `nlmsgerr`
+    let mut answer = [0; 88];
+    let length = system.read(&mut answer)?;
+    let word = |place: usize| u32::from_ne_bytes(answer.as_chunks().0[place / 4]);
+    if length < answer.len() || answer[4..6] != SOCK_DIAG_BY_FAMILY.to_ne_bytes() {
+        return match word(16).cast_signed().wrapping_neg() {
+            libc::ENOENT => Ok(None),
+            error => Err(io::Error::from_raw_os_error(error)),
+        };
     }
-    answer.last_chunk().copied().map(u32::from_ne_bytes)
+    // a socket that no process has open has no inode, and the system may state the user 0 for it
+    let user = (word(84) != 0).then_some(word(80));
+    Ok(Some(FoundSocket { is_listener: answer[17] == TCP_LISTEN, unread: word(72), user }))
 }
 
 #[cfg(test)]
