@@ -27,10 +27,11 @@ metadata:
 spec:
   # Clients call this name. It leads only to pods that are ready, and so to none that starts or drains.
   selector: {app: chinwag}
-  # A session of signatures belongs to one node, so a client has to stay with its pod.
+  # Commands and Rust clients need no affinity. A client that signs its requests does, because its session belongs to one node.
   sessionAffinity: ClientIP
   ports:
-    - {name: http, port: 8080}
+    # Istio forbids two protocols for one port of a pod.
+    - {name: http, port: 8080, appProtocol: tcp}
 ---
 apiVersion: apps/v1
 kind: StatefulSet

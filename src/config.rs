@@ -16,7 +16,7 @@
 //! | limits of a body | [`Limits`] | bytes read and written, nesting, values |
 //! | bounds on calls | [`Settings`] | under way, relayed, to one peer |
 //! | services that are put | [`Settings`] | the memory of one, and of all together |
-//! | secrets | none | files of the secrets with which requests are signed; only the node's owner can set them |
+//! | secrets | none | files of the secrets that encrypt connections; only the node's owner can set them |
 //! | `all_users` | off | whether a node without a secret or TLS deals with other users of its machine; only the node's owner can set it |
 //! | callers on other machines | no code, no `spawn`, no `stop` | what each of them may do; only the node's owner can set it |
 //! | `chaos` | off | whether callers may disturb the node and what it sends; only the node's owner can set it |
@@ -93,9 +93,9 @@ pub struct Config {
     /// Whether a node without a secret or TLS admits every user of its machine, and calls their listeners. Otherwise it deals only with its
     /// own user and root. [`Config::parse`] never sets it.
     pub all_users: bool,
-    /// The secrets with which the requests between nodes are signed.
+    /// The secrets with which the connections between nodes are encrypted.
     pub secrets: SecretsConfig,
-    /// The loopback addresses from which the node takes unsigned requests although it has a secret, for nodes of the JavaScript
+    /// The loopback addresses with which the node exchanges plain requests although it has a secret, for nodes of the JavaScript
     /// reference. Every program that can use such an address is then trusted.
     pub admit: Vec<IpAddr>,
     /// Whether callers on other machines may start nodes with `status.spawn`.

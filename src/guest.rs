@@ -36,7 +36,7 @@ use chinwag_actors::{
     transport::Transport as _,
 };
 use chinwag_protocol::{
-    call::{Call, CallError, ErrorKind},
+    call::{Call, CallError, ErrorCode, ErrorKind},
     group::{Group, GroupConfig},
     host,
     identity::{Gid, NodeAddr},
@@ -365,7 +365,7 @@ async fn check_answerer(mount: &Mount, me: &NodeAddr, transport: HttpTransport) 
     // its idle connection would keep the server's worker from ending
     drop(transport);
     if let Err(why) = answer
-        && why.kind == ErrorKind::BadAnswer
+        && (why.kind == ErrorKind::BadAnswer || why.has_code(ErrorCode::NoSecret))
     {
         log::error!(
             target: "chinwag::node",

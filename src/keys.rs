@@ -26,7 +26,7 @@ pub(crate) const SECRET_FILE: &str = "CHINWAG_SECRET_FILE";
 /// The size of the largest file with secrets, in bytes.
 const MAX_FILE_BYTES: u64 = 64 << 10;
 
-/// Where the secrets of a node are. Its requests and those of its peers are then signed.
+/// Where the secrets of a node are. Its connections to other nodes are then encrypted.
 ///
 /// ```
 /// let mut config = chinwag::Config::default();
@@ -100,7 +100,7 @@ pub(crate) fn read(file: &Path, role: KeyRole) -> Result<Keyring, SecretError> {
     Ok(ring)
 }
 
-/// The keys that a node signs with and accepts. Its transports and its server share them.
+/// The keys that a node uses and accepts. Its transports and its server share them.
 #[derive(Debug)]
 pub(crate) struct Keys {
     cluster: RwLock<Arc<Keyring>>,
@@ -201,7 +201,7 @@ impl Keys {
         Ok(changed)
     }
 
-    /// The keys of the cluster. The first one signs.
+    /// The keys of the cluster. The first one opens connections.
     pub(crate) fn cluster(&self) -> Arc<Keyring> {
         self.cluster.read().clone()
     }
@@ -213,6 +213,17 @@ impl Keys {
         }
         let others = self.others.read();
         others.iter().find(|key| key.id() == id).cloned()
+    }
+
+    /// Whether the key with this id is accepted, and for this role.
+    pub(crate) fn accepts(&self, id: KeyId, role: KeyRole) -> bool {
+        let is_same = |key: &Key| key.id() == id && key.role() == role;
+        self.cluster.read().keys().iter().any(is_same) || self.others.read().iter().any(is_same)
+    }
+
+    /// Whether new connections are opened with the key with this id.
+    pub(crate) fn is_in_use(&self, id: KeyId) -> bool {
+        self.cluster.read().signing().is_some_and(|key| key.id() == id)
     }
 
     /// Changes the keys of the cluster, and writes them to their file. Returns whether the file has them. The disk may block.

@@ -45,7 +45,7 @@ pub(crate) struct Plan {
     pub seed: [u8; 32],
     /// The program's system, in which the actors that the node creates find their services.
     pub system: Option<System>,
-    /// The keys with which the node signs its requests, if it has any.
+    /// The keys with which the node encrypts its connections, if it has any.
     pub keys: Option<Arc<Keys>>,
     /// The folder for the node's state, and the life that was reserved there.
     pub durable: Option<(Durable, u64)>,
@@ -84,11 +84,13 @@ impl Plan {
         let certified = tls.clone();
         let peers = server.peers.clone();
         let users = server.gate.entry().users();
+        let admitted = server.gate.entry().admitted.clone();
         let resolver = crate::http::resolve::Resolver::default();
         let transport = move || -> Rc<dyn Transport> {
             let transport =
                 HttpTransport::new(limits.clone()).sharing(peers.clone()).with_keys(keys.clone()).secured(tls.clone());
-            let transport = transport.resolving(resolver.clone()).calling(users).of_node(self.kept_links);
+            let transport =
+                transport.resolving(resolver.clone()).calling(users).admitting(&admitted).of_node(self.kept_links);
             match faults.clone() {
                 Some(faults) => Rc::new(FaultyTransport::new(transport, faults)),
                 None => Rc::new(transport),

@@ -5,7 +5,7 @@
 //!                           answers with this many bytes
 //! BENCH --role node         a node with the service `echo`
 //! BENCH --role worked       the same node with the service `work`, whose calls take 200 us, the time of about ten others
-//! BENCH --role signed       the same node with a secret, which takes only signed requests
+//! BENCH --role signed       the same node with a secret, which encrypts its connections
 //! BENCH --role mounted      the same node in an application with one worker, on a thread of its own
 //! BENCH --role worker       the same node in the same application, on the worker
 //! ```

@@ -11,7 +11,7 @@ use super::program::OwnedChild;
 
 pub(super) const ROLE: &str = "--role";
 
-/// The secret of the nodes that sign their requests.
+/// The secret of the nodes that encrypt their connections.
 pub const SECRET: &str = "c0ffee00c0ffee00c0ffee00";
 
 pub fn announce(address: SocketAddr) {

@@ -1,4 +1,4 @@
-//! How this program shows who it is: by a secret, with which it signs its requests, by a certificate, or not at all.
+//! How this program shows who it is: by a secret, which also encrypts its connections, by a certificate, or not at all.
 
 use chinwag::{HttpTransport, Limits, TlsError, TlsFiles, protocol::auth::Keyring};
 use clap::Args;
@@ -18,7 +18,7 @@ pub(crate) struct AccessArgs {
 }
 
 impl AccessArgs {
-    /// Returns the transport of a program that only makes calls, and the keys with which it signs.
+    /// Returns the transport of a program that only makes calls, and its keys.
     pub(crate) fn open(self) -> Result<(HttpTransport, Option<Keyring>), String> {
         let ring = self.secret.ring()?;
         let transport = transport(ring.clone(), self.tls.files().as_ref()).map_err(|why| format!("TLS: {why}"))?;
@@ -26,7 +26,7 @@ impl AccessArgs {
     }
 }
 
-/// Returns a transport that signs its requests and uses TLS, if there is what these need.
+/// Returns a transport with this secret and TLS, if there are any.
 pub(crate) fn transport(ring: Option<Keyring>, files: Option<&TlsFiles>) -> Result<HttpTransport, TlsError> {
     let transport = HttpTransport::new(Limits::default());
     let transport = match ring {

@@ -102,7 +102,7 @@ pub(crate) struct NodeArgs {
     /// File with the secret of programs that may only read what the node says of itself
     #[arg(long, value_name = "FILE", value_parser = values::path())]
     pub(crate) reader_secret_file: Option<PathBuf>,
-    /// Take unsigned requests from this loopback address, for nodes of the JavaScript reference; trusts every program that can use
+    /// Exchange plain requests with this loopback address, for nodes of the JavaScript reference; trusts every program that can use
     /// the address; may be repeated
     #[arg(long, value_name = "IP", value_parser = values::words::<IpAddr>)]
     pub(crate) admit: Vec<List<IpAddr>>,

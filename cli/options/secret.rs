@@ -1,4 +1,4 @@
-//! `--secret-file`: the secret with which requests are signed.
+//! `--secret-file`: the secret that encrypts connections.
 
 use std::path::PathBuf;
 
@@ -16,7 +16,7 @@ const MAX_LINE: u64 = 64 << 10;
 /// Where the secret of the cluster is.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct SecretArgs {
-    /// File with the secret of the cluster, with which all requests are signed; - reads it from the first line of standard input
+    /// File with the secret of the cluster, which encrypts all connections; - reads it from the first line of standard input
     #[arg(long, value_name = "FILE", value_parser = values::path())]
     secret_file: Option<PathBuf>,
     /// What standard input said.

@@ -1,4 +1,4 @@
-//! Keys: secrets from which signatures are made, and what each of them allows.
+//! Keys: secrets from which signatures and encrypted connections are made, and what each of them allows.
 
 use std::{fmt, sync::Arc};
 
@@ -123,6 +123,11 @@ impl Key {
     /// The kind of program that the key is for.
     pub fn role(&self) -> KeyRole {
         self.role
+    }
+
+    /// Returns the pre-shared key of the handshakes that open encrypted connections.
+    pub fn pre_shared(&self) -> [u8; 32] {
+        derived(&self.secret, b"noise")
     }
 
     pub(super) fn signer(&self) -> Hmac<Sha256> {

@@ -1,4 +1,7 @@
-//! Signed requests: a node with a secret runs only requests from senders that know the secret.
+//! Secrets: a node with a secret runs only requests from senders that know the secret.
+//!
+//! Nodes, commands and Rust clients prove that in the handshake of an encrypted connection (`src/http/noise/`). Other clients, such as a
+//! browser or a script, sign each request:
 //!
 //! ```text
 //! a request that no session covers   PUT /GID/SERVICE/METHOD   Authorization: Chinwag STAMP
@@ -24,9 +27,6 @@
 //! **A refusal is cheap.** Everything but the hash of the body is checked before any of the body is read. The stamp states that hash,
 //! and the body is hashed as it arrives. A request without a valid signature costs the node one MAC and gets no challenge.
 //!
-//! **One connection can carry many signed messages** ([`Messages`]), without a session: the node chooses a nonce for the connection, and
-//! each signature covers the nonce and the number of the message.
-//!
 //! **There are secrets, and no users.** All nodes of a cluster do the same things for each other, so one secret identifies a node, and two
 //! more identify tools and readers. A secret is never in a configuration, an argument or the environment: nodes send configurations to each
 //! other, and every user of a machine can read arguments.
@@ -35,17 +35,15 @@
 //! have to verify every rumor, and the keys would need an authority, distribution and rotation. `SECURITY.md` lists the lies that remain
 //! possible.
 //!
-//! Answers are not signed, and nothing is encrypted: an attacker who can modify traffic can forge answers, and one who can read
-//! it sees everything. TLS protects against both.
+//! A signed request is not encrypted, and its answer is not signed: an attacker who can modify that traffic can forge answers, and one who
+//! can read it sees everything. TLS protects against both.
 
 mod keyring;
-mod messages;
 mod sessions;
 mod signature;
 
 pub use self::{
     keyring::{Key, KeyId, KeyRole, Keyring, KeyringError, MIN_SECRET_BYTES},
-    messages::{Messages, Signer},
     sessions::{Challenge, MAX_AGE, Refused, Sessions, WINDOW},
     signature::{BodyHasher, Digest, SCHEME, STAMP_DIGITS, Stamp, Subject},
 };

@@ -11,6 +11,8 @@ pub enum ErrorCode {
     TlsMismatch,
     /// One end of the connection does not accept the other's certificate.
     BadCertificate,
+    /// The caller has a secret, and the other end has none or is no node.
+    NoSecret,
     /// The two ends belong to different users of one machine, or nobody knows whether they do.
     OtherUser,
     /// A proxy has forwarded the request to a node that its owner has not opened.
@@ -34,6 +36,7 @@ impl ErrorCode {
             ErrorCode::ConnectionRefused => "ECONNREFUSED",
             ErrorCode::TlsMismatch => "TLS_MISMATCH",
             ErrorCode::BadCertificate => "BAD_CERTIFICATE",
+            ErrorCode::NoSecret => "NO_SECRET",
             ErrorCode::OtherUser => "OTHER_USER",
             ErrorCode::Forwarded => "FORWARDED",
             ErrorCode::Misdirected => "MISDIRECTED",

@@ -87,7 +87,7 @@ pub enum ErrorKind {
     Unreachable,
     /// The connection broke before the answer arrived.
     Interrupted,
-    /// The node does not admit the caller: the request has no valid signature, or is of another version of the protocol.
+    /// The node does not admit the caller: the two have different secrets, users or versions of the protocol.
     Unauthorized,
     /// The caller may not make this call.
     Forbidden,

@@ -35,9 +35,10 @@ impl Builder {
         self
     }
 
-    /// Sets the file with the secret of the cluster. All requests between its nodes are then signed, the node refuses all others, and
-    /// it may bind an address that other machines reach. `chinwag keys generate` makes such a file. Nodes that this node spawns read
-    /// it, too; their program must take `--secret-file` as `chinwag` does. Default: no secret.
+    /// Sets the file with the secret of the cluster. All connections between its nodes are then encrypted, the node refuses callers
+    /// without a secret, and it may bind an address that other machines reach.
+    /// `chinwag keys generate` makes such a file. Nodes that this node spawns read it, too;
+    /// their program must take `--secret-file` as `chinwag` does. Default: no secret.
     ///
     /// ```no_run
     /// use chinwag::Node;
@@ -98,7 +99,7 @@ impl Builder {
         self
     }
 
-    /// Takes unsigned requests from a loopback address although the node has a secret, for nodes of the JavaScript reference. Every
+    /// Exchanges plain requests with a loopback address although the node has a secret, for nodes of the JavaScript reference. Every
     /// program that can use the address is then trusted. Default: no address.
     ///
     /// ```
@@ -111,8 +112,8 @@ impl Builder {
         self
     }
 
-    /// Answers requests under another host name, too, such as that of a load balancer. A request that was signed for this name is valid
-    /// on every node that allows it. Default: only the node's own addresses, because a web page could point any name at the node.
+    /// Answers requests under another host name, too, such as that of a load balancer. A caller that uses this name can be led to
+    /// every node that allows it. Default: only the node's own addresses, because a web page could point any name at the node.
     ///
     /// A node without a secret or TLS then admits everybody whom a proxy forwards to it under this name.
     ///

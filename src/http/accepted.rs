@@ -89,6 +89,7 @@ impl Links {
             has_read_ahead: Cell::new(false),
             is_closed: Cell::new(false),
             is_busy: Cell::new(false),
+            has_stream_inside: Cell::new(false),
             head: RefCell::new(HeadTimer::new()),
             waker: RefCell::default(),
         });
@@ -141,7 +142,7 @@ enum Phase {
     Answering,
     /// It carries a stream, whose client may read as slowly as it likes.
     Streaming,
-    /// It has become a link between nodes, and carries no more requests.
+    /// It has become a link between nodes or a tunnel, and carries no more requests.
     Upgraded,
 }
 
@@ -158,6 +159,8 @@ pub(crate) struct Link {
     is_closed: Cell<bool>,
     /// Whether calls of a link between nodes are under way, while more of them may arrive.
     is_busy: Cell<bool>,
+    /// Whether it is a tunnel that carries a stream.
+    has_stream_inside: Cell<bool>,
     head: RefCell<HeadTimer>,
     /// Wakes the task of the connection.
     waker: RefCell<Option<Waker>>,
@@ -177,6 +180,10 @@ impl Link {
 
     fn is_answering(&self) -> bool {
         matches!(self.phase.get(), Phase::Answering | Phase::Streaming)
+    }
+
+    fn is_streaming(&self) -> bool {
+        self.phase.get() == Phase::Streaming || self.has_stream_inside.get()
     }
 
     fn enter(&self, phase: Phase) {
@@ -222,6 +229,12 @@ impl RequestGuard {
     /// Notes whether calls of that link are under way.
     pub(super) fn set_busy(&self, is_busy: bool) {
         self.0.is_busy.set(is_busy);
+    }
+
+    /// Notes what the connection inside a tunnel does.
+    pub(super) fn follow(&self, inside: &Link) {
+        self.set_busy(inside.has_calls());
+        self.0.has_stream_inside.set(inside.is_streaming());
     }
 }
 
@@ -416,7 +429,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Accepted<T> {
                 )));
             }
         }
-        let is_late = this.link.phase.get() != Phase::Streaming && unread.timeout.as_mut().poll(task).is_ready();
+        let is_late = !this.link.is_streaming() && unread.timeout.as_mut().poll(task).is_ready();
         if is_late || unread.charge.poll_gone(task).is_ready() {
             return Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the client does not read its answer")));
         }

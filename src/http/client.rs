@@ -34,8 +34,8 @@ use lru::LruCache;
 use tokio::time::Instant;
 
 use super::{
-    connection::if_connected_within, identity::check_answer, requests::Requests, resolve::Resolver, signer::Signer,
-    slow::SlowClients, users::Users,
+    connection::if_connected_within, identity::check_answer, requests::Requests, resolve::Resolver, slow::SlowClients,
+    users::Users,
 };
 use crate::{keys::Keys, tls::Tls};
 
@@ -107,7 +107,7 @@ impl HttpTransport {
         HttpTransport { links: Rc::default(), ..self }
     }
 
-    /// Signs the requests with the first of these keys. Default: requests are not signed.
+    /// Encrypts all connections with the first of these keys, and calls only nodes that know it. Default: no secret.
     ///
     /// ```
     /// use chinwag::{HttpTransport, Limits, protocol::auth::{KeyRole, Keyring}};
@@ -119,7 +119,7 @@ impl HttpTransport {
     /// ```
     #[must_use]
     pub fn signed(self, ring: Keyring) -> HttpTransport {
-        self.with_keys(Some(Arc::new(Keys::new(ring)))).all_users()
+        self.with_keys(Some(Arc::new(Keys::new(ring))))
     }
 
     /// Calls the listeners of all users of this machine. Default: without a secret or TLS, nothing is sent to a listener on this machine
@@ -142,10 +142,15 @@ impl HttpTransport {
         self.with(|requests| requests.dialer.users = Rc::new(Cell::new(Some(users))))
     }
 
-    /// Signs the requests with the keys of a node, if it has any.
+    /// Encrypts the connections with the keys of a node, if it has any.
     #[must_use]
     pub(crate) fn with_keys(self, keys: Option<Arc<Keys>>) -> HttpTransport {
-        self.with(|requests| requests.signer = keys.map(|keys| Rc::new(Signer::new(keys))))
+        self.with(|requests| requests.dialer.keys = keys)
+    }
+
+    /// Makes plain requests to peers without a secret at these addresses.
+    pub(crate) fn admitting(self, addresses: &[IpAddr]) -> HttpTransport {
+        self.with(|requests| requests.dialer.admitted = addresses.into())
     }
 
     /// Opens a link with the first call on each peer, as nodes do. `kept_links` replaces the default number of unused links.
@@ -218,14 +223,9 @@ impl HttpTransport {
         HttpTransport { kept_life, ..self }
     }
 
-    /// A client with connections of its own.
-    pub(super) fn client(&self) -> awc::Client {
-        self.requests.client()
-    }
-
-    /// What signs the requests, if there is a secret.
-    pub(super) fn signer(&self) -> Option<&Rc<Signer>> {
-        self.requests.signer.as_ref()
+    /// What makes the plain requests.
+    pub(super) fn requests(&self) -> &Requests {
+        &self.requests
     }
 
     /// Returns whether a link to this peer is open, so that the next call goes over it.

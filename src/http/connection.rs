@@ -76,6 +76,7 @@ pub(super) fn note_connected() {
 pub(super) struct Exchange(Rc<Progress>);
 
 struct Progress {
+    to: NodeAddr,
     /// Whether the exchange uses no idle connection.
     fresh: bool,
     /// The connection that the request was written to.
@@ -84,13 +85,13 @@ struct Progress {
 
 impl Exchange {
     /// Returns an exchange that may use an idle connection.
-    pub(super) fn over_any_connection() -> Exchange {
-        Exchange(Rc::new(Progress { fresh: false, over: RefCell::default() }))
+    pub(super) fn over_any_connection(to: &NodeAddr) -> Exchange {
+        Exchange(Rc::new(Progress { to: to.clone(), fresh: false, over: RefCell::default() }))
     }
 
     /// Returns an exchange over a connection that is opened for it.
-    pub(super) fn over_fresh_connection() -> Exchange {
-        Exchange(Rc::new(Progress { fresh: true, over: RefCell::default() }))
+    pub(super) fn over_fresh_connection(to: &NodeAddr) -> Exchange {
+        Exchange(Rc::new(Progress { to: to.clone(), fresh: true, over: RefCell::default() }))
     }
 
     /// Runs a part of the exchange. The sockets that it reads and writes then know the exchange.
@@ -162,6 +163,8 @@ struct ConnectionState {
     is_stream: Cell<bool>,
     /// What is known of the server.
     identity: Option<Identity>,
+    /// The prefix of the node for which the connection was opened. A tunnel leads only there, and awc's pool knows only hosts and ports.
+    prefix: String,
 }
 
 impl ConnectionState {
@@ -173,7 +176,7 @@ impl ConnectionState {
     }
 }
 
-/// What a connection of the client sends and receives over: TCP, or TLS over TCP.
+/// What a connection of the client sends and receives over: TCP, TLS over TCP, or a tunnel over either.
 pub(crate) trait Wire: AsyncRead + AsyncWrite + Unpin + fmt::Debug + 'static {
     /// The socket.
     fn tcp(&self) -> &TcpStream;
@@ -208,6 +211,14 @@ pub(crate) struct NotAdmitted {
     pub why: String,
 }
 
+impl NotAdmitted {
+    /// Returns the error for a connection whose other end has answered with an alert of TLS.
+    pub(super) fn lacks_tls() -> io::Error {
+        let why = "it requires TLS and a certificate (--tls-cert, --tls-key and --tls-ca)".to_owned();
+        io::Error::other(NotAdmitted { code: ErrorCode::TlsMismatch, why })
+    }
+}
+
 /// A connection of the client.
 #[derive(Debug)]
 pub(super) struct Socket {
@@ -218,8 +229,8 @@ pub(super) struct Socket {
 impl AsyncRead for Socket {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         if self.state.idle_since.get().is_some() {
-            let fresh = EXCHANGE.try_with(|exchange| exchange.0.fresh).unwrap_or(false);
-            if fresh || self.state.is_spent(Instant::now()) {
+            let fresh = EXCHANGE.try_with(|exchange| exchange.0.fresh || exchange.0.to.prefix() != self.state.prefix);
+            if fresh.unwrap_or(false) || self.state.is_spent(Instant::now()) {
                 // a read of nothing is the end of the connection
                 return Poll::Ready(Ok(()));
             }
@@ -235,11 +246,7 @@ impl AsyncRead for Socket {
         let read = Pin::new(&mut self.stream).poll_read(cx, buf);
         let more = &buf.filled()[before..];
         if !more.is_empty() && !self.state.answered.replace(true) && self.stream.is_refusal(more) {
-            let why = "it requires TLS and a certificate (--tls-cert, --tls-key and --tls-ca)";
-            return Poll::Ready(Err(io::Error::other(NotAdmitted {
-                code: ErrorCode::TlsMismatch,
-                why: why.to_owned(),
-            })));
+            return Poll::Ready(Err(NotAdmitted::lacks_tls()));
         }
         read
     }
@@ -289,8 +296,11 @@ impl Service<ConnectInfo<Uri>> for Dialer {
         let dialer = self.clone();
         let url = to.request().clone();
         Box::pin(async move {
-            let stream = dialer.connect(url.clone()).await?;
-            let state = Rc::new(ConnectionState { identity: stream.identity(), ..ConnectionState::default() });
+            let exchange = EXCHANGE.try_with(Exchange::clone).map_err(|why| ConnectError::Io(io::Error::other(why)))?;
+            let to = &exchange.0.to;
+            let stream = dialer.connect_for_requests(url.clone(), to).await?;
+            let prefix = to.prefix().to_owned();
+            let state = Rc::new(ConnectionState { identity: stream.identity(), prefix, ..ConnectionState::default() });
             Ok(Connected::new(url, Socket { stream, state }))
         })
     }

@@ -1,30 +1,71 @@
 //! Opens the connections of a transport, for its links and its plain requests.
 
-use std::{cell::Cell, io, rc::Rc};
+use std::{cell::Cell, io, net::IpAddr, rc::Rc, sync::Arc, time::Duration};
 
 use actix_tls::connect::{ConnectError, ConnectInfo};
 use actix_web::{dev::Service as _, http::Uri, rt::net::TcpStream};
-use chinwag_protocol::call::ErrorCode;
+use chinwag_protocol::{
+    call::{CallError, ErrorCode},
+    identity::NodeAddr,
+};
+use tokio::time::timeout;
 
 use super::{
     connection::{NotAdmitted, Wire},
+    link::Tunnel,
     resolve::Resolver,
     socket::is_on_this_machine,
     users::{Users, user_of_listener},
 };
-use crate::tls::Tls;
+use crate::{keys::Keys, tls::Tls};
+
+/// How long a plain request waits for its connection, as in awc. A node that is slow to open a tunnel has until the call's deadline.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Opens connections.
 #[derive(Clone, Default)]
 pub(super) struct Dialer {
     pub resolver: Resolver,
     pub tls: Option<Tls>,
-    /// The users of this machine whose listeners are called without TLS, or `None` until the system has been asked.
+    /// The keys, the first of which encrypts new connections.
+    pub keys: Option<Arc<Keys>>,
+    /// The addresses of `--admit`, at which a peer without a secret gets plain requests.
+    pub admitted: Rc<[IpAddr]>,
+    /// The users of this machine whose listeners are called without keys or TLS, or `None` until the system has been asked.
     pub users: Rc<Cell<Option<Users>>>,
 }
 
 impl Dialer {
-    /// Connects to the host of a URL.
+    /// Opens a connection for plain requests to the node `to`, at the host of a URL. With keys, it is a tunnel.
+    pub(super) async fn connect_for_requests(&self, url: Uri, to: &NodeAddr) -> Result<Box<dyn Wire>, ConnectError> {
+        let wire = self.connect_in_time(url.clone()).await?;
+        let Some(keys) = &self.keys else { return Ok(wire) };
+        let may_be_plain = to.prefix().is_empty() && self.is_admitted(wire.tcp());
+        match Tunnel::open(wire, to, keys).await {
+            Ok(tunnel) => Ok(Box::new(tunnel)),
+            Err(why) if may_be_plain && has_no_secret(&why) => {
+                let wire = self.connect_in_time(url).await?;
+                // a name can have led elsewhere this time
+                if self.is_admitted(wire.tcp()) { Ok(wire) } else { Err(ConnectError::Io(why)) }
+            }
+            Err(why) => Err(ConnectError::Io(why)),
+        }
+    }
+
+    async fn connect_in_time(&self, url: Uri) -> Result<Box<dyn Wire>, ConnectError> {
+        let late = || io::Error::new(io::ErrorKind::TimedOut, format!("no connection within {CONNECT_TIMEOUT:?}"));
+        timeout(CONNECT_TIMEOUT, self.connect(url)).await.map_err(|_| ConnectError::Io(late()))?
+    }
+
+    /// Whether a connection stays on loopback, and one of its ends is admitted. A reference node that listens at 127.0.0.9 makes its own
+    /// calls from 127.0.0.1, as this node does, and that is the address which its owner has admitted.
+    fn is_admitted(&self, tcp: &TcpStream) -> bool {
+        let (Ok(own), Ok(peer)) = (tcp.local_addr(), tcp.peer_addr()) else { return false };
+        let [own, peer] = [own, peer].map(|end| end.ip().to_canonical());
+        peer.is_loopback() && (self.admitted.contains(&peer) || self.admitted.contains(&own))
+    }
+
+    /// Connects to the host of a URL, with TLS if there is any.
     pub(super) async fn connect(&self, url: Uri) -> Result<Box<dyn Wire>, ConnectError> {
         let (tcp, url) = self.resolver.call(ConnectInfo::new(url)).await?.into_parts();
         // a message must not wait until the one before it is acknowledged
@@ -51,7 +92,7 @@ impl Dialer {
 
     /// Checks that a connection has not reached another user of this machine.
     fn check_listener(&self, tcp: &TcpStream) -> io::Result<()> {
-        if self.users.get() == Some(Users::All) {
+        if self.keys.is_some() || self.users.get() == Some(Users::All) {
             return Ok(());
         }
         let own = tcp.local_addr()?;
@@ -81,4 +122,9 @@ impl Dialer {
             )),
         }
     }
+}
+
+fn has_no_secret(why: &io::Error) -> bool {
+    let refusal = why.get_ref().and_then(|why| why.downcast_ref::<CallError>());
+    refusal.is_some_and(|refusal| refusal.has_code(ErrorCode::NoSecret))
 }

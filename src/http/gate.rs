@@ -1,8 +1,9 @@
-//! Decides who may call a node, from the head of each request. [`chinwag_protocol::auth`] describes how requests are signed.
+//! Decides who may call a node, from the head of each request. [`chinwag_protocol::auth`] describes how requests are signed, and
+//! `noise/` the handshake with which nodes and our own clients prove a key instead.
 //!
 //! | caller | rights |
 //! |---|---|
-//! | a request that the key of the cluster has signed; on a node without keys, anybody whom `owner.rs` admits | all |
+//! | a handshake or a signature with the key of the cluster; on a node without keys, anybody whom `owner.rs` admits | all |
 //! | … the key of tools | all but the requests of gossip and membership |
 //! | … the key of readers | what nodes say of themselves |
 //! | `Authorization: Bearer SECRET`, on loopback or over TLS | those of the secret, and at most those of a tool |
@@ -16,7 +17,7 @@
 //! is marked as forwarded. A request can state fewer rights than its sender has, and does so if it serves somebody who has fewer.
 
 use std::{
-    net::{IpAddr, SocketAddr},
+    net::IpAddr,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -34,8 +35,8 @@ use actix_web::{
 use chinwag_actors::load::Fill;
 use chinwag_protocol::auth::BodyHasher;
 use chinwag_protocol::{
-    auth::{Challenge, Digest, Key, KeyId, KeyRole, MAX_AGE, Refused, SCHEME, Sessions, Signer, Stamp, Subject},
-    call::{CallError, ErrorKind, Rights},
+    auth::{Challenge, Digest, Key, KeyId, KeyRole, MAX_AGE, Refused, SCHEME, Sessions, Stamp, Subject},
+    call::{CallError, ErrorCode, ErrorKind, Rights},
     host,
     identity::NodeAddr,
     sync::Mutex,
@@ -47,7 +48,15 @@ use tokio::time::{Instant, timeout};
 #[cfg(feature = "dashboard")]
 use super::dashboard::access::Dashboard;
 use super::{
-    identity::Identity, kept::Connection, owner::Owner, request::Head, response::refuse, stated::Stated, users::Users,
+    hosts::Hosts,
+    identity::Identity,
+    kept::Connection,
+    noise::{Greeting, HANDSHAKE, Responder},
+    owner::Owner,
+    request::Head,
+    response::refuse,
+    stated::Stated,
+    users::Users,
 };
 use crate::{clock::milliseconds, keys::Keys};
 
@@ -62,7 +71,7 @@ const MAX_SESSIONS: usize = 16_384;
 const MAX_SAFE_INTEGER: u64 = (1 << 53) - 1;
 
 /// Why an unsigned request is refused.
-const UNSIGNED: &str = "this node takes only signed requests, and bearer tokens on loopback or over TLS; --secret-file names the secret of its cluster";
+const UNSIGNED: &str = "this node takes only encrypted connections, signed requests, and bearer tokens on loopback or over TLS; --secret-file names the secret of its cluster";
 
 /// What a node's owner has said about its callers.
 #[derive(Clone, Debug)]
@@ -106,7 +115,7 @@ pub(super) struct Admitted {
     /// In a box, because it is kept while the body arrives.
     stamp: Option<Box<Stamp>>,
     /// The key that its sender has proved to know.
-    known: Option<(KeyId, KeyRole)>,
+    pub known: Option<(KeyId, KeyRole)>,
 }
 
 /// The credentials with which a request has entered. Whatever stays open after it checks them again and again.
@@ -212,12 +221,7 @@ impl Gate {
     }
 
     /// Checks who makes a request, and not whether it is a repeated one.
-    pub(super) fn check_signature(
-        &self,
-        request: Head<'_>,
-        stated: &Stated<'_>,
-        prefix: &str,
-    ) -> Result<Admitted, Unauthorized> {
+    fn check_signature(&self, request: Head<'_>, stated: &Stated<'_>, prefix: &str) -> Result<Admitted, Unauthorized> {
         let from = request.peer_addr().map(|peer| peer.ip().to_canonical());
         let most = self.most(request, stated);
         let claimed = stated.rights.first.map_or(Rights::ALL, |rights| {
@@ -231,6 +235,11 @@ impl Gate {
         };
         self.check_certificate(request.identity())?;
         let Some(keys) = &self.entry.keys else { return Ok(admitted(Rights::ALL, None)) };
+        if let Some(tunnel) = request.connection().and_then(Connection::tunnel) {
+            let (id, role) = tunnel.key;
+            let key = keys.find(id).filter(|key| key.role() == role).ok_or_else(|| self.refuse_key(id))?;
+            return Ok(admitted(rights_of(role), Some(&key)));
+        }
         let unsigned = |why| Unauthorized { bearer: Some(bearer(None)), ..self.refuse(why) };
         let Some(header) = stated.authorization.first else {
             #[cfg(feature = "dashboard")]
@@ -246,18 +255,12 @@ impl Gate {
         {
             let key = self.check_bearer(request, prefix, keys, secret);
             let key = key.map_err(|refused| Unauthorized { bearer: Some(bearer(Some("invalid_token"))), ..refused })?;
-            // nodes sign
+            // a node never sends its secret
             return Ok(admitted(rights_of(key.role()).and(Rights::TOOL), Some(&key)));
         }
         let stamp = header.as_bytes().strip_prefix(SCHEME.as_bytes()).and_then(Stamp::parse);
         let Some(stamp) = stamp else { return Err(unsigned("the header Authorization is not a signature")) };
-        let Some(key) = keys.find(stamp.key) else {
-            return Err(self.refuse(format!(
-                "this node does not know the key {} that signed the request; if the secret was changed while one of the two was down, \
-                 give it the secret file of the other",
-                stamp.key
-            )));
-        };
+        let key = keys.find(stamp.key).ok_or_else(|| self.refuse_key(stamp.key))?;
         let path = request.uri().path_and_query().map_or("", |path| path.as_str());
         let host = stated.host.bytes();
         let subject = Subject {
@@ -271,10 +274,47 @@ impl Gate {
                 "the signature is not valid: the secret is another one, or the request was changed on its way",
             ));
         }
-        if !self.is_own_port(host) || !self.is_own_machine(host, request.connection().and_then(Connection::dialled)) {
+        if !self.is_addressee(request, host) {
             return Err(self.refuse(format!("the request was signed for another node; call this one at {}", self.me)));
         }
         Ok(Admitted { stamp: Some(Box::new(stamp)), ..admitted(rights_of(key.role()), Some(&key)) })
+    }
+
+    /// Checks who opens a WebSocket of this subprotocol. Also returns the handshake, if the caller has begun one.
+    pub(super) fn check_upgrade(
+        &self,
+        request: Head<'_>,
+        stated: &Stated<'_>,
+        protocol: &str,
+        hosts: &Hosts,
+    ) -> Result<(Admitted, Option<Responder>), Unauthorized> {
+        self.check_certificate(request.identity())?;
+        let most = self.most(request, stated);
+        let from = request.peer_addr().map(|peer| peer.ip().to_canonical());
+        let (keys, header) = match (&self.entry.keys, request.headers().get(&HANDSHAKE)) {
+            (Some(keys), Some(header)) => (keys, header),
+            (Some(_), None) if !self.admits_unsigned(from) => return Err(self.refuse(UNSIGNED)),
+            (_, None) => return Ok((Admitted { rights: most, stamp: None, known: None }, None)),
+            (None, Some(_)) => {
+                let why = "this node has no secret, and its caller has one; both need the same --secret-file, or none";
+                return Err(Unauthorized::new(self.refuse(why).error.with_code(ErrorCode::NoSecret)));
+            }
+        };
+        let invalid =
+            || self.refuse("the handshake is not valid: the secret is another one, or it was changed on its way");
+        let greeting = Greeting::parse(header.as_bytes()).ok_or_else(invalid)?;
+        let key = keys.find(greeting.key).ok_or_else(|| self.refuse_key(greeting.key))?;
+        let responder = greeting.read(&key, protocol).ok_or_else(invalid)?;
+        let addressee = String::from_utf8_lossy(&responder.addressee);
+        if !hosts.admits(&addressee) || !self.is_addressee(request, &responder.addressee) {
+            return Err(self.refuse(format!(
+                "the connection was meant for another node, {addressee}; call this one at {}, or at its port under a name that \
+                 --allow-host allows",
+                self.me
+            )));
+        }
+        let known = Some((key.id(), key.role()));
+        Ok((Admitted { rights: rights_of(key.role()).and(most), stamp: None, known }, Some(responder)))
     }
 
     /// Refuses a certificate that has expired or lost its authority since its connection was opened.
@@ -304,7 +344,7 @@ impl Gate {
         if self.dashboard.as_ref().zip(credentials.session).is_some_and(|(dashboard, hash)| !dashboard.is_open(&hash)) {
             return false;
         }
-        credentials.key.is_none_or(|(id, role)| self.find_key(id).is_some_and(|key| key.role() == role))
+        self.removed_key(credentials).is_none()
             && credentials.identity.as_ref().is_none_or(|identity| identity.check_valid().is_ok())
     }
 
@@ -335,37 +375,25 @@ impl Gate {
         roles.iter().find_map(with_role).ok_or_else(|| self.refuse(unknown))
     }
 
-    /// Returns the rights with which a batch of a link arrives. Its caller has [`most`](Gate::most) at the most.
+    /// Checks that the caller of a link is still admitted.
     ///
     /// # Errors
-    /// [`ErrorKind::Unauthorized`] if no key that the node knows has signed the message, and the node requires one.
-    pub(super) fn check_message(
-        &self,
-        signer: Signer,
-        from: Option<SocketAddr>,
-        identity: Option<&Identity>,
-        most: Rights,
-    ) -> Result<Rights, CallError> {
-        let from = from.map(|peer| peer.ip().to_canonical());
-        self.check_certificate(identity).map_err(|refused| *refused.error)?;
-        match signer {
-            _ if self.entry.keys.is_none() => Ok(most),
-            Signer::Key(role) => Ok(rights_of(role).and(most)),
-            Signer::Nobody if self.admits_unsigned(from) => Ok(most),
-            Signer::Nobody => Err(*self.refuse(UNSIGNED).error),
-            Signer::Unknown(id) => {
-                Err(*self.refuse(format!("this node does not know the key {id}, or it did not sign the message")).error)
-            }
+    /// [`ErrorKind::Unauthorized`] if its key has been removed, or its certificate is no longer valid.
+    pub(super) fn check_again(&self, credentials: &Credentials) -> Result<(), CallError> {
+        if let Some(id) = self.removed_key(credentials) {
+            return Err(*self.refuse_key(id).error);
         }
+        self.check_certificate(credentials.identity.as_ref()).map_err(|refused| *refused.error)
     }
 
-    /// Returns the key with this id, if the node has it.
-    pub(super) fn find_key(&self, id: KeyId) -> Option<Key> {
-        self.entry.keys.as_ref()?.find(id)
+    /// Returns the key of these credentials, if the node accepts it no longer.
+    fn removed_key(&self, credentials: &Credentials) -> Option<KeyId> {
+        let (id, role) = credentials.key?;
+        if self.keys()?.accepts(id, role) { None } else { Some(id) }
     }
 
     /// The most rights that the sender of a request can have, by its place and its certificate.
-    pub(super) fn most(&self, request: Head<'_>, stated: &Stated<'_>) -> Rights {
+    fn most(&self, request: Head<'_>, stated: &Stated<'_>) -> Rights {
         let most = if request.is_local(stated) { Rights::ALL } else { self.entry.remote };
         request.identity().map_or(most, |identity| most.and(identity.rights()))
     }
@@ -384,6 +412,11 @@ impl Gate {
         let noted = sessions.admit(stamp.session, stamp.number, stamp.time, self.began.elapsed());
         drop(sessions);
         noted.map_err(|why| self.challenge(why, stamp))
+    }
+
+    /// Whether the host and port that a caller has meant to reach are this node's.
+    fn is_addressee(&self, request: Head<'_>, host: &[u8]) -> bool {
+        self.is_own_port(host) && self.is_own_machine(host, request.connection().and_then(Connection::dialled))
     }
 
     /// Whether the header `Host` names a port of this node. Nodes on one machine differ in nothing else.
@@ -406,6 +439,13 @@ impl Gate {
     fn refuse(&self, why: impl Into<String>) -> Unauthorized {
         self.refused.fetch_add(1, Ordering::Relaxed);
         Unauthorized::new(CallError::new(ErrorKind::Unauthorized, why))
+    }
+
+    fn refuse_key(&self, id: KeyId) -> Unauthorized {
+        self.refuse(format!(
+            "this node does not know the key {id} of its caller; if the secret was changed while one of the two was down, give it the \
+             secret file of the other"
+        ))
     }
 
     /// Refuses a request with a valid signature, whose sender knows a key and can open another session.

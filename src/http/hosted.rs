@@ -48,7 +48,7 @@ pub(crate) struct LastMounted(pub NodeAddr, pub Arc<ServerState>);
 
 /// What a worker of the application needs to answer the requests for a node.
 struct Hosted {
-    served: Served,
+    served: Rc<Served>,
     guest: Guest,
     /// Whether the application has mounted another node at the same address since. It is known with the first request.
     replaced: OnceCell<bool>,
@@ -63,6 +63,7 @@ pub(crate) fn service(
 ) -> impl ServiceFactory<ServiceRequest, Config = (), Response = ServiceResponse, Error = actix_web::Error, InitError = ()>
 + Clone
 + 'static {
+    let served = Rc::new(served);
     let hosted = Rc::new(Hosted { served, guest, replaced: OnceCell::new(), collides: Cell::new(false) });
     fn_service(move |request| serve(request, hosted.clone()))
 }
@@ -147,7 +148,7 @@ impl Hosted {
     /// node, so members would take the two for one.
     fn is_replaced(&self, request: &ServiceRequest) -> bool {
         *self.replaced.get_or_init(|| {
-            let Served { node, state, .. } = &self.served;
+            let Served { node, state, .. } = &*self.served;
             let last = request.app_data::<LastMounted>();
             let is_replaced =
                 last.is_some_and(|LastMounted(other, of)| other.is_same_node(node.addr()) && !Arc::ptr_eq(of, state));

@@ -35,7 +35,7 @@ impl Hosts {
     }
 
     /// Whether a `Host` header names the node.
-    fn admits(&self, header: &str) -> bool {
+    pub(super) fn admits(&self, header: &str) -> bool {
         self.usual.as_deref() == Some(header) || self.is_name(header)
     }
 

@@ -19,7 +19,12 @@ use std::{
 };
 
 use chinwag_actors::handle::NodeHandle;
-use chinwag_protocol::{call::Call, identity::NodeAddr, value::Value};
+use chinwag_protocol::{
+    auth::{KeyId, KeyRole},
+    call::Call,
+    identity::NodeAddr,
+    value::Value,
+};
 
 use super::{
     accepted::{Link, RequestGuard},
@@ -57,9 +62,19 @@ pub(crate) struct Connection {
     socket: Option<SocketOf>,
     /// The user of this machine at the other end, once the system has named one.
     user: Cell<Option<u32>>,
+    /// Set if the connection is inside a tunnel.
+    tunnel: Option<TunnelEntry>,
     /// Set once the connection has carried a stream.
     watch: RefCell<Option<SocketTask>>,
     keeper: Rc<Keeper>,
+}
+
+/// What the request that has opened a tunnel says about all requests in it.
+#[derive(Clone, Copy)]
+pub(super) struct TunnelEntry {
+    /// The key that the caller has proved to know.
+    pub key: (KeyId, KeyRole),
+    pub is_forwarded: bool,
 }
 
 /// The peer that keeps a connection open, if one does. Dropping this reports the end of the connection.
@@ -83,9 +98,33 @@ impl Connection {
             dialled,
             socket,
             user: Cell::new(None),
+            tunnel: None,
             watch: RefCell::default(),
             keeper: Rc::new(Keeper { report: report.clone(), peer: RefCell::default() }),
         }
+    }
+
+    /// The connection inside a tunnel over `outer`, which an application's server may not have reported.
+    pub(super) fn in_tunnel(outer: Option<&Connection>, link: Rc<Link>, entry: TunnelEntry) -> Connection {
+        let unknown = || Connection::new(&Arc::new(Report::new(|_, _| {})), None, None, None, None);
+        let outer = match outer {
+            Some(outer) => outer,
+            None => &unknown(),
+        };
+        Connection {
+            link: Some(link),
+            identity: outer.identity.clone(),
+            dialled: outer.dialled,
+            socket: outer.socket,
+            user: outer.user.clone(),
+            tunnel: Some(entry),
+            watch: RefCell::default(),
+            keeper: outer.keeper.clone(),
+        }
+    }
+
+    pub(super) fn tunnel(&self) -> Option<TunnelEntry> {
+        self.tunnel
     }
 
     /// Begins with a request whose body has yet to arrive.

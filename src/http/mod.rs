@@ -20,6 +20,7 @@ mod link;
 pub(crate) mod listen;
 #[cfg(feature = "metrics")]
 mod metrics;
+mod noise;
 pub(crate) mod owner;
 pub(crate) mod pages;
 pub(crate) mod port;
@@ -30,7 +31,6 @@ mod requests;
 pub(crate) mod resolve;
 mod response;
 pub(crate) mod server;
-mod signer;
 mod slow;
 pub(crate) mod socket;
 pub(crate) mod state;
@@ -44,6 +44,7 @@ mod version;
 use actix_web::http::header::{HeaderName, HeaderValue};
 
 pub use client::HttpTransport;
+pub use link::is_stranger_admitted;
 pub use remote_events::RemoteEvents;
 
 // these names and values are parsed once and not for every call
@@ -56,8 +57,6 @@ pub(crate) static DEPTH: HeaderName = HeaderName::from_static("chinwag-depth");
 pub(crate) static REQUEST: HeaderName = HeaderName::from_static("chinwag-request");
 /// What the caller may do, if it is not everything.
 pub(crate) static RIGHTS: HeaderName = HeaderName::from_static("chinwag-rights");
-/// The headers that a signature covers.
-static SIGNED: [&HeaderName; 4] = [&DEADLINE, &DEPTH, &REQUEST, &RIGHTS];
 /// The place of the call in a distributed trace (W3C Trace Context).
 pub(crate) static TRACE: HeaderName = HeaderName::from_static("traceparent");
 /// What tracing systems have added to that trace.

@@ -2,10 +2,7 @@
 
 use std::{fmt, time::Duration};
 
-use actix_web::{
-    http::header::{HOST, HeaderMap},
-    web::Bytes,
-};
+use actix_web::{http::header::HOST, web::Bytes};
 use awc::error::PayloadError;
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
@@ -21,7 +18,6 @@ use super::{
     client::HttpTransport,
     connection::Exchange,
     requests::{refused, unreachable},
-    signer,
     streams::EVENTS,
     version::{self, THIS_VERSION, VERSION},
 };
@@ -125,15 +121,13 @@ impl HttpTransport {
     }
 
     async fn open_events(&self, of: &NodeAddr, target: &str) -> Result<RemoteEvents, CallError> {
-        let url = format!("http://{}{}{target}", of.authority(), of.prefix());
-        let head = self.client().get(url).insert_header((HOST, of.authority()));
+        let url = format!("http://{}{}{target}", of.authority(), self.requests().prefix(of));
+        let head = self.requests().client().get(url).insert_header((HOST, of.authority()));
         let head = head.insert_header((VERSION.clone(), THIS_VERSION.clone())).freeze();
         let head = head.map_err(|why| unreachable(of, &why))?;
         let limits = Limits::default();
-        let exchange = Exchange::over_fresh_connection();
-        let nothing = Bytes::new();
-        let signer = self.signer().map(|signer| &**signer);
-        let sending = signer::send(signer, &exchange, of, &head, HeaderMap::new, &nothing, limits.bytes);
+        let exchange = Exchange::over_fresh_connection(of);
+        let sending = async { head.send().await };
         let mut response = exchange.run(sending).await.map_err(|why| refused(of, &why))?;
         exchange.check_sent(of)?;
         version::check_answerer(of, response.headers().get(&VERSION))?;

@@ -68,7 +68,9 @@ impl<'a> Head<'a> {
 
     /// Whether the request comes from this machine, and not through a proxy that says so.
     pub(super) fn is_local(self, stated: &Stated<'_>) -> bool {
-        !stated.is_forwarded && self.peer_addr().is_none_or(|peer| peer.ip().to_canonical().is_loopback())
+        let tunnel = self.connection.and_then(Connection::tunnel);
+        let is_forwarded = stated.is_forwarded || tunnel.is_some_and(|tunnel| tunnel.is_forwarded);
+        !is_forwarded && self.peer_addr().is_none_or(|peer| peer.ip().to_canonical().is_loopback())
     }
 
     /// Returns the user of this machine who has opened the connection. Only a [`Connection`] can remember the answer of the system.

@@ -8,7 +8,7 @@
 //! second before that. If the server closes it while a request is being sent, a call that is [repeatable](Call::is_repeatable) is sent
 //! again, once, over a fresh connection. Any other call is `Interrupted`, because it may have been run.
 //!
-//! With a secret, requests are signed (`signer.rs`). A node that refuses one with a challenge has not run it, and gets it again.
+//! With a secret, each connection is an encrypted tunnel (`link/tunnel/`).
 
 use std::{cell::RefCell, io, rc::Rc, time::Duration};
 
@@ -23,7 +23,7 @@ use awc::{
 };
 use chinwag_actors::task;
 use chinwag_protocol::{
-    call::{Call, CallError, ErrorCode, ErrorKind, Reply, Rights, reply_from_pair},
+    call::{Call, CallError, ErrorCode, ErrorKind, MAX_DEADLINE, Reply, Rights, reply_from_pair},
     identity::NodeAddr,
     value::{Value, memory_bytes},
     wire::{self, Limits},
@@ -38,7 +38,6 @@ use super::{
     dialer::Dialer,
     identity::{Identity, check_answerer},
     response::LARGE,
-    signer::{self, Signer},
     slow::{Charge, SlowClients},
     version::{self, THIS_VERSION, VERSION},
 };
@@ -84,21 +83,25 @@ pub(super) struct Requests {
     /// How long a client is used.
     pub life: Duration,
     pub bounds: Rc<PeerBounds>,
-    pub signer: Option<Rc<Signer>>,
     pub dialer: Dialer,
 }
 
 impl Requests {
     pub(super) fn new(limits: Limits) -> Requests {
         let bounds = Rc::new(PeerBounds { memory: SlowClients::within(&limits), limits });
-        Requests { pool: Rc::default(), life: POOL_LIFETIME, bounds, signer: None, dialer: Dialer::default() }
+        Requests { pool: Rc::default(), life: POOL_LIFETIME, bounds, dialer: Dialer::default() }
     }
 
     /// Returns a client with connections of its own.
     pub(super) fn client(&self) -> awc::Client {
-        let connector = awc::Connector::new().connector(self.dialer.clone()).limit(0);
+        let connector = awc::Connector::new().connector(self.dialer.clone()).limit(0).timeout(MAX_DEADLINE);
         let connector = connector.conn_keep_alive(IDLE_TIMEOUT).conn_lifetime(POOL_LIFETIME);
         awc::Client::builder().connector(connector).disable_timeout().disable_redirects().finish()
+    }
+
+    /// Returns what the paths of requests to a node begin with. A tunnel leads to the node itself.
+    pub(super) fn prefix<'a>(&self, to: &'a NodeAddr) -> &'a str {
+        if self.dialer.keys.is_some() { "" } else { to.prefix() }
     }
 
     /// Makes a call with this body. Also returns whether a chinwag node has answered it.
@@ -125,8 +128,10 @@ impl Requests {
             });
             self.client()
         });
-        let request =
-            client.put(url(to, call)).insert_header((HOST, to.authority())).insert_header((CONTENT_TYPE, JSON.clone()));
+        let request = client
+            .put(url(to, self.prefix(to), call))
+            .insert_header((HOST, to.authority()))
+            .insert_header((CONTENT_TYPE, JSON.clone()));
         request.insert_header((VERSION.clone(), THIS_VERSION.clone())).freeze()
     }
 
@@ -140,7 +145,7 @@ impl Requests {
         deadline: Instant,
         is_chinwag: &mut bool,
     ) -> Reply {
-        let exchange = Exchange::over_any_connection();
+        let exchange = Exchange::over_any_connection(to);
         let reply = exchange.run(self.attempt(&exchange, to, call, request, deadline, is_chinwag)).await;
         match reply {
             Err(why) if exchange.is_unanswered_after_idle() && call.is_repeatable() => {
@@ -149,7 +154,7 @@ impl Requests {
                     target: "chinwag::http", request = id, peer:% = to, cause:% = why;
                     "{id}: {call} is sent again to {to}: {why}"
                 );
-                let again = Exchange::over_fresh_connection();
+                let again = Exchange::over_fresh_connection(to);
                 again.run(self.attempt(&again, to, call, request, deadline, is_chinwag)).await
             }
             reply => reply,
@@ -165,9 +170,7 @@ impl Requests {
         deadline: Instant,
         is_chinwag: &mut bool,
     ) -> Reply {
-        let signer = self.signer.as_deref();
-        let headers = || headers(call, deadline);
-        let sending = signer::send(signer, exchange, to, head, headers, body, self.bounds.limits.bytes);
+        let sending = head.extra_headers(headers(call, deadline)).send_body(body.clone());
         let mut response = sending.await.map_err(|why| refused(to, &why))?;
         exchange.check_sent(to)?;
         version::check_answerer(to, response.headers().get(&VERSION))?;
@@ -225,14 +228,14 @@ impl Requests {
 }
 
 /// The URL of a call.
-fn url(to: &NodeAddr, call: &Call) -> String {
+fn url(to: &NodeAddr, prefix: &str, call: &Call) -> String {
     let names = [call.gid.as_str(), &call.service, &call.method];
     let authority = to.authority();
-    let length = authority.len() + to.prefix().len() + names.map(str::len).iter().sum::<usize>();
+    let length = authority.len() + prefix.len() + names.map(str::len).iter().sum::<usize>();
     let mut url = String::with_capacity(16 + length);
     url.push_str("http://");
     url.push_str(&authority);
-    url.push_str(to.prefix());
+    url.push_str(prefix);
     for name in names {
         url.push('/');
         url.extend(utf8_percent_encode(name, SEGMENT));
@@ -280,6 +283,9 @@ pub(super) fn refused(to: &NodeAddr, why: &SendRequestError) -> CallError {
         SendRequestError::Response(ParseError::Io(why)) | SendRequestError::Send(why) => Some(why),
         _ => None,
     };
+    if let Some(refusal) = broken.and_then(|why| why.get_ref()?.downcast_ref::<CallError>()) {
+        return refusal.clone();
+    }
     if let Some(why) = broken.and_then(|why| why.get_ref()?.downcast_ref::<NotAdmitted>()) {
         let kind = if why.code == ErrorCode::OtherUser { ErrorKind::Unauthorized } else { ErrorKind::Unreachable };
         return CallError::new(kind, format!("{to}: {why}")).with_code(why.code);

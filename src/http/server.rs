@@ -6,7 +6,7 @@
 //! PUT                                      -> the same as POST; nodes send it, as those of the JavaScript reference do
 //! GET /local/membership/events             -> 200  server-sent events, see `streams/`
 //! GET /GID/topics/subscribe, /GID/maps/watch  the same
-//! GET /local/comm/calls                    -> 101  a link of another node, see `link/`
+//! GET /local/comm/calls                    -> 101  a link of another node, or a tunnel, see `link/`
 //! GET /healthz, GET /readyz                -> 200  or 503, see `health.rs`
 //! GET /metrics                             -> 200  figures for monitoring, see `metrics/`
 //! GET /                                    -> 200  a page for browsers, see `dashboard/`
@@ -58,7 +58,7 @@ use super::{
     hosts::{from_browser, is_of_another_site},
     identity::check_sender,
     kept::keeper,
-    link::{CALLS, ServedLink},
+    link::{CALLS, ServedSocket},
     pages,
     reading::{self, Asked, call_of, read},
     request::Head,
@@ -298,9 +298,9 @@ pub(super) async fn answer_other(
     request: Head<'_>,
     body: Payload,
     prefix: Option<&str>,
-    served: &Served,
+    served: &Rc<Served>,
 ) -> HttpResponse {
-    let Served { node, state, .. } = served;
+    let Served { node, state, .. } = &**served;
     let _under_way = state.begin();
     let asking = request.begin();
     // an application has pages of its own for this
@@ -342,10 +342,9 @@ pub(super) async fn answer_other(
         return response;
     }
     if path == Some(CALLS) && request.method() == Method::GET {
-        return match open_link(request, &stated, prefix, served, asking) {
-            Ok((link, head)) => link.respond(head, body),
-            Err(NoCall::Refused(response)) => *response,
-            Err(NoCall::Unauthorized(refused)) => refuse_unauthorized(*refused, body, state, None).await,
+        return match ServedSocket::open(request, &stated, served, asking) {
+            Ok((socket, head)) => socket.respond(head, body, state),
+            Err(refusal) => *refusal,
         };
     }
     let admitted = match state.gate.check(request, &stated, prefix) {
@@ -363,22 +362,11 @@ pub(super) async fn answer_other(
     streams::answer(source, request, &admitted, node, state, asking).await
 }
 
-fn open_link(
-    request: Head<'_>,
-    stated: &Stated<'_>,
-    prefix: &str,
-    Served { node, crossing, state, .. }: &Served,
-    asking: Option<RequestGuard>,
-) -> Result<(ServedLink, actix_http::Response<()>), NoCall> {
-    state.gate.check_signature(request, stated, prefix).map_err(|refused| NoCall::Unauthorized(Box::new(refused)))?;
-    ServedLink::open(request, node, crossing, state, asking).map_err(NoCall::Refused)
-}
-
-/// Returns the link that a request to the node's own server opens, or its refusal. [`serve`] answers any other request.
+/// Returns the WebSocket that a request to the node's own server opens, or its refusal. [`serve`] answers any other request.
 pub(super) fn link_of(
     request: Head<'_>,
-    served: &Served,
-) -> Result<(ServedLink, actix_http::Response<()>), Option<Box<HttpResponse>>> {
+    served: &Rc<Served>,
+) -> Result<(ServedSocket, actix_http::Response<()>), Option<Box<HttpResponse>>> {
     let stated = Stated::of(request.headers());
     let is_link = request.method() == Method::GET && request.path() == CALLS;
     let is_of_page = served.state.hosts.origins.of(request).is_some();
@@ -388,10 +376,7 @@ pub(super) fn link_of(
     if let Some(refusal) = refuse_at_once(request, &stated, &served.node, &served.state) {
         return Err(Some(Box::new(refusal)));
     }
-    open_link(request, &stated, "", served, request.begin()).map_err(|why| match why {
-        NoCall::Refused(response) => Some(response),
-        NoCall::Unauthorized(refused) => Some(Box::new(refused.response(Form::Plain))),
-    })
+    ServedSocket::open(request, &stated, served, request.begin()).map_err(Some)
 }
 
 /// Refuses the method of a request, and names those that its path allows.

@@ -75,7 +75,7 @@ impl<'a> Stated<'a> {
         standard.or(first(self.forwarded_host)).or(self.host.text()).map(str::trim)
     }
 
-    /// The values that a signature covers, in the order of [`SIGNED`](super::SIGNED).
+    /// The values that a signature covers, in their order.
     pub(super) fn signed(&self) -> [&'a [u8]; 4] {
         [self.deadline, self.depth, self.request, self.rights].map(Header::bytes)
     }
@@ -115,7 +115,7 @@ mod tests {
     use actix_web::http::header::HeaderName;
 
     use super::*;
-    use crate::http::{DEADLINE, DEPTH, REQUEST, SIGNED, TRACE, version::VERSION};
+    use crate::http::{DEADLINE, DEPTH, REQUEST, RIGHTS, TRACE, version::VERSION};
 
     #[test]
     fn each_header_is_found_under_its_name_and_repetitions_are_noted() {
@@ -140,9 +140,10 @@ mod tests {
     #[test]
     fn the_values_that_are_signed_are_in_the_order_of_their_names() {
         let mut headers = HeaderMap::new();
-        for name in SIGNED {
+        let signed = [&DEADLINE, &DEPTH, &REQUEST, &RIGHTS];
+        for name in signed {
             headers.insert(name.clone(), HeaderValue::from_static(name.as_str()));
         }
-        assert_eq!(Stated::of(&headers).signed(), SIGNED.map(|name| name.as_str().as_bytes()));
+        assert_eq!(Stated::of(&headers).signed(), signed.map(|name| name.as_str().as_bytes()));
     }
 }

@@ -18,14 +18,11 @@ use chinwag::{
     Value,
     actors::transport::{Transport, contract},
     protocol::{
-        auth::{Key, KeyRole, Keyring},
+        auth::{KeyRole, Keyring},
         call::{CallContext, Reply},
     },
 };
-use chinwag_protocol::{
-    auth::{BodyHasher, Challenge, Messages, Stamp, Subject},
-    link::{CallerEnd, Parcel},
-};
+use chinwag_protocol::link::{CallerEnd, Parcel};
 use futures_util::{
     SinkExt as _, StreamExt as _,
     future::{Either, join_all},
@@ -197,7 +194,7 @@ fn calls_on_a_node_that_ends_fail_and_its_successor_is_called() {
 }
 
 #[test]
-fn a_link_to_a_node_with_a_secret_is_signed() {
+fn a_link_to_a_node_with_a_secret_needs_that_secret() {
     let ring = |secret| Keyring::parse(secret, KeyRole::Cluster).unwrap();
     linked(Node::builder().secret(SECRET), Some(ring(SECRET)), async |transport, node, _| {
         contract::holds(&transport, node.addr(), &NodeAddr::new("127.0.0.1", 1)).await;
@@ -214,26 +211,6 @@ fn a_link_to_a_node_with_a_secret_is_signed() {
         }
         let unsigned = raw_link(&node, "chinwag-link", &[]).await.unwrap_err();
         assert!(matches!(unsigned, WsClientError::InvalidResponseStatus(status) if status == 401), "{unsigned}");
-    });
-}
-
-#[test]
-fn a_link_that_an_outsider_opens_with_a_recorded_request_ends_at_its_first_call() {
-    actix_web::rt::System::new().block_on(async {
-        let node = Node::builder().port(0).secret(SECRET).start().await.unwrap();
-        let (host, path, key) =
-            (node.addr().authority(), "/local/comm/calls", Key::new(SECRET, KeyRole::Cluster).unwrap());
-        let subject = Subject { method: "GET", host: host.as_bytes(), path, headers: [b""; 4] };
-        let recorded = Stamp::sign(&key, Challenge::default(), 1, 0, BodyHasher::hash(b""), &subject).to_text();
-        let request = awc::Client::default().ws(format!("http://{host}{path}")).protocols(["chinwag-link"]);
-        let request =
-            request.set_header("host", &*host).set_header("authorization", [b"Chinwag ", &recorded[..]].concat());
-        let (_, mut frames) = request.connect().await.unwrap();
-        let unsigned = batch(&call("say", 1), b"[]");
-        frames.send(Message::Binary(unsigned.into())).await.unwrap();
-        let answers = frames.take_while(|frame| std::future::ready(frame.is_ok())).collect::<Vec<_>>();
-        let answers = tokio::time::timeout(PATIENCE, answers).await.expect("the node closes the link");
-        assert!(format!("{answers:?}").contains("Unauthorized"), "{answers:?}");
     });
 }
 
@@ -349,11 +326,11 @@ fn a_mounted_node_takes_links_under_its_prefix() {
     });
 }
 
-/// Returns an unsigned batch with one call.
+/// Returns a batch with one call.
 fn batch(call: &Call, body: &'static [u8]) -> Vec<u8> {
     let mut end = CallerEnd::new(Duration::ZERO, 0);
     end.call(Duration::ZERO, None, Parcel { call: call.clone(), body: body.into(), is_packed: false }, ());
-    Messages::new(b"", [0; 16]).sign(None, Duration::ZERO, &end.frames.next_batch().unwrap())
+    end.frames.next_batch().unwrap().to_vec()
 }
 
 #[test]
@@ -391,7 +368,7 @@ async fn raw_link(node: &Node, protocol: &str, messages: &[&[u8]]) -> Result<Vec
 #[test]
 fn a_link_with_other_messages_is_closed_and_harms_no_other() {
     linked(Node::builder(), None, async |transport, node, _| {
-        for message in [&b""[..], b"[]", &[0, 1], &[0, 0, 1, 2, 3], &[0, 1, 0, 0, 1, 9], &[1; 8], &[0xff; 60_000]] {
+        for message in [&b""[..], b"[]", &[1], &[0, 1, 2, 3], &[1, 0, 0, 1, 9], &[1; 8], &[0xff; 60_000]] {
             let answers = raw_link(&node, "chinwag-link", &[message]).await.unwrap();
             assert_eq!(answers, [Frame::Close(Some(CloseCode::Protocol.into()))], "{message:?}");
         }
@@ -421,7 +398,7 @@ fn a_web_page_of_another_site_opens_no_link() {
 fn keys_are_changed_without_a_failed_call_on_a_link() {
     let (old, new) = (SECRET, "the-next-secret-of-the-cluster");
     let ring = Keyring::parse(&format!("{new}\n{old}"), KeyRole::Cluster).unwrap();
-    // the node signs with the old key, and takes both
+    // the node uses the old key, and takes both
     let node = Node::builder().secret(format!("{old}\n{new}"));
     linked(node, Some(ring), async |transport, node, _| {
         for n in 0..100 {

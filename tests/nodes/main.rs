@@ -6,6 +6,7 @@ mod blocking;
 mod conformance;
 mod connections;
 mod contracts;
+mod encryption;
 mod habits;
 mod hostile_members;
 mod keys;

@@ -53,7 +53,7 @@ fn the_services_of_the_manifest_suit_signed_calls_and_a_strict_mesh() {
 #[test]
 #[cfg(target_os = "linux")]
 #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
-fn signed_calls_pass_the_balancer_of_the_manual_and_another_one_is_named_as_the_cause() {
+fn commands_with_a_secret_pass_the_balancer_of_the_manual_and_one_that_chooses_in_turn() {
     use crate::{
         support::{free, process::OwnedChild},
         verbs::{succeeds, typed},
@@ -91,11 +91,14 @@ fn signed_calls_pass_the_balancer_of_the_manual_and_another_one_is_named_as_the_
     let _nginx = OwnedChild::from(nginx.spawn().unwrap());
     wait_for(|| std::net::TcpStream::connect(format!("127.0.7.9:{port}")).map_err(|why| why.to_string()));
     let call = |host: u8| format!("call local status get sid --secret-file {secret} --connect 127.0.7.{host}:{port}");
-    for _ in 0..10 {
-        succeeds(&call(8));
+    let answering = |host| std::collections::BTreeSet::from_iter((0..6).map(|_| typed(&call(host), 400).out));
+    assert_eq!([answering(8).len(), answering(9).len()], [1, 3]);
+    for host in [8, 9] {
+        succeeds(&call(host));
     }
-    let refused = typed(&call(9), 400);
-    assert!(refused.code == Some(1) && refused.err.contains("load balancer"), "{}", refused.err);
+    // the manual's proxy marks its requests
+    let stop = typed(&format!("call local status stop --secret-file {secret} --connect 127.0.7.9:{port}"), 400);
+    assert!(stop.code == Some(1) && stop.err.contains("--remote-stop"), "{}", stop.err);
 }
 
 #[test]

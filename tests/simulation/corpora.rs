@@ -43,6 +43,11 @@ fn no_signed_request_is_admitted_twice() {
 }
 
 #[test]
+fn no_caller_is_admitted_without_the_secret() {
+    all_hold("strangers", |bytes| assert!(!chinwag::tools::is_stranger_admitted(bytes)));
+}
+
+#[test]
 fn messages_between_nodes_are_written_as_they_were_read() {
     all_hold("peers", checks::peers);
 }

@@ -1,16 +1,14 @@
-//! Reads the batches that arrive on a link, and checks who has sent each.
+//! Reads the batches that arrive on a link, and checks that their sender is still admitted.
 
 use std::{
     rc::Rc,
     task::{Context, Poll, ready},
-    time::Instant,
 };
 
 use actix_http::ws::{CloseCode, CloseReason};
 use actix_web::web::Bytes;
 use chinwag_actors::{link::Host, request::Response};
 use chinwag_protocol::{
-    auth::Messages,
     call::{CallError, Rights},
     link::Parcel,
     packed::Packed,
@@ -21,15 +19,17 @@ use super::{
     messages::{End, Reader},
     stream::LinkSource,
 };
+use crate::http::gate::Credentials;
 
-/// Reads batches, and finds out who has sent each.
+/// Reads batches.
 pub(super) struct BatchReader {
     pub caller: Rc<Caller>,
     pub reader: Reader,
-    pub messages: Messages,
-    pub opened: Instant,
-    /// What the signature of the last batch allows.
+    pub credentials: Credentials,
+    /// What the caller may do, or why it is no longer admitted.
     pub rights: Result<Rights, CallError>,
+    /// Whether calls are under way.
+    pub has_calls: bool,
     pub batches: u32,
     /// The reason with which the link closes.
     pub close: Option<CloseReason>,
@@ -41,14 +41,17 @@ pub(super) struct Reading<'a, S>(pub &'a mut BatchReader, pub &'a mut S);
 impl<S: LinkSource> Host for Reading<'_, S> {
     fn poll_batch(&mut self, task: &mut Context<'_>) -> Poll<Option<Bytes>> {
         let Reading(socket, source) = self;
-        // Anybody can repeat a recorded request that opens a link. The link ends once the first batch has been refused.
+        // the calls that were begun before their key was removed still get their answers
         let read = match socket.rights {
-            Ok(_) => ready!(socket.reader.poll_message(*source, task)),
-            Err(_) => Err(End::Wrong(CloseCode::Policy)),
+            Err(_) if !socket.has_calls => Err(End::Wrong(CloseCode::Policy)),
+            _ => ready!(socket.reader.poll_message(*source, task)),
         };
         Poll::Ready(match read {
             Ok(part) if part.is_empty() => Some(part),
-            Ok(message) => socket.verify(&message),
+            Ok(batch) => {
+                socket.check_caller();
+                Some(batch)
+            }
             Err(end) => {
                 if let (End::Closed(_), Some(keeper)) = (&end, &socket.caller.keeper) {
                     keeper.forget();
@@ -70,12 +73,11 @@ impl<S: LinkSource> Host for Reading<'_, S> {
 }
 
 impl BatchReader {
-    /// Checks the signature of a message, and returns its batch.
-    fn verify(&mut self, message: &Bytes) -> Option<Bytes> {
-        let Caller { state, peer, identity, most, .. } = &*self.caller;
-        let (signer, batch) = self.messages.read(message, self.opened.elapsed(), |id| state.gate.find_key(id))?;
-        self.rights = state.gate.check_message(signer, *peer, identity.as_ref(), *most);
+    /// Checks the caller's credentials for a batch that has arrived.
+    fn check_caller(&mut self) {
+        if let Err(why) = self.caller.state.gate.check_again(&self.credentials) {
+            self.rights = Err(why);
+        }
         self.batches = self.batches.wrapping_add(1);
-        Some(message.slice_ref(batch))
     }
 }

@@ -29,7 +29,6 @@ use crate::http::{
     response::{LARGE, encode, perform},
     slow::Charge,
     state::ServerState,
-    stated::Stated,
 };
 
 /// The longest packed message whose memory is not counted. It takes less than its call does, and admission bounds the calls.
@@ -40,11 +39,9 @@ pub(super) struct Caller {
     node: NodeHandle,
     crossing: Crossing,
     pub state: Arc<ServerState>,
-    pub peer: Option<SocketAddr>,
+    peer: Option<SocketAddr>,
     client: Client,
-    /// The most rights that the caller can have.
-    pub most: Rights,
-    pub identity: Option<Identity>,
+    identity: Option<Identity>,
     pub keeper: Option<Rc<Keeper>>,
     pub memory: Rc<Memory>,
     /// The node that the last request of gossip has stated as its sender.
@@ -59,7 +56,6 @@ impl Caller {
             state: state.clone(),
             peer: request.peer_addr(),
             client: request.client(),
-            most: state.gate.most(request, &Stated::of(request.headers())),
             identity: request.identity().cloned(),
             keeper: request.connection().map(|connection| connection.keeper().clone()),
             sender: RefCell::default(),

@@ -1,4 +1,4 @@
-//! Reads the frames of a WebSocket as messages. A proxy may cut a message into fragments, and put control frames between them.
+//! Reads and writes the messages of a WebSocket. A proxy may cut a message into fragments, and put control frames between them.
 
 use std::task::{Context, Poll};
 
@@ -6,6 +6,7 @@ use actix_http::ws::{CloseCode, CloseReason, OpCode, Parser, ProtocolError};
 use actix_web::web::{BufMut as _, Bytes, BytesMut};
 
 use super::stream::{LONGEST, LinkSource};
+use crate::http::noise::Cipher;
 
 /// The longest head of a frame.
 const HEAD: usize = 14;
@@ -13,6 +14,8 @@ const HEAD: usize = 14;
 /// Reads the messages of one end of a WebSocket.
 pub(super) struct Reader {
     is_server: bool,
+    /// Decrypts the messages, and encrypts those in the other direction.
+    pub cipher: Cipher,
     /// What has arrived of the next frames.
     pub arrived: BytesMut,
     /// The fragments of a message so far.
@@ -39,13 +42,17 @@ impl End {
 }
 
 impl Reader {
-    pub(super) fn for_server() -> Reader {
-        Reader { is_server: true, arrived: BytesMut::new(), fragments: None, ping: None }
+    pub(super) fn for_server(cipher: Cipher) -> Reader {
+        Reader { is_server: true, cipher, arrived: BytesMut::new(), fragments: None, ping: None }
     }
 
     /// Begins with what has arrived behind the response that opened the WebSocket.
-    pub(super) fn for_client(arrived: &[u8]) -> Reader {
-        Reader { is_server: false, arrived: arrived.into(), fragments: None, ping: None }
+    pub(super) fn for_client(cipher: Cipher, arrived: &[u8]) -> Reader {
+        Reader { is_server: false, cipher, arrived: arrived.into(), fragments: None, ping: None }
+    }
+
+    fn open(&mut self, message: BytesMut) -> Result<Bytes, End> {
+        self.cipher.open(message.freeze()).ok_or(End::Wrong(CloseCode::Policy))
     }
 
     /// Returns the next message, or an empty one if only a part of it has arrived.
@@ -76,7 +83,7 @@ impl Reader {
             };
             match (kind, &mut self.fragments) {
                 (OpCode::Binary, None) if is_last && bytes.is_empty() => return wrong(CloseCode::Protocol),
-                (OpCode::Binary, None) if is_last => return Poll::Ready(Ok(bytes.freeze())),
+                (OpCode::Binary, None) if is_last => return Poll::Ready(self.open(bytes)),
                 (OpCode::Binary, None) => self.fragments = Some(bytes),
                 (OpCode::Continue, Some(message)) if message.len() + bytes.len() > LONGEST => {
                     return wrong(CloseCode::Size);
@@ -84,7 +91,7 @@ impl Reader {
                 (OpCode::Continue, Some(message)) => {
                     message.extend_from_slice(&bytes);
                     if let Some(message) = self.fragments.take_if(|_| is_last) {
-                        return Poll::Ready(Ok(message.freeze()));
+                        return Poll::Ready(self.open(message));
                     }
                 }
                 (OpCode::Ping, _) if is_last => self.ping = Some(bytes.freeze()),
@@ -100,25 +107,43 @@ impl Reader {
     }
 }
 
-/// Appends a binary message of a client (RFC 6455, 5.2). The writer of actix-http would need its parts copied into one.
-pub(super) fn write_masked(frames: &mut BytesMut, parts: &[&[u8]]) {
-    let length: usize = parts.iter().map(|part| part.len()).sum();
-    let mask = rand::random::<u32>().to_ne_bytes();
+/// The end of a WebSocket that writes a message.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Sender {
+    /// It masks its messages.
+    Client,
+    Server,
+}
+
+/// Appends a binary message (RFC 6455, 5.2), which is encrypted in its place. The writer of actix-http would need further copies.
+pub(super) fn write_message(
+    frames: &mut BytesMut,
+    sender: Sender,
+    cipher: &mut Cipher,
+    parts: &[&[u8]],
+) -> Result<(), snow::Error> {
+    let length = cipher.sealed_length(parts);
+    let masked = if sender == Sender::Client { 0x80 } else { 0 };
     frames.reserve(HEAD + length);
     frames.put_u8(0x82);
     match length {
-        0..126 => frames.put_u8(0x80 | length as u8),
-        126..65_536 => frames.put_uint(0xfe << 16 | length as u64, 3),
+        0..126 => frames.put_u8(masked | length as u8),
+        126..65_536 => {
+            frames.put_u8(masked | 126);
+            frames.put_u16(length as u16);
+        }
         _ => {
-            frames.put_u8(0xff);
+            frames.put_u8(masked | 127);
             frames.put_u64(length as u64);
         }
     }
+    if sender == Sender::Server {
+        return cipher.seal(parts, frames);
+    }
+    let mask = rand::random::<u32>().to_ne_bytes();
     frames.put_slice(&mask);
     let start = frames.len();
-    for part in parts {
-        frames.put_slice(part);
-    }
+    cipher.seal(parts, frames)?;
     let (words, rest) = frames[start..].as_chunks_mut();
     for word in words {
         *word = (u32::from_ne_bytes(*word) ^ u32::from_ne_bytes(mask)).to_ne_bytes();
@@ -126,6 +151,7 @@ pub(super) fn write_masked(frames: &mut BytesMut, parts: &[&[u8]]) {
     for (byte, mask) in rest.iter_mut().zip(mask) {
         *byte ^= mask;
     }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -145,7 +171,7 @@ mod tests {
         let mut frame = BytesMut::new();
         Parser::write_message(&mut frame, vec![0; LONGEST + 1], OpCode::Binary, true, false);
         let mut task = Context::from_waker(std::task::Waker::noop());
-        let read = Reader::for_client(&frame[..HEAD]).poll_message(&mut Silent, &mut task);
+        let read = Reader::for_client(Cipher::default(), &frame[..HEAD]).poll_message(&mut Silent, &mut task);
         assert!(matches!(read, Poll::Ready(Err(End::Wrong(CloseCode::Size)))));
     }
 
@@ -154,7 +180,8 @@ mod tests {
         for length in [1, 2, 124, 125, 126, 127, 65_535, 65_536, LONGEST] {
             let message = Vec::from_iter((0..length).map(|place| place as u8));
             let mut frames = BytesMut::new();
-            write_masked(&mut frames, &[&message[..1], &message[1..]]);
+            write_message(&mut frames, Sender::Client, &mut Cipher::default(), &[&message[..1], &message[1..]])
+                .unwrap();
             let read = Parser::parse(&mut frames, true, LONGEST).unwrap();
             assert!(read == Some((true, OpCode::Binary, Some(message[..].into()))) && frames.is_empty(), "{length}");
         }

@@ -1,34 +1,35 @@
-//! The sockets of [links](chinwag_protocol::link): WebSockets (RFC 6455) on the node's one port.
+//! The WebSockets (RFC 6455) on the node's one port: those of [links](chinwag_protocol::link), and tunnels.
 //!
 //! ```text
-//! GET /local/comm/calls     Upgrade: websocket, Sec-WebSocket-Protocol: chinwag-link
-//!                       ->  101, chinwag-nonce: NONCE
-//! from then on              one binary message for each batch
+//! GET /local/comm/calls     Upgrade: websocket, Sec-WebSocket-Protocol: chinwag-link or chinwag-tunnel
+//!                       ->  101
+//! on a link                 one binary message for each batch
+//! in a tunnel               the bytes of HTTP/1.1, in binary messages
 //! ```
 //!
 //! A peer that does not know this protocol refuses the upgrade, and is called by plain requests.
 //!
-//! If the node has a secret, the opening request is signed, and so is each batch of the caller
-//! ([`Messages`](chinwag_protocol::auth::Messages)). Who repeats a recorded opening request gets a link, and cannot make a call on it,
-//! because the nonce is another one.
+//! With a secret, the upgrade carries a handshake, and the messages are encrypted (`noise/`). The requests and streams that would have a
+//! connection of their own then go through a tunnel.
 
+mod accepting;
 mod batches;
 mod caller;
 mod client;
 mod idle;
 mod messages;
+mod opening;
 mod server;
+mod stranger;
 mod stream;
+mod tunnel;
 
-use actix_web::http::header::HeaderName;
+pub use self::stranger::is_stranger_admitted;
+pub(super) use self::{accepting::ServedSocket, stream::keep_alive, tunnel::Tunnel};
 
-pub(super) use self::{server::ServedLink, stream::keep_alive};
-
-/// The path that is upgraded to a link.
+/// The path that is upgraded to a WebSocket.
 pub(super) const CALLS: &str = "/local/comm/calls";
 
-/// The subprotocol of the WebSocket.
-const PROTOCOL: &str = "chinwag-link";
-
-/// The nonce of the link, which the signatures of its batches cover.
-static NONCE: HeaderName = HeaderName::from_static("chinwag-nonce");
+/// The subprotocols of the WebSocket.
+const LINK: &str = "chinwag-link";
+const TUNNEL: &str = "chinwag-tunnel";

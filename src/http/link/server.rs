@@ -1,54 +1,23 @@
 //! The socket of a link on the node that is called.
-//!
-//! The node's own server gives the link its connection. In an application's server, the link reads the body of the request that opened it,
-//! and is the body of the response.
 
 use std::{
-    convert::Infallible,
-    future::poll_fn,
     rc::Rc,
-    sync::{Arc, atomic::Ordering},
-    task::{Context, Poll, ready},
-    time::Instant,
+    sync::atomic::Ordering,
+    task::{Context, Poll},
 };
 
-use actix_http::{
-    body::BodyStream,
-    ws::{self, CloseCode, OpCode, Parser},
-};
-use actix_web::{
-    HttpResponse,
-    dev::Payload,
-    http::{
-        StatusCode,
-        header::{HOST, HeaderValue, SEC_WEBSOCKET_PROTOCOL},
-    },
-    web::BytesMut,
-};
-use chinwag_actors::{crossing::Crossing, handle::NodeHandle, link::Serving};
-use chinwag_protocol::{
-    auth::Messages,
-    call::{CallError, ErrorKind, Rights},
-    wire::Form,
-};
-use futures_util::StreamExt as _;
-use tokio::io::{AsyncRead, AsyncWrite};
+use actix_http::ws::{CloseCode, OpCode, Parser};
+use actix_web::web::BytesMut;
+use chinwag_actors::link::Serving;
 
 use super::{
-    CALLS, NONCE, PROTOCOL,
     batches::{BatchReader, Reading},
     caller::{Caller, Held},
     idle::Idle,
-    messages::Reader,
-    stream::{LinkSource, Stream},
+    messages::{Reader, Sender, write_message},
+    stream::LinkSource,
 };
-use crate::http::{
-    accepted::RequestGuard,
-    request::Head,
-    response::refuse,
-    state::ServerState,
-    version::{THIS_VERSION, VERSION},
-};
+use crate::http::{accepted::RequestGuard, gate::Admitted, request::Head, server::Served};
 
 /// A link on the node that is called.
 pub(in crate::http) struct ServedLink {
@@ -64,83 +33,37 @@ pub(in crate::http) struct ServedLink {
 }
 
 impl ServedLink {
-    /// Returns the link that a request opens, and the head of the response. `asking` is held until the link ends.
-    pub(in crate::http) fn open(
+    /// Returns the link that a request has opened. `asking` is held until the link ends.
+    pub(super) fn new(
         request: Head<'_>,
-        node: &NodeHandle,
-        crossing: &Crossing,
-        state: &Arc<ServerState>,
+        admitted: &Admitted,
+        Served { node, crossing, state, .. }: &Served,
+        reader: Reader,
         asking: Option<RequestGuard>,
-    ) -> Result<(ServedLink, actix_http::Response<()>), Box<HttpResponse>> {
-        let bad = |why: String| refuse(StatusCode::BAD_REQUEST, CallError::new(ErrorKind::BadCall, why), Form::Plain);
-        let mut response = ws::handshake(request.inner())
-            .map_err(|why| bad(format!("{CALLS} is a link between nodes, and the request does not open it: {why}")))?;
-        let stated = request.headers().get(SEC_WEBSOCKET_PROTOCOL).and_then(|protocols| protocols.to_str().ok());
-        if !stated.is_some_and(|names| names.split(',').any(|name| name.trim() == PROTOCOL)) {
-            let why = format!("this node speaks {PROTOCOL} on {CALLS}, not {}", stated.unwrap_or("anything else"));
-            return Err(bad(why).into());
-        }
-        let nonce: [u8; 16] = rand::random();
-        response
-            .insert_header((NONCE.clone(), format!("{:032x}", u128::from_be_bytes(nonce))))
-            .insert_header((SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(PROTOCOL)))
-            .insert_header((VERSION.clone(), THIS_VERSION.clone()));
-        let response = response.message_body(()).map_err(|why| bad(why.to_string()))?;
-        if let Some(asking) = &asking {
-            asking.upgrade();
-        }
+    ) -> ServedLink {
         let socket = BatchReader {
             caller: Rc::new(Caller::new(request, node, crossing, state)),
-            reader: Reader::for_server(),
-            messages: Messages::new(request.headers().get(HOST).map_or(&b""[..], HeaderValue::as_bytes), nonce),
-            opened: Instant::now(),
-            rights: Ok(Rights::READ),
+            reader,
+            credentials: state.gate.credentials(request, admitted),
+            rights: Ok(admitted.rights),
+            has_calls: false,
             batches: 0,
             close: Some(CloseCode::Protocol.into()),
         };
         let serving = Serving::new(state.limits.for_transfers().bytes, state.longest, state.callers.clone());
-        Ok((
-            ServedLink { serving, socket, idle: Idle::new(), held: None, asking, is_busy: false, is_over: false },
-            response,
-        ))
+        ServedLink { serving, socket, idle: Idle::new(), held: None, asking, is_busy: false, is_over: false }
     }
 
-    /// Returns the link as the body of its response.
-    pub(in crate::http) fn respond(mut self, head: actix_http::Response<()>, mut body: Payload) -> HttpResponse {
-        let mut drained = self.socket.caller.state.drained.subscribe();
-        let frames = futures_util::stream::poll_fn(move |task| self.poll(&mut body, task))
-            .take_until(async move { drained.wait_for(|is_drained| *is_drained).await.is_ok() })
-            .map(BytesMut::freeze);
-        HttpResponse::from(head.set_body(BodyStream::new(frames.map(Ok::<_, Infallible>)))).map_into_boxed_body()
-    }
-
-    /// Serves the link over a connection, from which these bytes have been read already. The first bytes to write are the response.
-    pub(in crate::http) fn serve<T: AsyncRead + AsyncWrite + Unpin>(
-        mut self,
-        io: T,
-        arrived: &[u8],
-        response: BytesMut,
-    ) -> impl Future<Output = ()> + use<T> {
-        let mut stream = Stream::new(io);
-        self.socket.reader.arrived = arrived.into();
-        stream.unsent = response;
-        poll_fn(move |task| {
-            while ready!(stream.poll_send(task)).is_ok() {
-                stream.release();
-                match ready!(self.poll(&mut stream, task)) {
-                    Some(frames) => stream.unsent = frames,
-                    None => return stream.poll_shutdown(task).map(drop),
-                }
-            }
-            Poll::Ready(())
-        })
+    pub(super) fn reader(&mut self) -> &mut Reader {
+        &mut self.socket.reader
     }
 
     /// Returns the next frames to send, or `None` when the link has ended.
-    fn poll(&mut self, source: &mut impl LinkSource, task: &mut Context<'_>) -> Poll<Option<BytesMut>> {
+    pub(super) fn poll(&mut self, source: &mut impl LinkSource, task: &mut Context<'_>) -> Poll<Option<BytesMut>> {
         if self.is_over {
             return Poll::Ready(None);
         }
+        self.socket.has_calls = self.serving.under_way() > 0;
         let polled = self.serving.poll(&mut Reading(&mut self.socket, source), task);
         self.set_busy(self.serving.under_way() > 0 || polled.is_ready());
         let memory = &self.socket.caller.memory;
@@ -157,7 +80,9 @@ impl ServedLink {
                 Some(Some(CloseCode::Again.into()))
             }
             Poll::Ready(Some(batch)) => {
-                Parser::write_message(&mut frames, batch, OpCode::Binary, true, false);
+                if write_message(&mut frames, Sender::Server, &mut self.socket.reader.cipher, &[&batch]).is_err() {
+                    return Poll::Ready(None);
+                }
                 None
             }
             Poll::Ready(None) => Some(self.socket.close.take()),
@@ -191,15 +116,5 @@ impl ServedLink {
 impl Drop for ServedLink {
     fn drop(&mut self) {
         self.set_busy(false);
-    }
-}
-
-impl LinkSource for Payload {
-    fn poll_fill(&mut self, task: &mut Context<'_>, arrived: &mut BytesMut) -> Poll<bool> {
-        if arrived.is_empty() {
-            *arrived = BytesMut::new();
-        }
-        let bytes = ready!(self.poll_next_unpin(task)).and_then(Result::ok);
-        Poll::Ready(bytes.map(|bytes| arrived.extend_from_slice(&bytes)).is_some())
     }
 }

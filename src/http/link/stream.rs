@@ -7,13 +7,13 @@ use std::{
     time::Duration,
 };
 
-use actix_web::web::{Buf as _, BytesMut};
+use actix_web::web::{Buf as _, BufMut as _, BytesMut};
 use chinwag_protocol::link::BATCH;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
 
-/// The longest message of a WebSocket: a batch and its signature.
-pub(super) const LONGEST: usize = BATCH + 64;
+/// The longest message of a WebSocket: a batch, and what encryption adds to its few records.
+pub(super) const LONGEST: usize = BATCH + 128;
 
 /// The least room for a read. Most batches fit.
 const LEAST_ROOM: usize = 1_000;
@@ -35,7 +35,9 @@ pub(super) trait LinkSource {
 
 /// A connection, with what it has not taken yet.
 pub(super) struct Stream<T> {
-    io: T,
+    pub io: T,
+    /// The most bytes of one read.
+    pub most_read: usize,
     pub unsent: BytesMut,
     needs_flush: bool,
     /// The room for the next read, which follows the size of the last ones.
@@ -44,7 +46,7 @@ pub(super) struct Stream<T> {
 
 impl<T: AsyncWrite + Unpin> Stream<T> {
     pub(super) fn new(io: T) -> Stream<T> {
-        Stream { io, unsent: BytesMut::new(), needs_flush: false, room: LEAST_ROOM }
+        Stream { io, most_read: usize::MAX, unsent: BytesMut::new(), needs_flush: false, room: LEAST_ROOM }
     }
 
     /// Frees the buffer, unless it has bytes to send.
@@ -81,7 +83,7 @@ impl<T: AsyncRead + Unpin> LinkSource for Stream<T> {
         } else {
             arrived.reserve(LEAST_ROOM);
         }
-        let Poll::Ready(read) = pin!(self.io.read_buf(arrived)).poll(task) else {
+        let Poll::Ready(read) = pin!(self.io.read_buf(&mut (&mut *arrived).limit(self.most_read))).poll(task) else {
             if arrived.is_empty() {
                 *arrived = BytesMut::new();
             }
