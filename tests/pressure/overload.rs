@@ -440,6 +440,7 @@ async fn answers_that_do_not_end_take_bounded_memory_and_leave_room_to_other_pee
     let other = Node::builder().port(0).service(large).start().await.unwrap();
     let node = Node::builder().port(0).limits(limits).start().await.unwrap();
     let stalling = peer(|mut stream| {
+        let _ = stream.read(&mut [0; 4_096]);
         let _ = write!(stream, "HTTP/1.1 200 OK\r\nContent-Length: 1200000\r\n\r\n{}", " ".repeat(1_199_999));
         let _ = stream.read_to_end(&mut Vec::new());
     });
@@ -530,6 +531,7 @@ fn a_thousand_connections_that_stall_delay_no_other_caller() {
     let silent = peer(|mut stream| while stream.read(&mut [0; 4_096]).is_ok_and(|read| read > 0) {});
     let garbage = peer(|mut stream| drop(stream.write_all(&[0xff; 100_000])));
     let endless = peer(|mut stream| {
+        let _ = stream.read(&mut [0; 4_096]);
         let head = b"HTTP/1.1 200 OK\r\nContent-Length: 1000000000\r\n\r\n";
         let mut sent = stream.write_all(head);
         while sent.is_ok() {
