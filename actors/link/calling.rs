@@ -240,6 +240,10 @@ impl<N: Network> Links<N> {
                     return Ok(Carried::NoLink);
                 };
                 let identity = first.identity.borrow().clone();
+                // an outdated link may close without sending what waits for no answer, and its peer may refuse its key
+                if manner == Manner::Notice && identity.as_ref().is_some_and(|peer| pool.network.is_outdated(peer)) {
+                    return Ok(Carried::NoLink);
+                }
                 let admits = || match manner {
                     Manner::Notice => true,
                     Manner::Handover => first.end.borrow_mut().admits_on_trust(now),

@@ -141,6 +141,7 @@ impl Socket for Rc<Wire> {
 /// A node that notes the method of each call, and its connections.
 #[derive(Clone, Default)]
 struct Noting {
+    is_outdated: Cell<bool>,
     wires: Rc<RefCell<Vec<Rc<Wire>>>>,
     performed: Rc<RefCell<Vec<String>>>,
     callers: Callers,
@@ -178,6 +179,10 @@ impl Network for Noting {
         self.wires.borrow_mut().push(wire.clone());
         actix::spawn(Called(self.clone(), wire.clone()).serve());
         Box::pin(async { Dialled::Open(wire, ()) })
+    }
+
+    fn is_outdated(&self, (): &()) -> bool {
+        self.is_outdated.get()
     }
 
     fn send_plain(&self, _: &NodeAddr, _: Typed, _: Replier) {}
@@ -237,6 +242,14 @@ fn an_unused_link_stays_open_without_traffic_and_a_notice_gets_no_answer() {
         std::assert_matches!(linked.carry("notice", Manner::Notice).await, Carried::Sent);
         assert_eq!(linked.settled().await, ("open notice".into(), 1));
         assert_eq!(wire.written.clone().map(Cell::into_inner), [before[0] + 1, before[1]]);
+    });
+}
+
+#[test]
+fn a_notice_is_not_entrusted_to_a_link_whose_credentials_have_been_replaced() {
+    Linked::run(async |linked, _| {
+        linked.0.network().is_outdated.set(true);
+        std::assert_matches!(linked.carry("notice", Manner::Notice).await, Carried::NoLink);
     });
 }
 
