@@ -197,12 +197,12 @@ fn memory(text: &str) -> Result<usize, String> {
 
 fn drain_time(text: &str) -> Result<Duration, String> {
     let delay = values::duration(text, Some(Duration::from_secs(1)))?;
-    (delay <= Duration::from_secs(600)).then_some(delay).ok_or_else(|| "expected at most 10 minutes".to_owned())
+    (delay <= Duration::from_mins(10)).then_some(delay).ok_or_else(|| "expected at most 10 minutes".to_owned())
 }
 
 fn probe_interval(text: &str) -> Result<Duration, String> {
     let interval = values::duration(text, Some(Duration::from_millis(1)))?;
-    let is_valid = (Duration::from_millis(10)..=Duration::from_secs(3_600)).contains(&interval);
+    let is_valid = (Duration::from_millis(10)..=Duration::from_hours(1)).contains(&interval);
     is_valid.then_some(interval).ok_or_else(|| "expected 10ms to 1h; a number alone is in milliseconds".to_owned())
 }
 

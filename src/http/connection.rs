@@ -333,7 +333,7 @@ mod tests {
         let now = Instant::now();
         let state = ConnectionState::default();
         state.idle_since.set(Some(now));
-        assert!(!state.is_spent(now + Duration::from_secs(3_600)), "the server stated no timeout");
+        assert!(!state.is_spent(now + Duration::from_hours(1)), "the server stated no timeout");
         state.most_idle.set(Some(Duration::from_secs(5) - MARGIN));
         assert!(!state.is_spent(now + Duration::from_millis(3_999)));
         assert!(state.is_spent(now + Duration::from_secs(4)));

@@ -266,7 +266,7 @@ impl Gate {
         let subject = Subject {
             method: request.method().as_str(),
             host,
-            path: path.strip_prefix(prefix).unwrap_or(path),
+            path: path.trim_prefix(prefix),
             headers: stated.signed(),
         };
         if !stamp.is_signed_by(&key, &subject) {

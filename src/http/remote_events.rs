@@ -24,7 +24,7 @@ use super::{
 
 /// How long a node may say nothing. It sends a comment every few seconds while nothing happens, so one that says nothing for as long as
 /// this cannot be reached any more.
-const SILENCE: Duration = Duration::from_secs(60);
+const SILENCE: Duration = Duration::from_mins(1);
 
 /// What happens to the members and groups of another node, as that node sees it. Returned by [`HttpTransport::events`]. The example of
 /// [`next`](RemoteEvents::next) follows a node.

@@ -334,7 +334,7 @@ mod tests {
             let client = awc::Client::builder().connector(awc::Connector::new().connector(answered)).finish();
             requests.pool.replace(Some(client));
             let call = Call::new(Gid::local(), "status", "get", Vec::new());
-            let deadline = Instant::now() + Duration::from_secs(60);
+            let deadline = Instant::now() + Duration::from_mins(1);
             let why = requests.call(&to, &call, &Bytes::from_static(b"[]"), deadline).await.0.unwrap_err();
             assert!(why.message.contains("before it was sent") && why.performed() == Performed::No, "{why}");
         });

@@ -32,7 +32,7 @@ fn node(options: &[&str]) -> Process {
 }
 
 fn holds(what: &str, mut condition: impl FnMut() -> bool) {
-    wait_for(|| condition().then_some(()).ok_or(what.to_owned()));
+    wait_for(|| condition().ok_or(what.to_owned()));
 }
 
 /// Returns the head of a response in lower case, and the rest as a stream.

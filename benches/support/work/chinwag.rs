@@ -310,15 +310,15 @@ impl Cluster {
         enter(1);
         let (cluster, began) = (Cluster { driver, members, sent: Cell::new(0) }, Instant::now());
         while cluster.actor::<Ask>("ask").providers().await.unwrap().len() < nodes {
-            assert!(began.elapsed() < Duration::from_secs(60), "not all members offer the actor");
+            assert!(began.elapsed() < Duration::from_mins(1), "not all members offer the actor");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         // the news of all these newcomers keeps a small machine busy for seconds
         let (group, remote) =
-            (cluster.driver.with_deadline(Duration::from_secs(60)).group("work"), Remote::new("listener", "providers"));
+            (cluster.driver.with_deadline(Duration::from_mins(1)).group("work"), Remote::new("listener", "providers"));
         let knows_all = |count: &&Value| count.as_f64() == Some(nodes as f64);
         while group.comm().send((), &remote).await.unwrap().values.values().filter(knows_all).count() < nodes {
-            assert!(began.elapsed() < Duration::from_secs(60), "not all members know each other");
+            assert!(began.elapsed() < Duration::from_mins(1), "not all members know each other");
             tokio::time::sleep(BETWEEN).await;
         }
         // they open their links now
@@ -428,7 +428,7 @@ impl Cluster {
             if sinks.values().filter(|sink| sink.notes == self.sent.get()).count() > self.members.len() {
                 return sinks.values().filter_map(|sink| sink.last).max().unwrap().duration_since(start).unwrap();
             }
-            assert!(began.elapsed() < Duration::from_secs(60), "a member misses messages");
+            assert!(began.elapsed() < Duration::from_mins(1), "a member misses messages");
         }
     }
 
