@@ -30,7 +30,7 @@ use crate::{
     http::{
         hosted::{self, Guest, LastMounted},
         kept::{Connection, Report},
-        server::Served,
+        served::Served,
         socket::SocketOf,
         state::ServerState,
     },

@@ -54,7 +54,7 @@ use crate::{
         owner::Owner,
         pages::Origins,
         port::Port,
-        server::Served,
+        served::Served,
         state::ServerState,
         users::Users,
     },

@@ -8,9 +8,8 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    replica::{Entry, Key, Replica, WIDTH},
+    replica::{Entry, Key, Replica, ValueWrite, WIDTH},
     seen::{Dot, SEEN_PARTS, Seen},
-    wire::ValueWrite,
 };
 use crate::call::{CallError, ErrorKind};
 

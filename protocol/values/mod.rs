@@ -39,9 +39,10 @@ pub use self::{
     comparing::{Answer, Comparison, Question, Step},
     replica::{
         Entry, Key, Listed, MOST_BYTES, MOST_KEY_BYTES, MOST_VALUE_BYTES, Replica, Saved, Slot, Unsaved, ValueFigures,
+        ValueWrite,
     },
     schedule::Schedule,
     search::Outcome,
     seen::{Dot, Ranges, Seen},
-    wire::{ComparisonReply, ComparisonRequest, Purpose, ValueWrite},
+    wire::{ComparisonReply, ComparisonRequest, Purpose},
 };

@@ -9,10 +9,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::{
-    seen::{Dot, Seen},
-    wire::ValueWrite,
-};
+use super::seen::{Dot, Seen};
 use crate::{
     allowance::Allowance,
     call::{CallError, ErrorKind},
@@ -157,6 +154,17 @@ pub struct ValueFigures {
     pub writes: u64,
     /// The entries that comparisons have brought, and not rumors.
     pub repaired: u64,
+}
+
+/// A write, as a rumor or a comparison brings it to another member.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ValueWrite {
+    /// What was written to.
+    pub key: Key,
+    /// What was written.
+    pub entry: Entry,
+    /// When the writer's [era](crate::group::Era) began, in microseconds since 1970.
+    pub era: u64,
 }
 
 /// A map or a counter in a list.

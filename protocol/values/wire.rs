@@ -1,19 +1,8 @@
-//! The messages of `comm.merge` and `comm.compare`.
+//! The messages of `comm.compare`.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Answer, Dot, Entry, Key, Question};
-
-/// A write, as a rumor or a comparison brings it to another member.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct ValueWrite {
-    /// What was written to.
-    pub key: Key,
-    /// What was written.
-    pub entry: Entry,
-    /// When the writer's [era](crate::group::Era) began, in microseconds since 1970.
-    pub era: u64,
-}
+use super::{Answer, Dot, Question};
 
 /// A question of a comparison, and why a member asks it.
 #[derive(Debug, Serialize, Deserialize)]

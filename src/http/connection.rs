@@ -21,23 +21,20 @@ use std::{
     time::Duration,
 };
 
-use actix_tls::connect::{ConnectError, ConnectInfo, Connection as Connected};
 use actix_web::{
-    dev::Service,
-    http::{Uri, header::HeaderMap},
+    http::header::HeaderMap,
     rt::net::{ActixStream, Ready, TcpStream},
 };
 use chinwag_protocol::{
     call::{CallError, ErrorCode, ErrorKind},
     identity::NodeAddr,
 };
-use futures_util::future::LocalBoxFuture;
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     time::{Instant, timeout},
 };
 
-use super::{dialer::Dialer, identity::Identity};
+use super::identity::Identity;
 
 /// How long before its server closes an idle connection the client stops using it. This covers the time that the last answer
 /// took to arrive and that the next request takes. It is a guess, larger than any round trip within a group.
@@ -92,6 +89,11 @@ impl Exchange {
     /// Returns an exchange over a connection that is opened for it.
     pub(super) fn over_fresh_connection(to: &NodeAddr) -> Exchange {
         Exchange(Rc::new(Progress { to: to.clone(), fresh: true, over: RefCell::default() }))
+    }
+
+    /// Returns the node that the exchange of the current task calls.
+    pub(super) fn current_peer() -> io::Result<NodeAddr> {
+        EXCHANGE.try_with(|exchange| exchange.0.to.clone()).map_err(io::Error::other)
     }
 
     /// Runs a part of the exchange. The sockets that it reads and writes then know the exchange.
@@ -226,6 +228,14 @@ pub(super) struct Socket {
     state: Rc<ConnectionState>,
 }
 
+impl Socket {
+    pub(super) fn new(stream: Box<dyn Wire>, to: &NodeAddr) -> Socket {
+        let prefix = to.prefix().to_owned();
+        let state = Rc::new(ConnectionState { identity: stream.identity(), prefix, ..ConnectionState::default() });
+        Socket { stream, state }
+    }
+}
+
 impl AsyncRead for Socket {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         if self.state.idle_since.get().is_some() {
@@ -282,27 +292,6 @@ impl ActixStream for Socket {
 
     fn poll_write_ready(&self, cx: &mut Context<'_>) -> Poll<io::Result<Ready>> {
         ActixStream::poll_write_ready(self.stream.tcp(), cx)
-    }
-}
-
-impl Service<ConnectInfo<Uri>> for Dialer {
-    type Response = Connected<Uri, Socket>;
-    type Error = ConnectError;
-    type Future = LocalBoxFuture<'static, Result<Self::Response, Self::Error>>;
-
-    actix_service::always_ready!();
-
-    fn call(&self, to: ConnectInfo<Uri>) -> Self::Future {
-        let dialer = self.clone();
-        let url = to.request().clone();
-        Box::pin(async move {
-            let exchange = EXCHANGE.try_with(Exchange::clone).map_err(|why| ConnectError::Io(io::Error::other(why)))?;
-            let to = &exchange.0.to;
-            let stream = dialer.connect_for_requests(url.clone(), to).await?;
-            let prefix = to.prefix().to_owned();
-            let state = Rc::new(ConnectionState { identity: stream.identity(), prefix, ..ConnectionState::default() });
-            Ok(Connected::new(url, Socket { stream, state }))
-        })
     }
 }
 

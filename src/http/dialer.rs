@@ -2,16 +2,17 @@
 
 use std::{cell::Cell, io, net::IpAddr, rc::Rc, sync::Arc, time::Duration};
 
-use actix_tls::connect::{ConnectError, ConnectInfo};
-use actix_web::{dev::Service as _, http::Uri, rt::net::TcpStream};
+use actix_tls::connect::{ConnectError, ConnectInfo, Connection};
+use actix_web::{dev::Service, http::Uri, rt::net::TcpStream};
 use chinwag_protocol::{
     call::{CallError, ErrorCode},
     identity::NodeAddr,
 };
+use futures_util::future::LocalBoxFuture;
 use tokio::time::timeout;
 
 use super::{
-    connection::{NotAdmitted, Wire},
+    connection::{Exchange, NotAdmitted, Socket, Wire},
     link::Tunnel,
     resolve::Resolver,
     socket::is_on_this_machine,
@@ -37,7 +38,7 @@ pub(super) struct Dialer {
 
 impl Dialer {
     /// Opens a connection for plain requests to the node `to`, at the host of a URL. With keys, it is a tunnel.
-    pub(super) async fn connect_for_requests(&self, url: Uri, to: &NodeAddr) -> Result<Box<dyn Wire>, ConnectError> {
+    async fn connect_for_requests(&self, url: Uri, to: &NodeAddr) -> Result<Box<dyn Wire>, ConnectError> {
         let wire = self.connect_in_time(url.clone()).await?;
         let Some(keys) = &self.keys else { return Ok(wire) };
         let may_be_plain = to.prefix().is_empty() && self.is_admitted(wire.tcp());
@@ -121,6 +122,24 @@ impl Dialer {
                 "its listener has just closed, or is in another network namespace, so nothing was sent; --all-users calls it there",
             )),
         }
+    }
+}
+
+impl Service<ConnectInfo<Uri>> for Dialer {
+    type Response = Connection<Uri, Socket>;
+    type Error = ConnectError;
+    type Future = LocalBoxFuture<'static, Result<Self::Response, Self::Error>>;
+
+    actix_service::always_ready!();
+
+    fn call(&self, to: ConnectInfo<Uri>) -> Self::Future {
+        let dialer = self.clone();
+        let url = to.request().clone();
+        Box::pin(async move {
+            let to = Exchange::current_peer().map_err(ConnectError::Io)?;
+            let stream = dialer.connect_for_requests(url.clone(), &to).await?;
+            Ok(Connection::new(url, Socket::new(stream, &to)))
+        })
     }
 }
 

@@ -25,7 +25,8 @@ use super::{
     reading::is_path_of_call,
     request::Head,
     response::refuse,
-    server::{Answer, Served, Unrouted, answer_call, answer_other},
+    served::Served,
+    server::{Answer, Unrouted, answer_call, answer_other},
     state::ServerState,
     streams::Source,
 };

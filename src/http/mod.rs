@@ -30,6 +30,7 @@ mod request;
 mod requests;
 pub(crate) mod resolve;
 mod response;
+pub(crate) mod served;
 pub(crate) mod server;
 mod slow;
 pub(crate) mod socket;

@@ -22,16 +22,9 @@
 //! The node's own server passes requests here without an `App` of actix-web, whose routes and data they do not need. Requests that come
 //! to an application's server pass through `hosted.rs`.
 
-use std::{
-    any::Any,
-    convert::Infallible,
-    future::poll_fn,
-    rc::Rc,
-    sync::{Arc, atomic::Ordering},
-    task::Poll,
-};
+use std::{convert::Infallible, future::poll_fn, rc::Rc, sync::atomic::Ordering, task::Poll};
 
-use actix_http::{Request, body::BoxBody};
+use actix_http::Request;
 use actix_service::{ServiceFactory, fn_service};
 use actix_web::{
     HttpResponse,
@@ -41,7 +34,7 @@ use actix_web::{
         header::{ALLOW, HeaderValue},
     },
 };
-use chinwag_actors::{crossing::Crossing, handle::NodeHandle, request::Response};
+use chinwag_actors::{handle::NodeHandle, request::Response};
 use chinwag_protocol::{
     auth::BodyHasher,
     call::{Call, CallError, ErrorKind, Performed as Ran, Reply, Rights},
@@ -63,6 +56,7 @@ use super::{
     reading::{self, Asked, call_of, read},
     request::Head,
     response::{perform, refuse, respond},
+    served::{Sent, Serve, Served},
     slow::Charge,
     state::{ServerState, UnderWay},
     stated::Stated,
@@ -70,18 +64,8 @@ use super::{
     version,
 };
 
-/// What a worker needs to answer the requests for a node.
-pub(crate) struct Served {
-    pub node: NodeHandle,
-    /// Makes the calls of the requests.
-    pub crossing: Crossing,
-    pub state: Arc<ServerState>,
-    /// Dropped with the worker and its last connection.
-    pub _held: Box<dyn Any>,
-}
-
-/// What actix-http sends.
-type Sent = actix_http::Response<BoxBody>;
+/// [`serve`] in a box, because each connection has room for a future of the service even while it has no request.
+const SERVE: Serve = |request, served| Box::pin(serve(request, served));
 
 /// Returns the service that answers the requests to a node's own server. Without a node, each is answered with status 500.
 pub(crate) fn service(
@@ -89,8 +73,7 @@ pub(crate) fn service(
 ) -> impl ServiceFactory<Request, Config = (), Response = Sent, Error = Infallible, InitError = ()> + 'static {
     fn_service(move |request| -> LocalBoxFuture<'static, Result<Sent, Infallible>> {
         match served.clone() {
-            // in a box, because each connection has room for a future of the service even while it has no request
-            Some(served) => Box::pin(serve(request, served)),
+            Some(served) => SERVE(request, served),
             None => Box::pin(async { Ok(Sent::internal_server_error()) }),
         }
     })
@@ -342,7 +325,7 @@ pub(super) async fn answer_other(
         return response;
     }
     if path == Some(CALLS) && request.method() == Method::GET {
-        return match ServedSocket::open(request, &stated, served, asking) {
+        return match ServedSocket::open(request, &stated, served, SERVE, asking) {
             Ok((socket, head)) => socket.respond(head, body, state),
             Err(refusal) => *refusal,
         };
@@ -376,7 +359,7 @@ pub(super) fn link_of(
     if let Some(refusal) = refuse_at_once(request, &stated, &served.node, &served.state) {
         return Err(Some(Box::new(refusal)));
     }
-    ServedSocket::open(request, &stated, served, request.begin()).map_err(Some)
+    ServedSocket::open(request, &stated, served, SERVE, request.begin()).map_err(Some)
 }
 
 /// Refuses the method of a request, and names those that its path allows.

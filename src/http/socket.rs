@@ -2,6 +2,7 @@
 
 #![allow(unsafe_code, reason = "the server owns the socket, and shows it only when it is accepted")]
 
+mod found;
 #[cfg(target_os = "linux")]
 pub(super) mod linux;
 
@@ -25,23 +26,12 @@ pub(super) struct ReadPosition {
     pub is_behind: bool,
 }
 
-/// A TCP socket of any process of this machine.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct FoundSocket {
-    pub is_listener: bool,
-    /// The bytes that have arrived and were not read.
-    #[cfg(target_os = "linux")]
-    pub unread: u32,
-    /// The user who has opened it, or `None` if it has been closed.
-    pub user: Option<u32>,
-}
-
 #[cfg(target_os = "linux")]
 pub(super) use self::linux::find_socket;
 
 /// Fails, because only Linux is asked about the sockets of other processes.
 #[cfg(not(target_os = "linux"))]
-pub(super) fn find_socket(_from: SocketAddr, _to: SocketAddr) -> io::Result<Option<FoundSocket>> {
+pub(super) fn find_socket(_from: SocketAddr, _to: SocketAddr) -> io::Result<Option<found::FoundSocket>> {
     Err(io::ErrorKind::Unsupported.into())
 }
 

@@ -15,7 +15,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{
     request::Head,
-    server::{Served, link_of, serve},
+    served::Served,
+    server::{link_of, serve},
 };
 
 /// Serves the link that a request opens, or else answers the request and closes its connection.

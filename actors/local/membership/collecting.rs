@@ -83,9 +83,8 @@ async fn find_taker(
         let late = state.clock.after(patience.hedge() + state.opening_time(nid));
         asked.push(state.call(&node, call.clone(), patience.timeout()).map(move |reply| (nid, reply)));
         while let Ok(Some((nid, reply))) = timeout_at(late, asked.next()).await {
-            match reply.map(|answer| answer.into_value() == Value::from(true)) {
-                Ok(true) => return Some(nid),
-                Ok(false) | Err(_) => {}
+            if reply.is_ok_and(|answer| answer.into_value() == Value::from(true)) {
+                return Some(nid);
             }
         }
     }

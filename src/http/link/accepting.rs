@@ -40,7 +40,7 @@ use crate::http::{
     noise::{Cipher, HANDSHAKE},
     request::Head,
     response::refuse,
-    server::Served,
+    served::{Serve, Served},
     state::ServerState,
     stated::Stated,
     version::{THIS_VERSION, VERSION},
@@ -72,6 +72,7 @@ impl ServedSocket {
         request: Head<'_>,
         stated: &Stated<'_>,
         served: &Rc<Served>,
+        serve: Serve,
         asking: Option<RequestGuard>,
     ) -> Result<(ServedSocket, actix_http::Response<()>), Box<HttpResponse>> {
         if request.connection().and_then(Connection::tunnel).is_some() {
@@ -102,7 +103,7 @@ impl ServedSocket {
         let socket = if protocol == LINK {
             ServedSocket::Link(Box::new(ServedLink::new(request, &admitted, served, reader, asking)))
         } else {
-            let tunnel = ServedTunnel::new(request, stated, &admitted, served, reader, asking);
+            let tunnel = ServedTunnel::new(request, stated, &admitted, served.clone(), serve, reader, asking);
             ServedSocket::Tunnel(Box::new(tunnel.ok_or_else(|| bad("a tunnel needs a secret".to_owned()))?))
         };
         Ok((socket, response))

@@ -17,7 +17,7 @@ use super::{
     messages::{Reader, Sender, write_message},
     stream::LinkSource,
 };
-use crate::http::{accepted::RequestGuard, gate::Admitted, request::Head, server::Served};
+use crate::http::{accepted::RequestGuard, gate::Admitted, request::Head, served::Served};
 
 /// A link on the node that is called.
 pub(in crate::http) struct ServedLink {

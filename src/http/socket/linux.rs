@@ -10,7 +10,7 @@ use std::{
 use libc::{c_int, socklen_t};
 use socket2::{SockRef, Socket, Type};
 
-use super::FoundSocket;
+use super::found::FoundSocket;
 
 /// From `linux/tcp.h`, since Linux 6.15.
 const TCP_RTO_MAX_MS: c_int = 44;

@@ -13,7 +13,7 @@ use actix_http::{
     Extensions, HttpService,
     ws::{CloseCode, OpCode, Parser},
 };
-use actix_service::{Service as _, ServiceFactory as _};
+use actix_service::{Service as _, ServiceFactory as _, fn_service};
 use actix_web::web::{Buf as _, Bytes, BytesMut};
 use futures_util::future::LocalBoxFuture;
 use tokio::io::{AsyncReadExt as _, AsyncWrite as _, DuplexStream, duplex};
@@ -27,7 +27,7 @@ use crate::http::{
         stream::LinkSource,
     },
     request::Head,
-    server::{self, Served},
+    served::{Serve, Served},
     state::KEEP_ALIVE,
     stated::Stated,
 };
@@ -59,7 +59,8 @@ impl ServedTunnel {
         request: Head<'_>,
         stated: &Stated<'_>,
         admitted: &Admitted,
-        served: &Rc<Served>,
+        served: Rc<Served>,
+        serve: Serve,
         reader: Reader,
         asking: Option<RequestGuard>,
     ) -> Option<ServedTunnel> {
@@ -80,7 +81,7 @@ impl ServedTunnel {
                     data.insert(connection);
                 }
             })
-            .h1(server::service(Some(served.clone())));
+            .h1(fn_service(move |request| serve(request, served.clone())));
         let server = Box::pin(async move {
             if let Ok(http) = http.new_service(()).await {
                 // an error means that the client has gone, or has been answered with it
