@@ -269,5 +269,16 @@ pub(crate) fn write(file: &Path, text: &str) -> io::Result<()> {
     let name = file.file_name().unwrap_or_default().to_string_lossy().into_owned();
     // several programs may write it at once, each under a name of its own
     let new = file.with_file_name(format!(".{name}.{:016x}", rand::random::<u64>()));
+    #[cfg(unix)]
+    if let Ok(old) = file.metadata() {
+        use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
+
+        let written = replace_file(&file, &new, text.as_bytes())?;
+        // The file's owner and group keep their access. A user who may not give it to them gives no other group access.
+        if fchown(&written, Some(old.uid()), Some(old.gid())).is_ok() {
+            written.set_permissions(fs::Permissions::from_mode(old.mode() & 0o660))?;
+        }
+        return Ok(());
+    }
     replace_file(&file, &new, text.as_bytes()).map(drop)
 }

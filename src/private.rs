@@ -68,7 +68,9 @@ pub fn check_secret_file(file: &Path) -> io::Result<()> {
         let is_owner = user.is_root() || user.as_raw() == found.uid();
         let shown = file.display();
         if is_owner && !statvfs(file)?.flags().contains(FsFlags::ST_RDONLY) {
-            let why = format!("every user of this machine can {access} it; `chmod 600 {shown}` closes it");
+            let name = file.to_string_lossy();
+            let word = shlex::try_quote(&name).map_err(io::Error::other)?;
+            let why = format!("every user of this machine can {access} it; `chmod 600 {word}` closes it");
             return Err(io::Error::new(io::ErrorKind::PermissionDenied, why));
         }
         log::warn!(

@@ -175,6 +175,9 @@ pub(crate) fn say_open(config: &Config, entry: &Entry) {
     }
     let said = match entry.users() {
         _ if config.insecure => "everybody who reaches this node can call it; --secret-file closes it",
+        _ if !config.allowed_hosts.is_empty() => {
+            "with --allow-host, every user of this machine and every caller of a proxy can call this node; --secret-file closes it"
+        }
         Users::Owner(_) => "only this user and root can call this node; --all-users or --secret-file admits others",
         Users::All if config.all_users => "every user of this machine can call this node; --secret-file closes it",
         Users::All => {

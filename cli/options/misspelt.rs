@@ -15,7 +15,7 @@ use clap::Arg;
 const PATH_WORDS: [&str; 5] = ["file", "path", "directory", "dir", "folder"];
 
 /// A tag of one word with fewer letters is only mistaken for the setting of the same name. Many short words are close to a setting:
-/// `sort`, `zones`, `data`.
+/// `sort`, `zones`, `data`. The exception is `secret`, because every member gets a node's tags.
 const MIN_MISSPELT_TAG: usize = 8;
 
 /// Returns the setting that a variable is close to. `name` has no prefix, and `variable` returns the name that a setting should have.
@@ -32,7 +32,7 @@ pub(super) fn of_variable<'a>(name: &str, settings: &[&'a Arg], variable: fn(&st
 
 /// Returns the setting that the name of a tag is close to.
 pub(super) fn of_tag<'a>(name: &str, settings: &[&'a Arg]) -> Option<&'a str> {
-    let is_short_word = name.len() < MIN_MISSPELT_TAG && !name.contains(['-', '_']);
+    let is_short_word = name.len() < MIN_MISSPELT_TAG && !name.contains(['-', '_']) && letters(name) != "secret";
     of_variable(name, settings, str::to_owned).filter(|option| !is_short_word || letters(option) == letters(name))
 }
 

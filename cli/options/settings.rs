@@ -741,7 +741,14 @@ mod tests {
     #[test]
     fn a_setting_below_the_head_of_a_table_is_told_from_a_tag() {
         let read = |text: String| gather(&format!("--config-file {}", file("below", &text)), &[]);
-        for line in ["zone = 'b'", "datadir = 'd'", "Secrets_File = 's'", "'secret-path' = 's'", "join = ['a:1']"] {
+        for line in [
+            "zone = 'b'",
+            "secret = 's'",
+            "datadir = 'd'",
+            "Secrets_File = 's'",
+            "'secret-path' = 's'",
+            "join = ['a:1']",
+        ] {
             let why = read(format!("[tag]\nrack = 1\n  {line}\n")).unwrap_err();
             assert!(why.contains("line 3") && why.contains("stands below [tag]"), "{line}: {why}");
         }

@@ -439,6 +439,7 @@ fn the_first_line_says_who_can_call_a_node_without_a_secret() {
     for (arguments, says) in [
         (&[][..], Some(by_default)),
         (&["--all-users"], Some("every user of this machine")),
+        (&["--allow-host", "shop.test"], Some("every user of this machine and every caller of a proxy")),
         (&["--secret-file", &file], None),
     ] {
         let mut command = process::node_command(&[&["--port", "0"], arguments].concat());

@@ -165,3 +165,21 @@ fn a_secret_of_another_user_may_be_readable_for_everybody() {
     command.arg(Path::new(".").join(program.file_name().unwrap())).args(["--json", "--port", "0", "--secret-file"]);
     assert_needs_the_secret(&Process::up(command.arg(folder.0.join("secret")).stderr(Stdio::null())));
 }
+
+#[test]
+fn a_change_of_keys_leaves_the_group_of_the_secret_file_its_access() {
+    let folder = Folder::new("group");
+    let [old, new] = ["old", "new"].map(|name| folder.0.join(name));
+    for file in [&old, &new] {
+        assert!(run(&["keys", "generate", file.to_str().unwrap()]).status.success());
+    }
+    set_mode(&old, 0o640);
+    let secret = old.to_str().unwrap();
+    let node = Process::start(&["--port", "0", "--secret-file", secret]);
+    let before = fs::read_to_string(&old).unwrap();
+    let address = node.node.to_string();
+    let installed = run(&["keys", "install", new.to_str().unwrap(), "--secret-file", secret, "--connect", &address]);
+    assert!(installed.status.success(), "{}", text(&installed.stderr));
+    assert_ne!(fs::read_to_string(&old).unwrap(), before);
+    assert_eq!(mode(&old), 0o640);
+}

@@ -44,7 +44,7 @@ pub(super) fn remedy_for_access(why: &CallError) -> Option<&'static str> {
             "Stop all nodes of the older version, and start them with the newer program, as docs/upgrading.md describes.",
         ),
         _ if why.has_code(ErrorCode::OtherUser) => {
-            Some("The nodes belong to different users of one machine. Give all of them one secret, or --all-users.")
+            Some("Another user's program has that address. If it is a node of this cluster, give all nodes one secret.")
         }
         _ if why.has_code(ErrorCode::Forwarded) => Some(
             "A proxy stands in front of a node without a secret. Give all nodes one secret, or that node --allow-host.",
