@@ -18,6 +18,9 @@ const TCP_RTO_MAX_MS: c_int = 44;
 /// From `linux/sock_diag.h`.
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
 
+/// From `net/flow.h`. A lookup on this interface finds the sockets that are bound to it, and those that are bound to none.
+const LOOPBACK_IFINDEX: u32 = 1;
+
 /// From `netinet/tcp.h`.
 const TCP_LISTEN: u8 = 10;
 
@@ -74,12 +77,12 @@ pub(in crate::http) fn find_socket(from: SocketAddr, to: SocketAddr) -> io::Resu
         // `inet_diag_req_v2`: no extensions, and any state
         &[family as u8, libc::IPPROTO_TCP as u8, 0, 0],
         &[0xff; 4],
-        // `inet_diag_sockid`: the ends, any interface, and no cookie
+        // `inet_diag_sockid`: the ends, the interface, and no cookie
         &from.port().to_be_bytes(),
         &to.port().to_be_bytes(),
         &padded(from_ip),
         &padded(to_ip),
-        &[0; 4],
+        &LOOPBACK_IFINDEX.to_ne_bytes(),
         &[0xff; 8],
     ];
     let kind = Type::DGRAM.nonblocking();
