@@ -26,6 +26,7 @@ pub(super) struct ReadPosition {
     pub is_behind: bool,
 }
 
+pub(super) use self::found::is_on_this_machine;
 #[cfg(target_os = "linux")]
 pub(super) use self::linux::find_socket;
 
@@ -33,12 +34,6 @@ pub(super) use self::linux::find_socket;
 #[cfg(not(target_os = "linux"))]
 pub(super) fn find_socket(_from: SocketAddr, _to: SocketAddr) -> io::Result<Option<found::FoundSocket>> {
     Err(io::ErrorKind::Unsupported.into())
-}
-
-/// Whether the other end of a connection is on this machine, too.
-pub(super) fn is_on_this_machine(own: SocketAddr, peer: SocketAddr) -> bool {
-    let peer = peer.ip().to_canonical();
-    peer.is_loopback() || peer == own.ip().to_canonical()
 }
 
 impl SocketOf {

@@ -10,7 +10,7 @@ use std::{
 use libc::{c_int, socklen_t};
 use socket2::{SockRef, Socket, Type};
 
-use super::found::FoundSocket;
+use super::found::{FoundSocket, is_on_this_machine};
 
 /// From `linux/tcp.h`, since Linux 6.15.
 const TCP_RTO_MAX_MS: c_int = 44;
@@ -52,7 +52,7 @@ pub(in crate::http) fn set_longest_pause(socket: &SockRef<'_>, pause: Duration) 
 /// TCP reports free room only in steps of a segment or more, and a segment on loopback has 64 kB.
 pub(super) fn unread_by_peer(socket: &SockRef<'_>, peer: SocketAddr) -> Option<u32> {
     let own = socket.local_addr().ok()?.as_socket()?;
-    if !super::is_on_this_machine(own, peer) {
+    if !is_on_this_machine(own, peer) {
         return None;
     }
     Some(find_socket(peer, own).ok()??.unread)
